@@ -50,7 +50,7 @@ struct JobFilesTests {
             ("files", ["from": "https://example.org:99999/a", "to": "/a"], "port is 99999"),
             ("files", ["from": "https://ada:hunter2@example.org/a", "to": "/a"], "a user only in `login`"),
             ("files", ["from": "s3://bucket/folder/", "to": "/a", "login": "s3", "unpack": true], "no effect"),
-            ("files", ["from": "s3://bucket/a", "to": "/a"], "storage needs `login`"),
+            ("files", ["from": "s3://minio:9000/bucket/a", "to": "/a"], "this URL is not supported"),
             ("files", ["from": "a", "to": "/a", "sha256": "abc"], "64"),
             ("files", ["text": "a", "to": "/a", "unpack": true], "has no effect here"),
             ("secrets", ["../a"], "secret"), ("secrets", [["name": "a", "env": "A=B"]], "or contain ="),

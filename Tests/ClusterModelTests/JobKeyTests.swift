@@ -54,6 +54,14 @@ struct JobKeyTests {
             "checkpoint": ["tcpEstablished": false, "recovery": "restore"],
         ],
         StagingTests.whole,
+        ["function": "a", "image": "/i", "trigger": ["dicomweb": "http://pacs/dicom-web?StudyDate=20270101-"]],
+        [
+            "name": "a",
+            "steps": [
+                ["image": "/i.tar:v2", "command": ["a"], "env": ["A": "hunter2"], "stdout": "/a", "ignoreError": true],
+                ["image": "alpine", "workingDirectory": "/work", "stdin": "/a", "stderr": "/b"],
+            ],
+        ],
         ["name": "a", "image": "/i", "secrets": [["name": "word", "mode": "0444"]]],
         ["service": "a", "image": "/i", "port": 1, "health": ["http": "/", "headers": ["Host": "a.test"]]],
         ["service": "a", "image": "/i", "port": 1, "liveness": ["http": "/", "headers": ["Host": "a.test"]]],

@@ -35,6 +35,18 @@ struct StagingTests {
         #expect(output.names(for: "/out/x..") == nil && output.names(for: "/out/x") == nil)
     }
 
+    @Test func bracesAndEmbeddedStarsBecomePlainPatterns() {
+        #expect(ExtendedGlob.expand("*.{bai,csi}") == ["*.bai", "*.csi"])
+        #expect(ExtendedGlob.expand("**.txt") == ["*.txt", "*/**/*.txt"])
+        #expect(ExtendedGlob.expand("a/**/{b}") == ["a/**/{b}"])
+        #expect(ExtendedGlob.expand(String(repeating: "{a,b}", count: 7)) == nil)
+    }
+
+    @Test func aPublicBucketNeedsNoLoginButNewAgents() throws {
+        let job = try parse(["name": "a", "image": "/i", "files": ["from": "s3://lab:open/a", "to": "/a"]])
+        #expect(job.requiredVersion == 11)
+    }
+
     @Test func mistakesAreReported() {
         let cases: [(String, Sketch, String)] = [
             ("stageOut", ["from": "/a"], "write `from` and `to`"),
@@ -42,6 +54,7 @@ struct StagingTests {
             ("stageOut", ["from": "/a/*", "to": "/b", "prefix": "/c"], "a prefix of /a/*"),
             ("stageOut", ["from": "/a", "to": "s3://b/a"], "storage needs `login`"),
             ("array", 3, "combined with `array`"), ("output", "/srv", "combined with `output`"),
+            ("stageOut", ["from": "/a/b/{..,c}/*", "to": "/b", "prefix": "/a"], "without . or .."),
             ("stdout", "log", "must be absolute"),
         ]
         for (key, value, words) in cases {

@@ -63,6 +63,15 @@ struct ObjectStorageTests {
         #expect(try await listing.leftovers(beside: scratch.folder, since: since, through: server) == ["/stale"])
     }
 
+    @Test func `A public bucket is read without a signature, in its own region`() throws {
+        let request = try ObjectStorage(secret: [], named: "").request("GET", place)
+        #expect(request.signature == nil)
+        #expect(ObjectStorage.redirect(request, after: moved)?.url == "https://s3.eu-west-1.amazonaws.com/b/k")
+        #expect(throws: FileProblem.self) {
+            try ObjectStorage(secret: Array("AWS_REGION=lab\nAWS_ACCESS_KEY_ID=K".utf8), named: "s3")
+        }
+    }
+
     @Test func `Another endpoint keeps its host`() async throws {
         let server = Server(refusal(400, "AuthorizationHeaderMalformed", more: "<Region>lab</Region>"))
         try await put(storage("AWS_ENDPOINT_URL=https://minio.example"), through: server)

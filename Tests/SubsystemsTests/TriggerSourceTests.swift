@@ -99,6 +99,19 @@ struct TriggerSourceTests {
         }
     }
 
+    @Test func `DICOMweb is read past short pages, with counts as numbers or strings`() async throws {
+        func page(_ uid: String, _ count: String) -> String {
+            #"[{"0020000D": {"Value": ["\#(uid)"]}, "00201208": {"Value": [\#(count)]}}]"#
+        }
+        let source = DICOMwebSource(url: "http://pacs.invalid", filter: "", settleTime: .zero)
+        let server = Server(page("1.2", "2"), page("..", "1"), page("1.3", #""3""#), "[]")
+        let listing = try await source.list(login: [], through: server)
+        #expect(listing.objects.map { "\($0.name) \($0.version)" } == ["1.2 2", "1.3 3"])
+        for broken in [Server(page("1.2", ""), "[]"), Server(page("1.2", "2"), page("1.2", "2"), "[]")] {
+            await #expect(throws: ListingError.self) { try await source.list(login: [], through: broken) }
+        }
+    }
+
     @Test func `A study that gets an image while it is counted is left for the next listing`() async throws {
         func study(_ id: String, isStable: Bool = true) -> String {
             #"{"ID": "\#(id)", "IsStable": \#(isStable), "LastUpdate": "20261121T090000"}"#

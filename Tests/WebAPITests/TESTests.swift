@@ -24,8 +24,13 @@ struct TESTests {
           {"Deadline": "1h", "cpu_time": "1m", "gpus": "2", "gpu_model": "A100", "VmSize": "hunter2"}}
         """
 
-    private func convert(_ fields: String) throws -> JobSpecification {
-        let conversion = try TESConversion(TESTask(json: Array("{\(Self.executor), \(fields)}".utf8)), key: "key")
+    private func convert(
+        _ fields: String,
+        executors: String = executor,
+        secrets: Set<String> = ["s3"]
+    ) throws -> JobSpecification {
+        let task = try TESTask(json: Array("{\(executors), \(fields)}".utf8))
+        let conversion = try TESConversion(task, key: "key", secretNames: secrets)
         let document = try YAMLDocument.read(Array(conversion.document.utf8))
         do { return try JobSpecificationParser.parse(document, folder: "", now: .epoch) } catch {
             throw APIError(.badRequest, conversion.message(for: error.problems))
@@ -60,6 +65,24 @@ struct TESTests {
         var job = try convert(Self.whole)
         (job.environment, job.privateParts) = ([], job.privateParts.map { _ in "" })
         #expect(!job.document.jsonText.contains("hunter2"))
+    }
+
+    @Test func `Several executors become steps with private environments`() throws {
+        let executors = """
+            "executors": [{"image": "a", "command": ["a"], "ignore_error": true},
+              {"image": "b", "command": ["b"], "env": {"A": "hunter2"}}]
+            """
+        var job = try convert(#""volumes": ["/v"]"#, executors: executors)
+        #expect(job.steps?.map(\.ignoresError) == [true, false])
+        #expect(try shown(job).task(.basic).executors?.map(\.env) == [nil, ["A": "hunter2"]])
+        job.privateParts = [""]
+        #expect(!job.document.jsonText.contains("hunter2"))
+    }
+
+    @Test func `Each bucket gets its own secret, the common one, or none`() throws {
+        let inputs = #""inputs": [{"path": "/a", "url": "s3://lab:scans/a"}, {"path": "/b", "url": "s3://open/b"}]"#
+        #expect(try convert(inputs, secrets: ["s3.lab.scans"]).files.inputs?.map(\.login) == ["s3.lab.scans", nil])
+        #expect(try convert(inputs, secrets: ["s3", "s3.open"]).files.inputs?.map(\.login) == ["s3", "s3.open"])
     }
 
     @Test func `Each view has its fields`() throws {

@@ -45,6 +45,8 @@ struct Endpoint: Sendable {
     let status: HTTPResponseStatus
     /// Whether it needs no credential.
     var isPublic = false
+    /// Whether a token may also come as the password of basic authentication.
+    var takesBasicLogin = false
     var takesIdempotencyKey: Bool
     let answer: @Sendable (Endpoint, APICall) async throws -> Response
 
@@ -202,6 +204,13 @@ extension Endpoint {
         var endpoint = self
         endpoint.isPublic = true
         endpoint.takesIdempotencyKey = false
+        return endpoint
+    }
+
+    /// Returns a copy of the endpoint for callers that cannot set a header, but take a password in their URL.
+    func acceptingBasicLogin() -> Self {
+        var endpoint = self
+        endpoint.takesBasicLogin = true
         return endpoint
     }
 

@@ -71,7 +71,11 @@ package final class WebServer: Sendable {
         let candidates = path.starts(with: ["api", "v1"]) ? Endpoint.all.filter { $0.match(rest) != nil } : []
         let endpoint = candidates.first { $0.verb == request.method }
         var call = APICall(request: request, server: self, query: try queryItems(request.query))
-        if endpoint?.isPublic != true { try await authenticate(&call, as: sessions.credential(of: call)) }
+        if endpoint?.takesBasicLogin == true {
+            try await authenticate(&call, as: sessions.basicOrBearerCredential(of: call))
+        } else if endpoint?.isPublic != true {
+            try await authenticate(&call, as: sessions.credential(of: call))
+        }
         guard !candidates.isEmpty else {
             throw APIError(.notFound, "no such path; \(settings.basePath)api/v1/openapi.json lists them")
         }

@@ -19,7 +19,7 @@ extension JobKey {
                     + "omit it"
             ),
         JobKey("files[].login", "a secret", default: "none").help(
-            "a secret with `USER:PASSWORD` for a URL, or the credentials for S3"
+            "a secret with `USER:PASSWORD` for a URL, or the credentials for S3 unless the bucket is public"
         ),
         JobKey("files[].unpack", "`true` or `false`", default: "`false`")
             .help("unpacks a tar or zip into the folder `to`"),
@@ -120,7 +120,7 @@ extension JobSpecificationParser {
                 reader.report(
                     value.place,
                     "\(path).from",
-                    "storage needs a login; list it in `files` and name its path"
+                    "it cannot come from storage directly; list the object in `files` and name its path"
                 )
             }
         default: reader.report(node.place, path, "expected one of text and from; \(example)")

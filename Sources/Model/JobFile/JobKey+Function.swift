@@ -27,22 +27,28 @@ extension JobKey {
     ]
 
     private static let trigger: [JobKey] = [
-        JobKey("trigger", "one of `folder`, `s3` and `dicom`, and the other keys below", default: "only direct calls")
-            .help("where new files start calls")
-            .functionKey(read: { $0.job.files.trigger = $0.trigger($1) }, write: { $0.files.trigger?.document }),
+        JobKey(
+            "trigger",
+            "one of `folder`, `s3`, `dicom` and `dicomweb`, and the keys below",
+            default: "only direct calls"
+        )
+        .help("where new files start calls")
+        .functionKey(read: { $0.job.files.trigger = $0.trigger($1) }, write: { $0.files.trigger?.document }),
         JobKey("trigger.folder", "a folder of the nodes").help("the files in it and below it"),
         JobKey("trigger.s3", "`s3://BUCKET/PREFIX`").help("the objects below the prefix"),
         JobKey("trigger.dicom", "an http or https URL").help("the finished studies of this Orthanc server"),
+        JobKey("trigger.dicomweb", "an http or https URL").since(11)
+            .help("the studies of this DICOMweb service; a query may select by `StudyDate` and `ModalitiesInStudy`"),
         JobKey("trigger.login", "a secret", default: "none")
-            .help("a secret with the credentials for S3, or with `USER:PASSWORD` for Orthanc"),
+            .help("a secret with the credentials for S3, or with `USER:PASSWORD` for a DICOM server"),
         JobKey("trigger.suffix", "a text, or a list of at most 64", default: "all names")
             .help("only names that end like this count"),
         JobKey("trigger.existing", "`process` or `skip`", default: "`process`")
             .help("what happens to the files that are there when the trigger is created"),
         JobKey("trigger.interval", "duration, `100ms` to `1d`", default: "`10s`")
             .help("the time between two listings when no event arrives"),
-        JobKey("trigger.settle", "duration, at most `1d`", default: "`5s`")
-            .help("how long a file in a folder must be unchanged, unless its writer is known to have finished"),
+        JobKey("trigger.settle", "duration, at most `1d`", default: "`5s`; `1min` for `dicomweb`")
+            .help("how long a file or study must be unchanged, unless its writer is known to have finished"),
         JobKey("trigger.marker", "a file name", default: "none")
             .help("a file in a folder counts only once a file of this name is beside it or in a folder above it"),
     ]
@@ -117,6 +123,7 @@ extension FunctionTrigger {
             case .folder: "folder"
             case .storage: "s3"
             case .dicom: "dicom"
+            case .dicomWeb: "dicomweb"
             }
         return .mapping([
             (kind, .text(source.description)), ("login", login.map(DocumentNode.text)),

@@ -16,7 +16,7 @@ extension JobKey {
                 write: { $0.map { .list($0.map(\.document)) } }
             ),
         JobKey("stageOut[].from", "absolute path in the container")
-            .help("may have wildcards if `prefix` is set; a missing one causes a warning"),
+            .help("may have wildcards and `{a,b}` if `prefix` is set; a missing one causes a warning"),
         JobKey("stageOut[].to", "a path of the node, an http or https URL, or `s3://BUCKET/KEY`").private()
             .help("the name that the file or folder gets; existing files are overwritten"),
         JobKey("stageOut[].prefix", "the beginning of `from`", default: "none")
@@ -55,6 +55,10 @@ extension JobSpecificationParser {
             reader.report(node.place, "\(path).prefix", "write a prefix of \(source) that has no wildcard")
         } else if output.prefix == nil, source.contains(where: "*?".contains) {
             reader.report(node.place, "\(path).prefix", "a path with wildcards needs it; name the folder above them")
+        } else if output.patterns == nil {
+            let message =
+                "its braces and `**` must give at most \(ExtendedGlob.limit) patterns, without . or .. in them"
+            reader.report(from.place, "\(path).from", message + "; write several entries")
         }
         return output
     }

@@ -31,7 +31,7 @@ package struct JobKey: Sendable {
             case .place: JobKey.place
             case .gang: JobKey.gang
             case .failure: JobKey.failure
-            case .flow: JobKey.flow
+            case .flow: JobKey.flow + JobKey.steps
             case .notify: JobKey.notify
             case .service: JobKey.service
             case .function: JobKey.function

@@ -12,6 +12,7 @@ extension JobSpecification {
         .mapping(
             JobKey.writeOrder.map { section in
                 if isWarm, JobSpecificationParser.containerKeys.contains(section.name) { return (section.name, nil) }
+                if steps != nil, JobSpecificationParser.stepKeys.contains(section.name) { return (section.name, nil) }
                 if isMirrored,
                     JobSpecificationParser.keysRefusedWhenMirrored.contains(where: { $0.key == section.name })
                 {

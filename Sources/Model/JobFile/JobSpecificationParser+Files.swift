@@ -106,8 +106,6 @@ extension JobSpecificationParser {
         case .folder, .node: ineffectiveKeys = ["sha256", "login", "unpack", "template", "executable"]
         case .text: ineffectiveKeys = ["sha256", "login", "unpack"]
         case .upload: ineffectiveKeys.append("login")
-        case .storage where mapping["login"] == nil, .storageFolder where mapping["login"] == nil:
-            reader.report(node.place, "\(path).login", Self.storageNeedsLogin)
         case .storageFolder: ineffectiveKeys = ["sha256", "unpack", "template"]
         case .storage, .url: break
         }

@@ -60,6 +60,7 @@ extension JobSpecificationParser {
             )
             if mapping["login"] == nil { reader.report(node.place, "trigger.login", Self.storageNeedsLogin) }
         case .dicom: refuse(mapping, keys: ["settle", "marker", "suffix"], "does not apply to studies")
+        case .dicomWeb: refuse(mapping, keys: ["marker", "suffix"], "does not apply to studies")
         }
         trigger.login = mapping["login"].flatMap { secretName($0, "trigger.login") }
         trigger.suffixes = entries(mapping["suffix"], "trigger.suffix") { $0.shortText($1, $2, limit: 255) } ?? []
@@ -82,30 +83,60 @@ extension JobSpecificationParser {
     }
 
     private mutating func triggerSource(_ mapping: DocumentMapping) -> FunctionTrigger.Source? {
-        switch (mapping["folder"], mapping["s3"], mapping["dicom"]) {
-        case (let node?, nil, nil): return nodePath(node, "trigger.folder").map { .folder(path: $0) }
-        case (nil, let node?, nil):
+        switch (mapping["folder"], mapping["s3"], mapping["dicom"], mapping["dicomweb"]) {
+        case (let node?, nil, nil, nil): return nodePath(node, "trigger.folder").map { .folder(path: $0) }
+        case (nil, let node?, nil, nil):
             guard let text = reader.text(node, path: "trigger.s3") else { return nil }
             if let place = S3Location(text: text.contains("://") ? text : "s3://\(text)") { return .storage(place) }
             reader.report(node.place, "trigger.s3", "write s3://BUCKET/PREFIX; the server's URL belongs in the `login`")
-        case (nil, nil, let node?):
+        case (nil, nil, let node?, nil):
             guard let text = reader.text(node, path: "trigger.dicom") else { return nil }
-            let url = String(text.dropLast(text.reversed().prefix { $0 == "/" }.count))
-            if URLParts(url)?.isHTTP == true, url.utf8.count <= 1024,
-                url.utf8.allSatisfy({ (33..<127).contains($0) && !"@?#".utf8.contains($0) })
-            {
-                return .dicom(url: url)
-            }
+            if let url = Self.serverURL(text) { return .dicom(url: url) }
             // The message does not quote the URL, which may hold a password.
             reader.report(
                 node.place,
                 "trigger.dicom",
                 "write the URL of Orthanc's REST API, such as http://pacs:8042, with a user only in `login`"
             )
+        case (nil, nil, nil, let node?): return dicomWebSource(node)
         default:
-            reader.report(mapping.place, "trigger", "write exactly one of folder, s3 and dicom, as in {folder: /inbox}")
+            reader.report(
+                mapping.place,
+                "trigger",
+                "write exactly one of folder, s3, dicom and dicomweb, as in {folder: /inbox}"
+            )
         }
         return nil
+    }
+
+    private mutating func dicomWebSource(_ node: DocumentNode) -> FunctionTrigger.Source? {
+        guard let text = reader.text(node, path: "trigger.dicomweb") else { return nil }
+        let address = text.prefix { $0 != "?" }
+        let filter = text[address.endIndex...].dropFirst()
+        // The URL is not encrypted, so its query must hold no token and identify no patient.
+        let isFilter = filter.split(separator: "&").allSatisfy { item in
+            ["StudyDate=", "ModalitiesInStudy="].contains { item.hasPrefix($0) }
+                && item.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "=-,".contains($0)) }
+        }
+        if let url = Self.serverURL(String(address)), isFilter, text.utf8.count <= Self.urlLimit {
+            return .dicomWeb(url: url, filter: String(filter))
+        }
+        reader.report(
+            node.place,
+            "trigger.dicomweb",
+            "write the service's URL, such as https://pacs/dicom-web, with a user only in `login`; "
+                + "its query may have only StudyDate and ModalitiesInStudy, as in ?StudyDate=20270101-"
+        )
+        return nil
+    }
+
+    private static let urlLimit = 1024
+
+    /// An http or https URL without its trailing slashes; nil if it has a user, a query or a fragment.
+    private static func serverURL(_ text: String) -> String? {
+        let url = String(text.dropLast(text.reversed().prefix { $0 == "/" }.count))
+        let isPlain = url.utf8.allSatisfy { (33..<127).contains($0) && !"@?#".utf8.contains($0) }
+        return isPlain && URLParts(url)?.isHTTP == true && url.utf8.count <= urlLimit ? url : nil
     }
 
     // MARK: The catalogue

@@ -102,7 +102,7 @@ extension JobSpecificationParser {
     private static let imageKinds = ["ociLayout", "ociArchive", "rootfs", "rootfsArchive", "registry"]
 
     mutating func image(_ root: DocumentMapping) {
-        guard job.hasContainer else { return }
+        guard job.hasContainer, root["steps"] == nil else { return }
         if let image = imageSource(root) { job.image = image }
     }
 
@@ -149,7 +149,7 @@ extension JobSpecificationParser {
     /// Reads the short form of `image`: a registry name or a path.
     ///
     /// A path is a SIF file or an OCI archive if it has such an extension, and otherwise an OCI folder.
-    private mutating func shorthand(_ text: String, at place: SourcePosition) -> JobSpecification.ImageSource? {
+    mutating func shorthand(_ text: String, at place: SourcePosition) -> JobSpecification.ImageSource? {
         let isPath =
             text.hasPrefix("/") || text.hasPrefix("./") || text.hasPrefix("../") || text.hasPrefix("~/") || text == "."
             || (!text.contains("://") && JobSpecification.ImageSource.rootArchive(path: text).isSIF)

@@ -5,15 +5,17 @@ extension JobSpecification {
     /// The texts that are encrypted together with the environment's values.
     ///
     /// These are inline file contents, the query strings of file URLs, the webhook's URL after its host, private extra
-    /// keys, and the input file names of a function call. The setter expects the same number and order of strings that
-    /// the getter returns.
+    /// keys, the environments of steps, and the input file names of a function call. The setter expects the same number
+    /// and order of strings that the getter returns.
     package var privateParts: [String] {
         get {
             // A fast path, because this getter runs whenever a job record is stored.
-            guard hasFiles || notify != nil || givenExtraKeys != nil else { return [] }
+            guard hasFiles || notify != nil || givenExtraKeys != nil || steps != nil else { return [] }
             let fileParts =
                 (files.inputs ?? []).compactMap(\.privatePart) + (files.stageOut ?? []).compactMap(\.privatePart)
-            return fileParts
+            let stepParts: [String] = (steps ?? []).flatMap(\.environment).map(\.value)
+            let parts = fileParts + stepParts
+            return parts
                 + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
                 + privateExtraPaths.compactMap { extraKeys[$0]?.text } + (files.call?.inputs.map(\.name) ?? [])
         }
@@ -28,6 +30,11 @@ extension JobSpecification {
                 updatedFiles.stageOut?[index].privatePart = remainingParts.popFirst()
             }
             files = updatedFiles
+            for (index, step) in (steps ?? []).enumerated() {
+                steps?[index].environment = step.environment.map {
+                    EnvironmentVariable(name: $0.name, value: remainingParts.popFirst() ?? "")
+                }
+            }
             if let url = notify?.url.flatMap(Self.webhookParts) {
                 notify?.url = url.visible + (remainingParts.popFirst() ?? "")
             }
@@ -53,6 +60,8 @@ extension JobSpecification {
             (job.files.inputs ?? []).filter { $0.privatePart != nil }.map(\.target) + job.privateExtraPaths
         }
         guard targets(self) == targets(other), privateParts.count == other.privateParts.count else { return false }
+        let stepVariables = [self, other].map { job in job.steps?.map { $0.environment.map(\.name) } }
+        guard stepVariables[0] == stepVariables[1] else { return false }
         privateParts = other.privateParts
         return true
     }

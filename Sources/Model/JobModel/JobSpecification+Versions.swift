@@ -31,6 +31,8 @@ extension JobSpecification {
 
     /// The lowest state version at which all agents run this job in the same way; at least ``requiredVersion``.
     package var safeVersion: Int {
+        // Version 10 accepted these patterns, but missed some of their files.
+        if files.stageOut?.contains(where: { $0.patterns != [$0.path] }) == true { return max(11, requiredVersion) }
         if image.isSIF { return max(10, requiredVersion) }
         // Version 9 accepted a wildcard pattern among the output paths, but took it literally and so stored no files.
         if let output = files.output, output.requiredPaths != nil || output.paths.contains(where: JobOutput.isPattern) {
@@ -48,6 +50,8 @@ extension JobSpecification {
         if resources.licences != nil { return 11 }
         if checkpoint.onConflict != nil { return 11 }
         if hasBareDeadline { return 11 }
+        if steps != nil { return JobStep.stateVersion }
+        if files.readsPublicBucket || files.trigger?.isDICOMweb == true { return 11 }
         if constraints.excludedNodes != nil { return 11 }
         if nestsContainers { return 11 }
         if service?.readiness?.headers != nil || service?.liveness?.headers != nil { return 11 }

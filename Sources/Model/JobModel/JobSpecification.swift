@@ -47,6 +47,10 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var labels: [Label]
     @BoxedOptional package var array: TaskArray?
     @BoxedOptional package var schedule: Schedule?
+    /// The programs that run in sequence; ``image`` and ``command`` are those of the current one.
+    ///
+    /// Stored since state format 11.
+    package var steps: [JobStep]?
     /// The job's dependencies; nil rather than empty.
     package var after: [Dependency]?
     /// What happens if a dependency can no longer be met; nil cancels the job.
@@ -95,7 +99,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenSpread = "spread"
         case givenScheduling = "terms"
         case array, schedule, after, ifNever, notify, service, function, gang
-        case datasets, allowedSites, estimate
+        case datasets, allowedSites, estimate, steps
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"
@@ -296,13 +300,14 @@ extension JobSpecification {
 extension JobSpecification {
     /// The paths that must exist on the job's node: its mounts, and its image unless that is uploaded or pulled.
     package var pathsOnNode: [String] {
-        let image: [String] =
+        let imagePaths = images.flatMap { image -> [String] in
             switch image {
             case _ where files.imageDigest != nil || runsOnNodeFiles: []
             case .rootFolder(let path), .rootArchive(let path), .ociFolder(let path, _), .ociArchive(let path, _):
                 [path]
             case .registry: []
             }
-        return image + mounts.map(\.source)
+        }
+        return imagePaths + mounts.map(\.source)
     }
 }

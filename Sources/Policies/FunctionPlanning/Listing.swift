@@ -46,6 +46,8 @@ package struct Listing: Sendable {
             }
             switch handled.verdict(on: object) {
             case .handled: break
+            // The time of a DICOMweb study only says when the listing node first saw it.
+            case .touched where trigger.isDICOMweb: break
             case .touched: skipped.add(object.name, because: .sameVersion)
             case .forgotten:
                 let isExisting = trigger.existing == .skip && object.arrived <= since

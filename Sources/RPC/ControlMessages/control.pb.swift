@@ -3244,11 +3244,44 @@ package nonisolated struct WireJobShowReply: @unchecked Sendable {
   /// Clears the value of `used`. Subsequent reads from it will return its default value.
   package mutating func clearUsed() {_uniqueStorage()._used = nil}
 
+  /// of a job with `steps`: those that have begun in its current attempt
+  package var steps: [WireJobStepRun] {
+    get {_storage._steps}
+    set {_uniqueStorage()._steps = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+package nonisolated struct WireJobStepRun: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// see LogLine
+  package var firstIncarnation: UInt32 = 0
+
+  package var beganUnixSeconds: Double = 0
+
+  /// absent in the last entry, for which there is `exit_reason`
+  package var exitCode: Int32 {
+    get {_exitCode ?? 0}
+    set {_exitCode = newValue}
+  }
+  /// Returns true if `exitCode` has been explicitly set.
+  package var hasExitCode: Bool {self._exitCode != nil}
+  /// Clears the value of `exitCode`. Subsequent reads from it will return its default value.
+  package mutating func clearExitCode() {self._exitCode = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _exitCode: Int32? = nil
 }
 
 /// What an ended job has used; for an array or a job on several nodes, its largest task or member. 0 means unknown.
@@ -9717,7 +9750,7 @@ nonisolated extension WireJobShowRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobShowReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0\u{4}\u{a}exit_reason\0\u{2}\u{15}members\0\u{2}m\u{1}used\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0\u{4}\u{a}exit_reason\0\u{2}\u{15}members\0\u{2}m\u{1}used\0\u{2}\u{f}steps\0")
 
   fileprivate class _StorageClass {
     var _members: [WireJobSummary] = []
@@ -9737,6 +9770,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _ageSeconds: Double = 0
     var _migration: WireJobMigration? = nil
     var _used: WireJobEfficiency? = nil
+    var _steps: [WireJobStepRun] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -9764,6 +9798,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       _ageSeconds = source._ageSeconds
       _migration = source._migration
       _used = source._used
+      _steps = source._steps
     }
   }
 
@@ -9799,6 +9834,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 80: try { try decoder.decodeSingularMessageField(value: &_storage._exitReason) }()
         case 101: try { try decoder.decodeRepeatedMessageField(value: &_storage._members) }()
         case 210: try { try decoder.decodeSingularMessageField(value: &_storage._used) }()
+        case 225: try { try decoder.decodeRepeatedMessageField(value: &_storage._steps) }()
         default: break
         }
       }
@@ -9862,6 +9898,9 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       try { if let v = _storage._used {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 210)
       } }()
+      if !_storage._steps.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._steps, fieldNumber: 225)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -9888,10 +9927,55 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._ageSeconds != rhs_storage._ageSeconds {return false}
         if _storage._migration != rhs_storage._migration {return false}
         if _storage._used != rhs_storage._used {return false}
+        if _storage._steps != rhs_storage._steps {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireJobStepRun: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".JobStepRun"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}first_incarnation\0\u{3}began_unix_seconds\0\u{3}exit_code\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.firstIncarnation) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self.beganUnixSeconds) }()
+      case 3: try { try decoder.decodeSingularInt32Field(value: &self._exitCode) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.firstIncarnation != 0 {
+      try visitor.visitSingularUInt32Field(value: self.firstIncarnation, fieldNumber: 1)
+    }
+    if self.beganUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.beganUnixSeconds, fieldNumber: 2)
+    }
+    try { if let v = self._exitCode {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 3)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireJobStepRun, rhs: WireJobStepRun) -> Bool {
+    if lhs.firstIncarnation != rhs.firstIncarnation {return false}
+    if lhs.beganUnixSeconds != rhs.beganUnixSeconds {return false}
+    if lhs._exitCode != rhs._exitCode {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

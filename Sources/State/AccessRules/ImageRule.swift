@@ -105,6 +105,15 @@ extension AccessPolicy {
         )
     }
 
+    /// Throws unless the rules allow the image of each step of a job.
+    package func checkImages(of job: JobSpecification) throws(AccessDenial) {
+        var step = job
+        for image in job.images {
+            step.image = image
+            _ = try imageRule(for: step)
+        }
+    }
+
     mutating func set(_ rule: ImageRule) throws(Refusal) -> String {
         try rule.check()
         let others = imageRules.filter { $0.scope != rule.scope }

@@ -131,7 +131,7 @@ extension AccessPolicy {
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> UnixUser? {
         guard isEnforced(.paths) || job.runsOnNodeFiles else { return nil }
         // With any transport except `docker://`, skopeo reads the node's files or image stores as root.
-        if case .registry(let reference) = job.image, !reference.hasPrefix("docker://"), job.hasContainer {
+        for case .registry(let reference) in job.images where !reference.hasPrefix("docker://") && job.hasContainer {
             throw AccessDenial(
                 "The image \(reference) would be read as root, which needs the admin role.",
                 remedy:

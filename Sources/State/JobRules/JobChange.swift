@@ -165,6 +165,7 @@ extension JobChange {
         record.node = node
         record.notBefore = nil
         clampTimeLimitToNotAfter()
+        rewindSteps()
         nextIncarnation()
     }
 
@@ -179,6 +180,8 @@ extension JobChange {
         record.iterationBase = record.resumption == nil ? record.ledger.total : record.iterationBase
         if let resumption = record.resumption {
             enter(.restoring, "Is being restored from checkpoint \(resumption.generation).")
+        } else if let steps = record.specification.steps {
+            beginStep(of: steps)
         } else if record.totalIterations > 1 {
             enter(.starting, "Iteration \(record.completedIterations + 1) of \(record.totalIterations) is starting.")
         } else {
@@ -289,14 +292,16 @@ extension JobChange {
                 mirroredJobFailed(exit, ran: ran, cause: cause)
             } else if let event = stoppedAtTimeLimit(exit) {
                 finish(event)
+            } else if record.continuesWithNextStep(after: exit) {
+                advanceStep(after: exit)
             } else if exit.isSuccess, let keptOutput, record.role.returnsResult {
                 // A function call is retried, because a result that cannot be stored is lost.
                 retry(exit, ran: ran, because: keptOutput)
-            } else if exit.isSuccess, let keptOutput {
+            } else if record.succeeds(with: exit), let keptOutput {
                 // The job is not retried, since its work is done. It fails, because its dependents would not find its
                 // result.
                 finish(.outputNotStored(keptOutput))
-            } else if exit.isSuccess {
+            } else if record.succeeds(with: exit) {
                 succeeded(ran: ran ?? .zero, consumed: record.ledger.total - base, vcpus: vcpus)
             } else if let event = timeOut(exit) {
                 finish(event)
@@ -350,9 +355,9 @@ extension JobChange {
         var diagnosis = ExitDiagnosis(exit, of: record)
         if let cause { diagnosis.sentence = cause }
         // A failed start is normally repeated for minutes without using a retry. A function call uses a retry instead,
-        // so that it does not delay the calls for other input files.
+        // so that it does not delay the calls for other input files. So does a step, since all earlier steps run again.
         if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, !record.role.returnsResult,
-            !record.specification.execution.isExternallyManaged
+            !record.specification.execution.isExternallyManaged, record.stepIndex == 0
         {
             return waitToStartAgain(diagnosis.sentence)
         }

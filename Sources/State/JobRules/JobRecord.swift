@@ -84,8 +84,12 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// Stored since state format 11.
     @BoxedOptional package internal(set) var memoryShortage: MemoryShortage?
 
-    /// The number of iterations that an iterative job has completed.
+    /// The number of iterations that an iterative job has completed, or the number of completed steps.
     package internal(set) var completedIterations = 0
+    /// The steps that have begun in the current attempt.
+    ///
+    /// Stored since state format 11.
+    package internal(set) var stepRuns: [StepRun]?
     /// The newest measured iterations, oldest first; at most `JobRecord.measuredIterationLimit`.
     package internal(set) var measuredIterations: [IterationMeasurement] = []
     /// The CPU time at the start of the current iteration, to which a failed iteration is rolled back.

@@ -90,6 +90,14 @@ extension FileService {
         _ progress: Progress
     ) async throws -> LocalInput {
         let login = if let name = trigger.login { try await secret(name, of: job) } else { [UInt8]?.none }
+        if case .dicomWeb(let url, _) = trigger.source {
+            let input = LocalInput(name: name + ".tar", path: "\(folder)/\(stableHash(name))")
+            var request = HTTPRequest("GET", "\(url)/studies/\(percentEncoded(name))")
+            request.login = login.map(Self.credentials)
+            let download = StudyDownload(store: store, http: await http(for: job))
+            try await retries.run { try await download.fetch(request, to: input.path, for: job.submitter, progress) }
+            return input
+        }
         var request = HTTPRequest("GET", "\(trigger.source)/studies/\(percentEncoded(name))/archive")
         var fileName = name
         if case .storage(let place) = trigger.source {
@@ -245,9 +253,13 @@ extension FileService {
     func cleanUpCalls() async {
         guard let nodeFiles else { return }
         await nodeFiles.keptOutputs.expireResults(now: now())
-        for call in ((try? FileSystem.list(nodeFiles.callsFolder)) ?? []).map(JobID.init(rawValue:))
-        where await replica.state.job(call)?.needsSecretsAndFiles(on: node) != true {
-            await nodeFiles.discardInputs(of: call)
+        for folder in [nodeFiles.callsFolder, nodeFiles.stepsFolder] {
+            for job in ((try? FileSystem.list(folder)) ?? []).map(JobID.init(rawValue:))
+            where await replica.state.job(job)?.needsSecretsAndFiles(on: node) != true {
+                await onThread {
+                    bestEffort("delete staged inputs", of: job) { try FileSystem.removeAll("\(folder)/\(job)") }
+                }
+            }
         }
     }
 }

@@ -119,6 +119,8 @@ extension FileService {
         _ notFound: ContainerError
     ) async throws -> PreparedImage {
         guard let images = nodeFiles?.images, await replica.state.mayUse(.peerImages) else { throw notFound }
+        // Another node may offer the image of another step, which only a pin would reveal.
+        guard job.specification.steps == nil || pinned != nil else { throw notFound }
         // A cluster member unpacks as root, so it never takes an image from a user-owned node.
         let isUserOwned = await replica.isView
         let peers = await nearestPeers(for: job).filter { isUserOwned || $0.record.owner == nil }
@@ -188,7 +190,7 @@ extension FileService {
         let hasNoPrivateData =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.nonDefaultCapabilities.isEmpty
             && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess
-        return hasNoPrivateData && job.volumes.isEmpty && !job.usesDatasets
+        return hasNoPrivateData && job.volumes.isEmpty && !job.usesDatasets && job.steps == nil
             || UnschedulableReason.constraint(of: job, on: other) == nil
                 && !UnschedulableReason.isRefused(job, by: other)
     }

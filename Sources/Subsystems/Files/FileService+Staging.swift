@@ -49,8 +49,8 @@ extension FileService {
     func expanded(_ input: InputFile, of job: JobRecord) async throws -> [InputFile] {
         guard case .storageFolder(let place) = input.source else { return [input] }
         return try await providing(input.target, to: job) { _ in
-            let login = input.login ?? ""
-            var listing = try await BucketListing(of: place, secret: secret(login, of: job), named: login)
+            let login = if let name = input.login { try await secret(name, of: job) } else { [UInt8]() }
+            var listing = try BucketListing(of: place, secret: login, named: input.login ?? "")
             var inputs: [InputFile] = []
             while let page = try await listing.next(through: http(for: job)) {
                 inputs += try page.map { try input.entry(named: $0?.name, in: place) }
@@ -100,7 +100,8 @@ extension FileService {
         let logins =
             names.isEmpty ? [:] : try await retryingDuringElections { try await secrets.secrets(names, of: job) }
         var report = StagingReport()
-        for match in matches {
+        // The plan has further entries if the job was cancelled after its files were collected for its next step.
+        for match in matches where match.entry < outputs.count {
             try Task.checkCancellation()
             let output = outputs[match.entry]
             do {

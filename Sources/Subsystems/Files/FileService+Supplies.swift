@@ -72,11 +72,13 @@ extension FileService: JobSupplier {
             let place = bucket.appending(job.outputSubfolders.joined(separator: "/"))
             try await probe(place, for: job, secret: values[name] ?? [], named: name)
         }
-        try await probeStageOut(of: job)
+        if job.stepIndex == 0 { try await probeStageOut(of: job) }
         var files: [ContainerFile] = []
         if job.call != nil { (files, environment) = try await supplies(ofCall: job, environment: environment) }
         let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
-        for input in try await inputs(of: job, where: { _ in true }) {
+        // Later steps get the other inputs from the step before them.
+        let isFirstStep = job.stepIndex == 0
+        for input in try await inputs(of: job, where: { isFirstStep || $0.isFixed || $0.source == .folder }) {
             for entry in try await expanded(input, of: job) { files.append(try await file(entry, of: job, variables)) }
         }
         return (files + secretFiles, environment)

@@ -19,13 +19,16 @@ struct ObjectStorage: Sendable {
         "TooManyRequestsException", "RequestLimitExceeded", "BandwidthLimitExceeded",
     ]
 
-    private let key: AWSKey
+    /// Nil for a public bucket, whose requests are not signed.
+    private let key: AWSKey?
     private let region: String
     private let endpoint: String
     /// The response that named the bucket's real region, saved so that later requests go there directly.
     private let redirection = Shared<HTTPResponse?>(nil)
 
     /// Parses a secret with `NAME=value` lines that use the environment variable names of the AWS CLI.
+    ///
+    /// An empty `name` stands for no secret, and so for a public bucket of AWS.
     init(secret: [UInt8], named name: String) throws {
         var values: [String: String] = [:]
         for line in ((try? TextDecoder.read(secret)) ?? "").split(separator: "\n") {
@@ -33,30 +36,38 @@ struct ObjectStorage: Sendable {
             let fields = parts.map { String($0.filter { !$0.isWhitespace && !"\"'".contains($0) }) }
             if fields.count == 2 { values[fields[0].uppercased()] = fields[1] }
         }
-        region = values["AWS_REGION"] ?? values["AWS_DEFAULT_REGION"] ?? values["REGION"] ?? "us-east-1"
+        let givenRegion = values["AWS_REGION"] ?? values["AWS_DEFAULT_REGION"] ?? values["REGION"]
+        region = givenRegion ?? "us-east-1"
         let address = values["AWS_ENDPOINT_URL_S3"] ?? values["AWS_ENDPOINT_URL"] ?? values["ENDPOINT_URL"]
-        guard let key = AWSKey(variables: values), isLabel(region.lowercased()),
+        let key = AWSKey(variables: values)
+        // An incomplete or misspelt key is an error.
+        let mentionsKey = values.keys.contains { $0.contains("KEY") }
+        let isPublic = name.isEmpty || !mentionsKey && (address ?? givenRegion) != nil
+        guard key != nil || isPublic, isLabel(region.lowercased()),
             let endpoint = baseURL(address ?? Self.awsEndpoint(of: region))
         else {
             throw FileProblem(
                 "the secret '\(name)' needs the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., and may have "
-                    + "AWS_REGION=... and AWS_ENDPOINT_URL=https://...; store it again with `godwit secret set \(name)`"
+                    + "AWS_REGION=... and AWS_ENDPOINT_URL=https://..., which alone suffice for a public bucket; "
+                    + "store it again with `godwit secret set \(name)`"
             )
         }
         self.key = key
         self.endpoint = endpoint
     }
 
-    /// Builds a signed request.
+    /// Builds a request, and signs it if there is a key.
     ///
     /// `query` must be sorted and escaped, because libcurl before 8.3 signs it unchanged.
     func request(_ method: String, _ place: S3Location, query: String = "") -> HTTPRequest {
         let path = "\(place.bucket)/\(place.key)".utf8.split(separator: UInt8(ascii: "/"))
             .map { percentEncoded(String(decoding: $0, as: UTF8.self)) }.joined(separator: "/")
         var request = HTTPRequest(method, "\(endpoint)/\(path)\(query.isEmpty ? "" : "?")\(query)")
-        request.headers["x-amz-content-sha256"] = "UNSIGNED-PAYLOAD"
-        request.headers["x-amz-security-token"] = key.sessionToken
-        request.signature = .init(scope: "\(region):s3", key: key.id, secret: key.secret)
+        if let key {
+            request.headers["x-amz-content-sha256"] = "UNSIGNED-PAYLOAD"
+            request.headers["x-amz-security-token"] = key.sessionToken
+            request.signature = .init(scope: "\(region):s3", key: key.id, secret: key.secret)
+        }
         return redirection.value.withLock { $0 }.flatMap { Self.redirect(request, after: $0) } ?? request
     }
 
@@ -68,8 +79,9 @@ struct ObjectStorage: Sendable {
     ///
     /// Only AWS's own endpoints change with the region. A response can never redirect to an arbitrary host.
     static func redirect(_ request: HTTPRequest, after response: HTTPResponse) -> HTTPRequest? {
-        guard [301, 302, 307, 400].contains(response.status),
-            let oldRegion = request.signature?.scope.split(separator: ":").first,
+        let hostRegion = URLParts(request.url)?.authority.split(separator: ".").dropFirst().first
+        guard [301, 302, 307, 400].contains(response.status), request.login == nil,
+            let oldRegion = request.signature?.scope.split(separator: ":").first ?? hostRegion,
             let region = response.headers["x-amz-bucket-region"] ?? response.element("Region"), region != oldRegion,
             isLabel(region.lowercased())
         else { return nil }
@@ -79,7 +91,7 @@ struct ObjectStorage: Sendable {
         where request.url.hasPrefix(endpoint + "/") {
             redirected.url = awsEndpoint(of: region) + request.url.dropFirst(endpoint.count)
         }
-        return redirected
+        return request.signature == nil && redirected.url == request.url ? nil : redirected
     }
 
     /// Sends a request with retries; `make` is called for each attempt, since a body can be read only once.

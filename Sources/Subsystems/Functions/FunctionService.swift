@@ -37,7 +37,7 @@ package actor FunctionService: Service {
     }
 
     /// How many already existing files a new trigger remembers individually, all in one Raft log entry.
-    private static let skippedLimit = 10_000
+    package static let skippedLimit = 10_000
 
     private let dependencies: FunctionDependencies
     private let hub: ChangeHub

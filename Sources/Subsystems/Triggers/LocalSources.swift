@@ -7,12 +7,13 @@ import LinuxSystem
 import Synchronization
 import Waiting
 
-/// Lists and watches trigger sources (folders, buckets and Orthanc servers) from this node.
+/// Lists and watches trigger sources (folders, buckets and DICOM servers) from this node.
 final class LocalSources: Sendable {
     private enum Source {
         case folder(FolderSource)
         case storage(S3Location)
         case orthanc(OrthancSource)
+        case dicomWeb(DICOMwebSource)
     }
 
     private struct Entry {
@@ -57,6 +58,7 @@ final class LocalSources: Sendable {
                     BucketListing(of: place, secret: login, named: request.trigger.login ?? ""),
                     through: http
                 )
+            case .dicomWeb(let server): try await server.list(login: login, through: http)
             case .orthanc(let server): try await server.list(login: login, through: http)
             }
         }
@@ -105,6 +107,8 @@ final class LocalSources: Sendable {
                 case .folder(let path): .folder(FolderSource(path, of: request.trigger))
                 case .storage(let place): .storage(place)
                 case .dicom(let url): .orthanc(OrthancSource(url: url))
+                case .dicomWeb(let url, let filter):
+                    .dicomWeb(DICOMwebSource(url: url, filter: filter, settleTime: request.trigger.settleTime))
                 }
             entries[request.function] = Entry(trigger: request.trigger, source: source)
             return source

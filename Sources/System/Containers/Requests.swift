@@ -84,6 +84,8 @@ package struct StartRequest: Sendable {
     package var setup = ContainerSetup()
     /// The job specification's keys that have no dedicated field, by key path.
     package var extraKeys: [String: ExtraKey] = [:]
+    /// Whether the container runs one of several steps, for which a missing program is an exit with code 127.
+    var isStep = false
     package var devices: [ContainerDevice]
     /// The container's own network; nil means the node's.
     package var network: ContainerNetwork?
@@ -135,6 +137,7 @@ package struct StartRequest: Sendable {
         killOrder = OOMPriority(specification, memoryLimit: memoryLimit)
         setup = specification.container
         extraKeys = specification.extraKeys
+        isStep = specification.steps != nil
         self.devices = devices
     }
 }

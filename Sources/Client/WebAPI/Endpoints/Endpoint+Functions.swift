@@ -47,7 +47,7 @@ extension Endpoint {
                 // An event only makes the cluster scan the function's input location, so its body is discarded.
                 try await call.forEachChunk(limit: 16 << 20) { _ in }
                 return try .json(await call.agent.call(.functionNotify, request))
-            },
+            }.acceptingBasicLogin(),
         ] + calls
             + actions.map { action, summary in
                 Endpoint(.POST, function + "/" + action, .functionChange, summary, fields: ["calls"]) {

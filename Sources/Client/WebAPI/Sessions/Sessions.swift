@@ -121,7 +121,7 @@ actor Sessions {
 
     /// Like `credential(of:)`, but also accepts a token as the password of HTTP basic authentication.
     ///
-    /// Some clients of the GA4GH Task Execution Service (TES) API support no other scheme.
+    /// Some clients of the GA4GH Task Execution Service (TES) API, and Ceph's notifications, support no other scheme.
     func basicOrBearerCredential(of call: APICall) throws -> Credential {
         guard let header = call.request.headers.first(name: "authorization"), header.lowercased().hasPrefix("basic ")
         else { return try credential(of: call) }

@@ -26,6 +26,11 @@ struct TESCall {
     /// A page ends early once this many jobs have been examined or this many bytes written.
     private static let pageLimits = (jobs: 2048, bytes: 8 << 20)
     private static let outputTailBytes = 10 << 10
+    private static let outputTailLines: UInt32 = 200
+    /// The age up to which the full view of a task with several executors waits for the task's end.
+    ///
+    /// GA4GH's conformance suite expects the executors' logs right after the submission, and does not ask again.
+    private static let newTaskSeconds = 5.0
     /// How long a request is retried, for example during an election.
     ///
     /// Workflow engines abort after one failed request.
@@ -48,7 +53,7 @@ struct TESCall {
         case .legacyServiceInfo: return JSON.object(["name": "Godwit", "doc": "", "storage": Self.storage]).text
         case .list: return try await list(TESQuery(call.query))
         case .create: return try await TESTask(id: create()).json
-        case .show: return try await json(of: requireJob(parts[1]), TESQuery(call.query).view)
+        case .show: return try await show(parts[1], TESQuery(call.query).view)
         case .cancel:
             try await cancel(requireJob(String(parts[1].dropLast(":cancel".count))))
             return "{}"
@@ -86,7 +91,12 @@ struct TESCall {
     }
 
     private func submit(_ task: TESTask, key: String) async throws -> String {
-        let conversion = try TESConversion(task, key: key)
+        let urls = (task.inputs ?? []).compactMap(\.url) + (task.outputs ?? []).map(\.url)
+        var secretNames = Set<String>()
+        if urls.contains(where: { $0.hasPrefix("s3://") }) {
+            secretNames = Set(try await callWithRetries(.secretList, WireSecretListRequest()).secrets.map(\.name))
+        }
+        let conversion = try TESConversion(task, key: key, secretNames: secretNames)
         var request = WireJobSubmitRequest()
         request.idempotencyKey = key
         request.refuseMissing = true
@@ -133,6 +143,17 @@ struct TESCall {
 
     // MARK: Views
 
+    private func show(_ id: String, _ view: TESJob.View) async throws -> String {
+        var job = try await requireJob(id)
+        let age = max(0, Date.now.timeIntervalSince(job.submissionTime))
+        let end = ContinuousClock.now + .seconds(Self.newTaskSeconds - age)
+        while view == .full, job.hasSeveralExecutors, !job.hasEnded, ContinuousClock.now < end {
+            try await Task.sleep(for: .milliseconds(200))
+            job = try await requireJob(id)
+        }
+        return try await json(of: job, view)
+    }
+
     private func list(_ query: TESQuery) async throws -> String {
         var search = query.search
         var tasks = [JSON]()
@@ -168,30 +189,37 @@ struct TESCall {
 
     private func json(of job: TESJob, _ view: TESJob.View) async throws -> String {
         var task = job.task(view)
-        if view == .full, var log = task.logs?.first?.logs.first {
-            log.stdout = await tail(of: job, isStandardError: false)
-            // If standard output could not be read, the node is unreachable.
-            if log.stdout != nil { log.stderr = await tail(of: job, isStandardError: true) }
-            task.logs?[0].logs = [log]
+        // If standard output cannot be read, the node is unreachable.
+        if view == .full, let count = task.logs?.first?.logs.count, count > 0,
+            let output = await tails(of: job, count: count, isStandardError: false)
+        {
+            let errors = await tails(of: job, count: count, isStandardError: true)
+            for index in 0..<count {
+                task.logs?[0].logs[index].stdout = output[index]
+                task.logs?[0].logs[index].stderr = errors?[index]
+            }
         }
         return try (route.isLegacy ? task.legacy : task).json
     }
 
-    /// The end of a job's output, or nil if it cannot be read, so that the task's state is still returned.
-    private func tail(of job: TESJob, isStandardError: Bool) async -> String? {
+    /// The end of each executor's output, or nil if it cannot be read, so that the task's state is still returned.
+    private func tails(of job: TESJob, count: Int, isStandardError: Bool) async -> [String]? {
         var request = WireJobLogsRequest()
-        var bytes = [UInt8]()
+        var tails = [[UInt8]](repeating: [], count: count)
         request.job.nameOrID = job.id
-        request.tailLines = 200
+        request.tailLines = Self.outputTailLines * UInt32(count)
         request.noStdout = isStandardError
         request.noStderr = !isStandardError
         do {
             try await call.agent.forEach(.jobLogs, request) { reply in
-                for line in reply.lines { bytes += [UInt8](line.text) + (line.isPartial ? [] : [UInt8(ascii: "\n")]) }
-                bytes = bytes.suffix(Self.outputTailBytes)
+                for line in reply.lines {
+                    guard let index = job.executor(ofIncarnation: line.incarnation), index < count else { continue }
+                    tails[index] += [UInt8](line.text) + (line.isPartial ? [] : [UInt8(ascii: "\n")])
+                }
+                tails = tails.map { Array($0.suffix(Self.outputTailBytes)) }
             }
         } catch { return nil }
-        return String(decoding: bytes, as: UTF8.self)
+        return tails.map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Calls a method and retries transient failures, which is safe for every call that this API makes.

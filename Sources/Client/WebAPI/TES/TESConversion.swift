@@ -25,9 +25,12 @@ struct TESConversion {
 
     /// The annotation prefix that marks a job as a TES task.
     static let annotationPrefix = "tes:"
+    private static let defaultS3Secret = "s3"
 
     private var task: TESTask
-    private let executor: TESTask.Executor
+    private let executors: [TESTask.Executor]
+    private let nextflow: NextflowTask?
+    private let secretNames: Set<String>
     private var parameters: [Parameter: String] = [:]
     private var keys: [String: JSON] = [:]
     /// The task's field for each key of the job file.
@@ -36,17 +39,16 @@ struct TESConversion {
     var document: String { JSON.object(keys).text }
 
     /// Converts a task; a hash of the idempotency key `key` is appended to the job's name to make it unique.
-    init(_ task: TESTask, key: String) throws {
-        guard let executor = task.executors?.first, task.executors?.count == 1 else {
-            let count = task.executors?.count ?? 0
-            let remedy = count == 0 ? "add one" : "send a task for each, or join their commands in one script"
-            throw APIError(
-                .badRequest,
-                "executors: a task must have exactly one executor, and this has \(count); \(remedy)"
-            )
+    ///
+    /// `secretNames` are the user's secrets, among which each bucket finds its credentials.
+    init(_ task: TESTask, key: String, secretNames: Set<String>) throws {
+        executors = task.executors ?? []
+        guard (1...JobStep.limit).contains(executors.count) else {
+            throw APIError(.badRequest, "executors: there are \(executors.count); write 1 to \(JobStep.limit)")
         }
+        nextflow = NextflowTask(task)
+        self.secretNames = secretNames
         self.task = task
-        self.executor = executor
         self.task.id = nil
         self.task.state = nil
         self.task.logs = nil
@@ -54,7 +56,7 @@ struct TESConversion {
         keys["name"] =
             "\(Self.jobNamePrefix(for: task.name ?? "task"))-\(String(stableHash(key), radix: 36).suffix(10))"
         try readParameters()
-        try convertExecutor()
+        try convertExecutors()
         try convertResources()
         try convertInputs()
         try convertOutputs()
@@ -82,7 +84,7 @@ struct TESConversion {
     private var publicTask: TESTask {
         func redacted(_ url: String) -> String { Self.isHTTP(url) ? String(url.prefix { $0 != "?" }) : url }
         var result = task
-        result.executors?[0].env = nil
+        for index in executors.indices { result.executors?[index].env = nil }
         result.tags = task.tags?.mapValues { $0 ?? "" }
         for (index, input) in (task.inputs ?? []).enumerated() {
             result.inputs?[index].content = nil
@@ -97,7 +99,7 @@ struct TESConversion {
         fields[key] = field
     }
 
-    // MARK: Executor and resources
+    // MARK: Executors and resources
 
     private mutating func readParameters() throws {
         var unknown: [String] = []
@@ -118,19 +120,29 @@ struct TESConversion {
         task.logs = [TESTask.Log(systemLogs: ["Unsupported backend parameters are ignored: \(names)."])]
     }
 
-    private mutating func convertExecutor() throws {
-        guard !executor.command.isEmpty else {
-            throw APIError(.badRequest, "executors[0].command: it is empty; name the program and its arguments")
+    /// Converts a single executor to the job's own keys, and several to `steps`.
+    private mutating func convertExecutors() throws {
+        var steps: [[String: JSON]] = []
+        for (index, executor) in executors.enumerated() {
+            let field = "executors[\(index)]"
+            guard !executor.command.isEmpty else {
+                throw APIError(.badRequest, "\(field).command: it is empty; name the program and its arguments")
+            }
+            var step: [String: JSON] = ["image": .string(executor.image)]
+            step["command"] = .array(executor.command.map(JSON.string))
+            step["env"] = executor.env.map { .object($0.mapValues(JSON.string)) }
+            let paths = [
+                "workingDirectory": executor.workdir, "stdin": executor.stdin, "stdout": executor.stdout,
+                "stderr": executor.stderr,
+            ]
+            for (key, path) in paths where path != "" { step[key] = path.map(JSON.string) }
+            let prefix = executors.count == 1 ? "" : "steps[\(index)]."
+            for key in step.keys { fields[prefix + key] = "\(field).\(key == "workingDirectory" ? "workdir" : key)" }
+            if executors.count > 1, executor.ignoreError == true { step["ignoreError"] = .yes }
+            steps.append(step)
         }
-        set("image", .string(executor.image), from: "executors[0].image")
-        set("command", .array(executor.command.map(JSON.string)), from: "executors[0].command")
-        set("env", executor.env.map { .object($0.mapValues(JSON.string)) }, from: "executors[0].env")
-        for (key, field, path) in [
-            ("workingDirectory", "workdir", executor.workdir), ("stdin", "stdin", executor.stdin),
-            ("stdout", "stdout", executor.stdout), ("stderr", "stderr", executor.stderr),
-        ] where path != "" {
-            set(key, path.map(JSON.string), from: "executors[0].\(field)")
-        }
+        guard steps.count > 1 else { return keys.merge(steps[0]) { $1 } }
+        set("steps", .array(steps.map(JSON.object)), from: "executors")
     }
 
     /// Converts the resources.
@@ -216,15 +228,19 @@ struct TESConversion {
         set("files", .array(entries.map { .object($0.keys.merging(["to": .string($0.path)]) { $1 }) }), from: "inputs")
     }
 
-    /// The volumes, the working directory, and the folders in which outputs and streams are written.
+    /// The volumes, the working directories, and the folders in which outputs and streams are written.
     private var writableFolders: [(path: String, field: String)] {
-        let writtenPaths = (task.outputs ?? []).map(\.path) + [executor.stdout, executor.stderr].compactMap(\.self)
-        let parents = writtenPaths.map { path in
-            "/" + path.split(separator: "/").dropLast().prefix { !JobOutput.isPattern($0) }.joined(separator: "/")
+        func parent(of path: String, hasBraces: Bool = false) -> String {
+            let names = path.split(separator: "/").dropLast()
+            return "/"
+                + names.prefix { !JobOutput.isPattern($0) && !(hasBraces && $0.contains("{")) }.joined(separator: "/")
         }
+        let streams = executors.flatMap { [$0.stdout, $0.stderr] }.compactMap(\.self)
+        let outputFolders = (task.outputs ?? []).map { parent(of: $0.path, hasBraces: $0.pathPrefix != nil) }
+        let parents = outputFolders.filter { nextflow?.creates($0) != true } + streams.map { parent(of: $0) }
         // Skip devices such as /dev/null. Normalize paths, so that an invalid one is reported only for the field that
         // contains it.
-        let impliedFolders = ([executor.workdir ?? "/"] + parents).map { absolute($0, from: "/") }.filter {
+        let impliedFolders = (executors.compactMap(\.workdir) + parents).map { absolute($0, from: "/") }.filter {
             !($0 + "/").hasPrefix("/dev/")
         }
         return (task.volumes ?? []).map { ($0, "volumes") } + impliedFolders.map { ($0, "workdir or outputs") }
@@ -232,11 +248,12 @@ struct TESConversion {
 
     private mutating func convertOutputs() throws {
         var entries: [JSON] = []
-        for (index, output) in (task.outputs ?? []).enumerated() {
+        for (index, given) in (task.outputs ?? []).enumerated() {
+            let output = nextflow?.completed(given) ?? given
             let field = "outputs[\(index)]"
             var entry = try location(output.url, as: "to", field: field + ".url")
             entry["from"] = .string(output.path)
-            if JobOutput.isPattern(output.path) { entry["prefix"] = output.pathPrefix.map(JSON.string) }
+            if output.hasPattern { entry["prefix"] = output.pathPrefix.map(JSON.string) }
             entries.append(.object(entry))
             (fields["stageOut[\(index)]"], fields["stageOut[\(index)].prefix"]) = (field, field + ".path_prefix")
         }
@@ -246,12 +263,24 @@ struct TESConversion {
     /// The job file entries for a source or destination: the URL under `key`, and its credentials' secret under
     /// `login`.
     private func location(_ url: String, as key: String, field: String) throws -> [String: JSON] {
-        if url.hasPrefix("s3://") { return [key: .string(url), "login": .string(parameters[.s3Secret] ?? "s3")] }
+        if url.hasPrefix("s3://") {
+            return [key: url, "login": s3Secret(for: url, isRead: key == "from")].compactMapValues {
+                $0.map(JSON.string)
+            }
+        }
         if Self.isHTTP(url) {
             return [key: url, "login": parameters[.httpSecret]].compactMapValues { $0.map(JSON.string) }
         }
         if let path = Self.nodePath(url) { return [key: "file://\(path)"] }
         throw APIError(.badRequest, "\(field): write an absolute path, or a URL with file, s3, http or https")
+    }
+
+    /// The bucket's own secret, or else the task's; nil for an input of a user who has neither, which must be public.
+    private func s3Secret(for url: String, isRead: Bool) -> String? {
+        let bucket = S3Location(text: url)?.bucket.replacing(":", with: ".") ?? ""
+        if case let own = "\(Self.defaultS3Secret).\(bucket)", secretNames.contains(own) { return own }
+        if let named = parameters[.s3Secret] { return named }
+        return isRead && !secretNames.contains(Self.defaultS3Secret) ? nil : Self.defaultS3Secret
     }
 
     private static func isHTTP(_ url: String) -> Bool { URLParts(url)?.isHTTP == true }

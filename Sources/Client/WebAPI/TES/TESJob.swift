@@ -21,7 +21,12 @@ struct TESJob {
             var text: String?
         }
 
+        struct Step: Decodable {
+            var env: [String: String]?
+        }
+
         var annotation: String?
+        var steps: [Step]?
         var env: [String: String]?
         var files: [File]?
     }
@@ -37,7 +42,7 @@ struct TESJob {
             let specification = try? JSONDecoder().decode(Specification.self, from: Data(reply.specificationJson.utf8)),
             let annotation = specification.annotation, annotation.hasPrefix(TESConversion.annotationPrefix),
             let task = try? TESTask(json: Array(annotation.utf8.dropFirst(TESConversion.annotationPrefix.count))),
-            task.executors?.count == 1
+            task.executors?.count == max(1, specification.steps?.count ?? 1)
         else { return nil }
         self.reply = reply
         self.specification = specification
@@ -46,6 +51,13 @@ struct TESJob {
 
     var id: String { reply.job.id }
     var hasEnded: Bool { reply.job.endedUnixSeconds > 0 }
+    var hasSeveralExecutors: Bool { specification.steps != nil }
+    var submissionTime: Date { Date(timeIntervalSince1970: reply.job.submittedUnixSeconds) }
+
+    /// The position of the executor that a container ran; nil for a container of an earlier attempt.
+    func executor(ofIncarnation incarnation: UInt32) -> Int? {
+        hasSeveralExecutors ? reply.steps.lastIndex { $0.firstIncarnation <= incarnation } : 0
+    }
 
     var state: TESTask.State {
         switch reply.job.state {
@@ -53,7 +65,10 @@ struct TESJob {
         case "cancelled": return .canceled
         case "failed":
             guard let exitCode, exitCode != 0 else { return .systemError }
-            guard submitted.executors?[0].ignoreError == true else { return .executorError }
+            let executor = submitted.executors?.prefix(max(1, reply.steps.count)).last
+            guard executor?.ignoreError == true else { return .executorError }
+            // A step's ignored error does not fail its job, so something else has.
+            if hasSeveralExecutors { return .systemError }
             return (submitted.outputs ?? []).isEmpty || stagedOutput != nil ? .complete : .systemError
         case "queued" where reply.job.startedUnixSeconds == 0: return .queued
         case "starting" where reply.job.startedUnixSeconds == 0: return .initializing
@@ -77,7 +92,8 @@ struct TESJob {
         task.id = id
         task.state = state
         task.creationTime = Self.time(reply.job.submittedUnixSeconds)
-        task.executors?[0].env = specification.env
+        let environments = specification.steps?.map(\.env) ?? [specification.env]
+        for (index, environment) in environments.enumerated() { task.executors?[index].env = environment }
         task.logs = [log]
         guard view == .full else { return task }
         let history = reply.recentDecisions.map(\.sentence)
@@ -98,7 +114,17 @@ struct TESJob {
         let end = Self.time(reply.job.endedUnixSeconds)
         var log = TESTask.Log(startTime: start, endTime: end)
         log.metadata = ["job": reply.job.name, "node": reply.job.node].filter { !$0.value.isEmpty }
-        if let exitCode { log.logs = [TESTask.ExecutorLog(startTime: start, endTime: end, exitCode: exitCode)] }
+        log.logs = zip(reply.steps, reply.steps.dropFirst()).map { step, next in
+            TESTask.ExecutorLog(
+                startTime: Self.time(max(step.beganUnixSeconds, reply.job.startedUnixSeconds)),
+                endTime: Self.time(next.beganUnixSeconds),
+                exitCode: Int(step.exitCode)
+            )
+        }
+        if let exitCode {
+            let lastStart = log.logs.last?.endTime ?? start
+            log.logs.append(TESTask.ExecutorLog(startTime: lastStart, endTime: end, exitCode: exitCode))
+        }
         guard let files = stagedOutput?.reason else { return log }
         let hasFileURLs = (submitted.outputs ?? []).contains { $0.url.hasPrefix("file:") }
         log.outputs = files.names.sorted { $0.key < $1.key }.map { place, path in

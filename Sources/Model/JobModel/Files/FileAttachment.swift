@@ -18,6 +18,8 @@ extension JobSpecification {
         for input in (files.inputs ?? []) + (files.samples ?? []) {
             if case .upload(let path) = input.source { needs.append((.input, path)) }
         }
+        // The images of steps are never uploaded.
+        guard steps == nil else { return needs }
         switch image {
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path): needs.append((.image, path))
         case .rootFolder, .registry: break

@@ -184,7 +184,7 @@ package struct TemplateError: Error, Equatable, CustomStringConvertible {
 
 /// A key or prefix in a bucket of S3-compatible storage.
 package struct S3Location: Sendable, Codable, Equatable, CustomStringConvertible {
-    /// The bucket's name.
+    /// The bucket's name, which on Ceph may be `TENANT:BUCKET`.
     package var bucket: String
     /// The key or prefix, without a slash at either end; may be empty.
     package var key: String
@@ -194,7 +194,10 @@ package struct S3Location: Sendable, Codable, Equatable, CustomStringConvertible
         guard let url = URLParts(text, scheme: "s3"), text.utf8.count <= 1024 else { return nil }
         let parts = url.afterScheme.split(separator: "/")
         guard let first = parts.first, first.first != ".", !parts.contains(".."), !parts.contains("."),
-            first.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-_".contains($0)) })
+            first.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-_:".contains($0)) }),
+            first.count(where: { $0 == ":" }) <= 1,
+            // `HOST:PORT` is a common mistake, and no bucket of a tenant.
+            !first.contains(":") || !first.drop(while: { $0 != ":" }).dropFirst().allSatisfy(\.isNumber)
         else { return nil }
         bucket = String(first)
         key = parts.dropFirst().joined(separator: "/")

@@ -31,6 +31,15 @@ package struct StagedOutput: Sendable, Codable, Equatable {
         self.destination = destination
     }
 
+    /// The plain shell patterns that ``path`` stands for; nil if they are too many, or one has `.` or `..` as a name.
+    package var patterns: [String]? {
+        guard let prefix else { return [path] }
+        let rest = String(decoding: path.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)
+        guard let patterns = ExtendedGlob.expand(rest)?.map({ prefix + $0 }) else { return nil }
+        let names = patterns.flatMap { $0.utf8.split(separator: UInt8(ascii: "/")) }
+        return names.contains { $0.elementsEqual(".".utf8) || $0.elementsEqual("..".utf8) } ? nil : patterns
+    }
+
     /// The path components under which a matching file is stored; nil if the path would escape from the destination.
     package func names(for match: String) -> [String]? {
         guard let prefix else { return [] }
@@ -59,6 +68,16 @@ extension JobFiles {
         for case .node(let path) in (inputs ?? []).map(\.source) { all.append((path, false)) }
         for case .node(let path) in (stageOut ?? []).map(\.destination) { all.append((path, true)) }
         return all
+    }
+
+    /// Whether an input comes from S3 without a login.
+    var readsPublicBucket: Bool {
+        (inputs ?? []).contains {
+            switch $0.source {
+            case .storage, .storageFolder: $0.login == nil
+            case .upload, .url, .node, .text, .folder: false
+            }
+        }
     }
 
     /// Whether any source or destination requires state format 10.

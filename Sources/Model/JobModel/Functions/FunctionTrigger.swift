@@ -8,11 +8,16 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
         case storage(S3Location)
         /// The studies on an Orthanc DICOM server; the URL has no trailing slash.
         case dicom(url: String)
+        /// The studies of a DICOMweb service; `filter` is empty, or the query of a search for studies.
+        ///
+        /// Stored since state format 11.
+        case dicomWeb(url: String, filter: String)
 
         package var description: String {
             switch self {
             case .folder(let text), .dicom(let text): text
             case .storage(let place): place.description
+            case .dicomWeb(let url, let filter): filter.isEmpty ? url : "\(url)?\(filter)"
             }
         }
     }
@@ -23,21 +28,28 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     }
 
     package var source: Source
-    /// The owner's secret with the credentials for S3, or with `USER:PASSWORD` for Orthanc.
+    /// The owner's secret with the credentials for S3, or with `USER:PASSWORD` for a DICOM server.
     package var login: String?
     /// The file name suffixes that start a call; an empty list accepts all names.
     package var suffixes: [String] = []
     package var existing = Existing.process
     /// The time between two listings when no event arrives.
     package var interval = Duration.seconds(10)
-    /// How long a file in a folder must be unchanged, unless its writer is known to have finished.
+    /// How long a file in a folder or a DICOMweb study must be unchanged, unless its writer is known to have finished.
     package var settleTime = Duration.seconds(5)
     /// The name of a marker file that signals that an upload to a folder is complete.
     ///
     /// If set, a file starts a call only once the marker exists in the file's folder or in a parent folder.
     package var marker: String?
 
-    package init(_ source: Source) { self.source = source }
+    package init(_ source: Source) {
+        self.source = source
+        // Scanners pause between the series of a study. Orthanc's own default is the same.
+        if isDICOMweb { settleTime = .seconds(60) }
+    }
+
+    /// Whether the source is a DICOMweb service, which says neither when a study arrived nor whether it is complete.
+    package var isDICOMweb: Bool { if case .dicomWeb = source { true } else { false } }
 
     /// The folder that is listed; nil for other sources.
     package var folder: String? { if case .folder(let path) = source { path } else { nil } }
@@ -64,7 +76,7 @@ extension JobOutput.Destination {
 
 /// One version of a finished file, object or study, as a listing shows it.
 package struct SourceObject: Sendable, Equatable {
-    /// The path below the trigger's folder or prefix, or Orthanc's ID of a study; it may name a patient.
+    /// The path below the trigger's folder or prefix, or the ID of a study; it may name a patient.
     package var name: String
     /// A value that changes exactly when the content changes.
     ///

@@ -29,6 +29,7 @@ extension JobRecord {
     /// The files record neither the job's current iteration nor the state of a gang (multi-node job) or service.
     fileprivate var canAdoptCheckpoints: Bool {
         role.isRunnable && specification.type.hasSelfContainedCheckpoints && totalIterations == 1
+            && specification.steps == nil
     }
 }
 
@@ -74,7 +75,7 @@ extension JobChange {
     fileprivate mutating func adopt(_ copies: [CatalogEntry], by user: UserID) throws(Refusal) {
         let discard = "Delete them with `godwit cluster unknown delete`."
         guard record.canAdoptCheckpoints else {
-            throw refuse("checkpoints of gangs, services and jobs with iterations cannot be adopted", discard)
+            throw refuse("checkpoints of gangs, services and jobs with iterations or steps cannot be adopted", discard)
         }
         // A newly found copy replaces an entry that was marked as damaged because its known copies are missing.
         record.catalog.removeAll { listed in

@@ -82,13 +82,16 @@ package struct RunHistory: Sendable, Codable, Equatable {
     ///
     /// The environment and inline files are left out, because they are encrypted and a hash could reveal them.
     private static func key(of job: JobSpecification) -> String {
+        var job = job
+        if let first = job.steps?.first { job.select(first) }
         let image: String =
             switch job.image {
             case .ociFolder(let path, let tag), .ociArchive(let path, let tag): "\(path):\(tag ?? "")"
             case .rootFolder(let name), .rootArchive(let name), .registry(let name): name
             }
         let parts = [baseName(of: job), image, job.workingDirectory ?? "", "\(job.memberCount)"]
-        return hexDigits(stableHash((parts + job.command + job.arguments).joined(separator: "\0")), count: 16)
+        let commands = job.steps?.flatMap(\.command) ?? job.command
+        return hexDigits(stableHash((parts + commands + job.arguments).joined(separator: "\0")), count: 16)
     }
 
     /// The job's name without a task index, a final number as in `fit-2`, or the unique suffix that `sbatch` adds.

@@ -60,6 +60,20 @@ extension JobEvent {
         )
     }
 
+    static func stepEnded(_ job: JobRecord, exitCode: Int32) -> Self {
+        Self(
+            .iterationCompleted,
+            code: "stepEnded",
+            "Step \(job.stepIndex + 1) ended with exit code \(exitCode)\(exitCode == 0 ? "" : ", which is ignored")."
+        )
+    }
+
+    static let stepsRepeated = Self(
+        .queued,
+        code: "stepsRepeated",
+        "It starts again with its first step, because no checkpoint has the files of the completed steps."
+    )
+
     static func retried(_ job: JobRecord, after diagnosis: String, in delay: Duration) -> Self {
         Self(
             .retried,

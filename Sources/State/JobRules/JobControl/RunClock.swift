@@ -89,7 +89,8 @@ extension JobChange {
     /// The run time at the point from which a queued job continues, so that repeated work does not count twice.
     private var keptRunTime: Duration? {
         guard record.state == .queued else { return nil }
-        guard let resumption = record.resumption else { return record.completedIterations == 0 ? .zero : nil }
+        let keepsIterations = record.completedIterations > 0 && record.specification.steps == nil
+        guard let resumption = record.resumption else { return keepsIterations ? nil : .zero }
         return record.checkpoint(resumption.generation)?.runTime
     }
 

@@ -65,6 +65,13 @@ struct JobDetailHandler: Sendable {
             $0.wire(jobName: record.specification.name)
         }
         reply.failedTasks = record.wireFailedTasks
+        reply.steps = (record.stepRuns ?? []).map { run in
+            var step = WireJobStepRun()
+            step.firstIncarnation = run.incarnation.rawValue
+            step.beganUnixSeconds = (run.began - Timestamp.epoch).inSeconds
+            if let code = run.exitCode { step.exitCode = code }
+            return step
+        }
         reply.exit = record.lastExit?.sentence ?? ""
         if let exit = record.lastExit { reply.exitReason = exit.reason(on: nil).wire }
         if let speed = status?.speed {

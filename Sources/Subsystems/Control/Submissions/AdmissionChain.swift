@@ -129,7 +129,7 @@ package struct AdmissionChain: Sendable {
                     }
                 }
             case .image:
-                do { _ = try await replica.state.access.imageRule(for: job) } catch {
+                do { try await replica.state.access.checkImages(of: job) } catch {
                     throw RPCFailure(.forbidden, "\(error)", reason: Reason(.imageNotTrusted))
                 }
             case .access:

@@ -64,6 +64,8 @@ extension ContainerBasedDriver {
             await runner.cleanUp(key)
         } catch let fault as MountFault {
             await startFailed(key, nodeFault: fault.code, "\(fault)")
+        } catch is StepFiles.Lost {
+            await startFailed(key, .lost)
         } catch is StartFenced {
             await startFailed(key, .fenced)
         } catch {

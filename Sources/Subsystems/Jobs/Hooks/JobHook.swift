@@ -73,6 +73,7 @@ extension NodeController {
             GPULimitHook(host: host as? any GPUHost),
             TimeLimitHook(host: host),
             OutputHook(host: host),
+            StepHook(host: host as? SystemContainerHost),
             CallHook(host: host as? any CallHost),
             MemoryKillHook(),
             MemoryShortageHook(host: host as? any MemoryGrowthHost),

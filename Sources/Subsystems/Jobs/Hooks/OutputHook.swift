@@ -110,6 +110,7 @@ extension JobRecord {
     func isFinalExit(with exit: ContainerExit) -> Bool {
         guard state.mayHaveContainer, !exit.isInterruption, datasets?.denial == nil else { return false }
         if case .cancel = request { return true }
+        if continuesWithNextStep(after: exit) { return false }
         // A stopping checkpoint, a migration and a restore all end the old container with SIGKILL.
         let expectsKill = state == .stopping || openCheckpoint != nil || migration != nil
         return migration?.handover == nil && !(expectsKill && exit == .killed)

@@ -6,7 +6,12 @@ struct EnvironmentHook: JobHook {
     let decrypt: @Sendable (JobRecord) async throws -> JobSpecification
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
-        var environment = try await decrypt(record).environment
+        let specification = try await decrypt(record)
+        var environment = specification.environment
+        if let step = specification.steps?.dropFirst(record.stepIndex).first {
+            let names = Set(step.environment.map(\.name))
+            environment = environment.filter { !names.contains($0.name) } + step.environment
+        }
         if let port = record.specification.service?.port, !environment.contains(where: { $0.name == "PORT" }) {
             environment.append(JobSpecification.EnvironmentVariable(name: "PORT", value: "\(port)"))
         }

@@ -84,6 +84,7 @@ struct BundleBuilder {
             } : arguments
         // godwit-init looks up a gang member's program, because the member's `ssh` is not in the image.
         if request.member != nil { initArguments = InitProcess.forced(arguments) }
+        if request.isStep, hasInit { initArguments = InitProcess.forced(initArguments) }
         if portable != nil || request.id.isReused { initArguments = InitProcess.forced(initArguments) }
         if request.setup.stopsAllProcesses == true || request.member?.isIdle == true {
             initArguments = InitProcess.stoppingAll(

@@ -64,15 +64,22 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     package init(staging outputs: [StagedOutput], layer: String, resolve: (String) throws -> String?) throws {
         var all: [Match] = []
         for (entry, output) in outputs.enumerated() {
-            let names = output.path.split(separator: "/").map(String.init)
-            let fixed = names.prefix { !JobOutput.isPattern($0) }
-            var paths = [output.path]
-            if output.prefix != nil, fixed.count < names.count,
-                let folder = try resolve("/" + fixed.joined(separator: "/"))
-            {
-                let found = try matches(of: Array(names[fixed.count...]), in: layer + folder)
-                if !found.isEmpty { paths = found.map { "/" + (fixed + [$0]).joined(separator: "/") } }
+            var found = Set<String>()
+            for pattern in output.patterns ?? [] where output.prefix != nil {
+                let names = pattern.split(separator: "/").map(String.init)
+                let fixed = names.prefix { !JobOutput.isPattern($0) }
+                guard let place = try resolve("/" + fixed.joined(separator: "/")) else { continue }
+                guard fixed.count < names.count else {
+                    found.insert(pattern)
+                    continue
+                }
+                for match in try matches(of: Array(names[fixed.count...]), in: layer + place) {
+                    found.insert("/" + (fixed + [match]).joined(separator: "/"))
+                }
             }
+            // A file's name may itself look like a pattern.
+            if try found.isEmpty || resolve(output.path) != nil { found.insert(output.path) }
+            let paths = found.sorted()
             for path in paths {
                 if let source = try resolve(path), !source.isEmpty {
                     all.append(Match(entry: entry, path: path, source: source))

@@ -40,6 +40,9 @@ package struct NodeFiles: Sendable {
         await onThread { bestEffort("delete staged inputs", of: job) { try FileSystem.removeAll(folder) } }
     }
 
+    /// Contains a folder for each job with steps, which holds its shared files between two steps.
+    package var stepsFolder: String { "\(stateFolder)/steps" }
+
     /// The output that could not be stored at its destination.
     package var keptOutputs: KeptOutputs { KeptOutputs(stateFolder: stateFolder) }
 
@@ -60,8 +63,9 @@ package struct NodeFiles: Sendable {
             (try? kept.description(of: $0))?.user == user.rawValue
         }
         let images = jobs.compactMap(jobImages.image).map { "\(state)/images/\($0.key)" }
+        let inputs = jobs.flatMap { ["\(callsFolder)/\($0)", "\(stepsFolder)/\($0)"] }
         let sharesDisk = FileSystem.status(state + "/checkpoints/.")?.device == FileSystem.status(state + "/.")?.device
-        return userOutputIDs.compactMap { try? kept.folder(of: $0) } + images + jobs.map { "\(callsFolder)/\($0)" }
+        return userOutputIDs.compactMap { try? kept.folder(of: $0) } + images + inputs
             + (sharesDisk ? jobs.map { "\(state)/checkpoints/\($0)" } : [])
     }
 

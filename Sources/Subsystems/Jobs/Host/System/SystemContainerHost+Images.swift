@@ -38,7 +38,9 @@ extension SystemContainerHost {
     func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         let owner = plan.array ?? plan.key.job
         let access = await supplier.imageAccess(of: plan.key.job)
-        if let existingPin = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
+        // The pin of a job with steps may be that of another step.
+        if plan.specification.steps == nil,
+            let existingPin = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
             let image = await images.image(existingPin.key)
         {
             // The cluster's image policy may have changed since the image was pinned.
