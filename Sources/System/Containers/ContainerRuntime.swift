@@ -141,8 +141,9 @@ package final class ContainerRuntime: Sendable {
                 network: request.network,
                 nameServerFile: configuration.nameServerFile,
                 isIsolated: request.isNetworkIsolated,
-                memberHosts: request.member?.hosts ?? ""
+                memberHosts: request.member?.hosts ?? request.hosts
             )
+            try await UserDatabase.write(for: specification, in: folder)
             try await prepareStreams(request.earlierOutput, in: folder)
             if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
             let layer = LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification)

@@ -118,7 +118,7 @@ struct MountStage {
 extension RuntimeSpecification {
     /// The bind mounts of node paths, excluding the container's own files in `/etc`.
     func nodeMounts(beside folder: ContainerFolder) -> [JobSpecification.Mount] {
-        let own = ["hosts", "resolv.conf", "hostname"].map(folder.network)
+        let own = ["hosts", "resolv.conf", "hostname", "passwd", "group"].map(folder.network)
         return mounts.filter { $0.type == "bind" && !own.contains($0.source) }.map {
             .init(source: $0.source, target: $0.destination, isReadOnly: $0.options.contains("ro"))
         }

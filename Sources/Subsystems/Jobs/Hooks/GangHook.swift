@@ -102,7 +102,7 @@ extension ClusterState {
     /// An IP address of this machine.
     ///
     /// The advertised address alone is not enough: it may be a host name, a loopback address or a router's address.
-    fileprivate func hostAddress(of nodeID: NodeID) -> IPv4Address? {
+    func hostAddress(of nodeID: NodeID) -> IPv4Address? {
         let localAddresses = Machine.addresses().compactMap { IPv4Address($0) }
         let advertised = node(nodeID).flatMap { IPv4Address(String($0.address.prefix { $0 != ":" })) }
         let preferred = network.attachment(of: nodeID)?.report.underlay.ipv4 ?? advertised

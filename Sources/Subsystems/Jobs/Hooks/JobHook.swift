@@ -65,6 +65,7 @@ extension NodeController {
         [
             EnvironmentHook(decrypt: unsealed),
             AgentAddressHook(),
+            NamesHook(),
             VolumeHook(watchQuota: { [weak self] id in self?.watchQuota(of: id) }),
             ImageHook(host: host),
             ProvenanceHook(),

@@ -71,6 +71,10 @@ package struct ContainerPlan: Sendable {
     var submounts: Submounts?
     /// The gang settings; nil unless the job is a member of a multi-node job.
     var member: ContainerMember?
+    /// Further lines for `/etc/hosts`.
+    var hosts = ""
+    /// Whether a container with the node's programs gets entries for its user in `/etc/passwd` and `/etc/group`.
+    var addsUserEntries = false
     /// The folders of the job's volumes, or the reason that it may not mount them.
     var volumes: Result<[VolumeFolder], Refusal> = .success([])
 

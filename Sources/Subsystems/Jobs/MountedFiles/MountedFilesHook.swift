@@ -8,7 +8,8 @@ import ResourceSamples
 
 /// Rolls back an interrupted job's writes to mounted files before the job starts again.
 ///
-/// When the job ends, the hook appends any warnings about those files to the job's log file.
+/// When the job ends, the hook appends any warnings about those files to the job's log file, and says there if the
+/// job ran out of memory.
 struct MountedFilesHook: JobHook {
     let host: any ContainerHost
     let images: any CheckpointStore
@@ -25,11 +26,14 @@ struct MountedFilesHook: JobHook {
     ) async -> [Command] {
         let state = await context.newestState
         guard let record = state.job(key.job), record.incarnation == key.incarnation, record.member?.number ?? 0 == 0,
-            case let owner = state.attemptOwner(of: record), let warnings = owner.fileWarnings,
-            let file = owner.logFile,
+            case let owner = state.attemptOwner(of: record), let file = owner.logFile,
             record.isFinalExit(with: exit), context.hasLease, let host = host.fileRollback
         else { return [] }
-        let text = warnings.map { "godwit: warning: \($0)\n" }.joined()
+        var lines = (owner.fileWarnings ?? []).map { "godwit: warning: \($0)\n" }
+        if case .signalled(_, isOutOfMemory: true) = exit, record.specification.failsOnOOM {
+            lines.append("godwit: error: Detected an oom-kill event. A process ran out of memory; request more.\n")
+        }
+        guard case let text = lines.joined(), !text.isEmpty else { return [] }
         do {
             let mounts = try await host.writableMounts(of: context.plan(record, key), images: nil)
             _ = try await tryOnThread { try mounts.contains { try $0.append(text, to: file) } }

@@ -18,7 +18,7 @@ extension JobRunner {
         {
             return cause
         }
-        let exit = applyingOOMKills(exit, last, container)
+        let exit = await applyingFailOnOOM(applyingOOMKills(exit, last, container), last)
         guard exit == .killed, let last, last.isMachineOutOfMemory,
             filledNode(last, before: container?.recent.last),
             let record = await newestState.job(job), record.openCheckpoint?.stops != true
@@ -29,6 +29,18 @@ extension JobRunner {
             else { return exit }
         }
         return .signalled(number: SIGKILL, isOutOfMemory: true)
+    }
+
+    /// Replaces the exit code of a job with `failOnOOM` if a process of its run was killed, on any of its nodes.
+    private func applyingFailOnOOM(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
+        guard case .exited = exit else { return exit }
+        let state = await newestState
+        guard let record = state.job(job), record.specification.failsOnOOM else { return exit }
+        if let last, last.memoryKills > 0 {
+            return .signalled(number: SIGKILL, isOutOfMemory: !last.isMachineOutOfMemory)
+        }
+        let wasKilled = ([record] + state.siblings(of: record)).contains { $0.oomKillReported != nil }
+        return wasKilled ? .signalled(number: SIGKILL, isOutOfMemory: true) : exit
     }
 
     /// Corrects an exit with the cgroup's count of OOM kills.

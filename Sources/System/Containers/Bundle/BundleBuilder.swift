@@ -61,7 +61,10 @@ struct BundleBuilder {
         let granted = unixUser == nil ? request.setup.capabilities : []
         let bounding = granted.map { "CAP_" + $0 }
         let capabilities = user.uid == 0 ? bounding : []
-        let nodeMounts = image.key.isNodeRoot ? NodeRootImage.mounts : []
+        var nodeMounts = image.key.isNodeRoot ? NodeRootImage.mounts : []
+        if image.key.isNodeRoot, request.addsUserEntries, privileges.isRoot {
+            nodeMounts += UserDatabase.mounts(for: user, in: folder)
+        }
         let maskedPrivatePaths = privatePaths.filter { path in
             nodeMounts.contains { path.hasPrefix($0.destination + "/") }
         }

@@ -60,6 +60,7 @@ extension ContainerRuntime {
                 isIsolated: request.isolation != nil,
                 memberHosts: request.member?.hosts ?? ""
             )
+            try await UserDatabase.write(for: specification, in: folder)
             try await prepareStreams(request.earlierOutput, in: folder)
             if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
             try startTracker(request.tracking, in: folder)

@@ -228,6 +228,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.mounts = submounts.added(to: mounts(of: plan))
         request.submounts = submounts
         request.member = plan.member
+        request.hosts = plan.hosts
+        request.addsUserEntries = plan.addsUserEntries
         request.files = plan.files
         request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan)
