@@ -138,7 +138,7 @@ let layers: [[Target]] = [
                 "Containers",
                 [
                     "JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "CLinux", "LinuxSystem", "YAML",
-                    "Tunnels", "FileJournal", "Waiting",
+                    "Digests", "Tunnels", "FileJournal", "Waiting",
                 ]
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),

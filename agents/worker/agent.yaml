@@ -211,7 +211,7 @@ images:
   # The disk space for unpacked images; the least recently used are evicted first. (bytes;
   # 0...1048576TiB; default 20GiB)
   cacheLimit: 20GiB
-  # The timeout for pulling and unpacking one image. (duration; 1s...1d; default 15m)
+  # How long a pull may go without receiving data. (duration; 1s...1d; default 15m)
   pullTimeout: 15m
 
 # Standard output and error of containers.

@@ -222,7 +222,7 @@ package struct CheckpointConfiguration: Sendable, Equatable {
 package struct ImageConfiguration: Sendable, Equatable {
     /// The disk space for unpacked images; the least recently used are evicted first.
     package var cacheLimit: ByteCount = .gibibytes(20)
-    /// The timeout for pulling and unpacking one image.
+    /// How long a pull may go without receiving data.
     package var pullTimeout: Duration = .seconds(900)
 }
 

@@ -143,7 +143,7 @@ extension ConfigurationField {
             "pullTimeout",
             \.images.pullTimeout,
             .seconds(1)...day,
-            "The timeout for pulling and unpacking one image."
+            "How long a pull may go without receiving data."
         ),
         .bytes(
             .containerLogs,

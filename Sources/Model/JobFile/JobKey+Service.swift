@@ -34,7 +34,7 @@ extension JobKey {
         check(
             "health",
             \.readiness,
-            default: "the port accepts connections",
+            default: "the port accepts connections, and the image's `HEALTHCHECK` passes",
             "an instance that fails it gets no traffic"
         )
         + check("liveness", \.liveness, default: "none", "an instance that fails it is restarted")

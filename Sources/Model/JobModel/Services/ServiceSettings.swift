@@ -15,8 +15,8 @@ package struct ServiceSettings: Sendable, Codable, Equatable {
     package var instances = Instances.range(minimum: 1, maximum: 1)
     /// Decides whether an instance gets traffic.
     ///
-    /// Without this check, an instance is ready when its port accepts connections. An instance that has no port is
-    /// ready as soon as it runs.
+    /// Without this check, an instance is ready when its port accepts connections and its image's `HEALTHCHECK` passes.
+    /// An instance that has no port is ready as soon as it runs.
     package var readiness: HealthCheck?
     /// Decides whether an instance is restarted; without this check, an instance is restarted only when it exits.
     package var liveness: HealthCheck?
@@ -44,6 +44,11 @@ extension JobSpecification {
         for case .http(_, _, .secret(let name)?) in service?.routes ?? [] { names.append(name) }
         return names
     }
+}
+
+extension ServiceSettings {
+    /// Whether the image's `HEALTHCHECK` is part of the readiness check; work spaces run images in their own way.
+    package var usesImageHealthCheck: Bool { readiness == nil && port != nil && workspace == nil }
 }
 
 /// A readiness or liveness check, which the instance's node runs.
