@@ -38,6 +38,7 @@ jobs:
       - name: Pack
         run: |
           agents/packaging/build-deb --output packages
+          agents/packaging/build-rpm --output packages
           agents/packaging/build-archive --output packages
           cd packages
           sha256sum godwit* >SHA256SUMS
