@@ -29,7 +29,7 @@ Slow stages:
   slurm          the same scripts and commands under a real Slurm and under Godwit give the same files, ends and output
   engines        Snakemake, Dask, submitit, Parsl, py-tes and Cromwell run pipelines; the first run installs them
   programs       R, GROMACS and other real programs have the right result after crashes and migrations; the first run installs them
-  hpc            agents without root, the archive, Apptainer, pilots and mirrored jobs; the first run installs Apptainer
+  hpc            agents without root, the archive, Apptainer, PRoot, firewalld, pilots and mirrored jobs; the first run installs Apptainer
   gpu            the declarations of NVML and CUDA against NVIDIA's headers; the first run installs them from PyPI
   monitoring     the alert rules under promtool; the dashboard's queries against Prometheus and real agents
   model          the manual's warm function with a real model; the first run downloads that from Hugging Face
@@ -321,6 +321,7 @@ address() {
 
 agents() {
     release
+    not_counted agents/packaging/prerequisites archive
     agents/packaging/verify
 }
 

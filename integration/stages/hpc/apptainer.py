@@ -44,6 +44,8 @@ def containers(world: World) -> None:
     text, (name, pid, mark) = job.lines()[0], job.lines()[1].split()
     expect((text, name, mark) == ('$(id) "a,b', "plain", "clean") and int(pid) < 100, f"it printed {job.lines()}")
     expect_sif_runs(NODE[0], world.folder / "image.sif")
+    said = NODE[0].run("run", "-i", world.folder / "image.sif", "typed", text="")
+    expect("typed" in said, f"`run -i` gave {said!r}")
     job = NODE[0].start(
         "own",
         "cat /etc/debian_version",
@@ -102,7 +104,7 @@ def control(world: World) -> None:
     job.expect_counting()
     job.do("pause")
     shell = processes("sh", "/tmp/mark")[0]
-    eventually("the pause", lambda: (shell / "stat").read_text().split()[2] == "T")
+    eventually("the pause", lambda: (shell / "stat").read_text().split()[2] in "Tt")
     job.do("resume")
     job.expect_counting()
     expect(job.do("exec", "--", "sh", "-c", "cat /tmp/mark; exit 4", status=4) == "up\n", "`job exec` sees other files")
@@ -112,7 +114,7 @@ def control(world: World) -> None:
     job.ended("cancelled")
     expect("bye" in job.do("logs", status=None), "the stop signal did not arrive")
     eventually("the end of its processes", lambda: not processes("sh", "/tmp/mark"))
-    said = NODE[0].run("run", "-i", world.folder / "image.sif", "typed", text="")
+    said = NODE[0].run("run", "-i", world.folder / "image.tar", "cat", text="typed\n")
     expect("typed" in said, f"`run -i` gave {said!r}")
 
 
