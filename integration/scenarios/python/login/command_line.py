@@ -1,11 +1,13 @@
 """Single sign-on with `godwit login`."""
 
 import json
+import subprocess
 from typing import Any
 
 from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
 from login.people import Person, provider_of
+from login.provider import CLIENT_SECRET
 
 
 def job(cluster: Cluster, name: str, **keys: Any) -> str:
@@ -71,6 +73,47 @@ def device_flow(cluster: Cluster) -> None:
     configure(cluster, "--device-flow")
 
 
+def single_people(cluster: Cluster) -> None:
+    """A person without groups gets in by subject, or by a verified address or its domain."""
+    fay = Person(cluster, "fay")
+    for words in [("--domain", "*.org"), ("--email", "example.org")]:
+        cluster.admin("access", "login", "map", "lab", *words, status=1)
+    cluster.admin("access", "login", "map", "lab", "--domain", "Example.org", "--role", "read")
+    cluster.admin("access", "login", "map", "lab", "--email", "fay@example.org")
+    said = fay.log_in("--browser", status=6)
+    expect("no claim 'groups' and no verified email address" in said, said)
+    fay.provider.set_user("fay", verified=True)
+    fay.log_in("--browser")
+    expect(fay.ask("user", "show")["user"]["role"] == "submit", "her address gives no role")
+    cluster.admin("access", "login", "unmap", "lab", "email:fay@example.org")
+    eventually("the role of her domain", lambda: fay.ask("user", "show")["user"]["role"] == "read")
+    cluster.admin("access", "login", "unmap", "lab", "domain:example.org")
+    eventually("the end of the login", fay.expect_refused_everywhere)
+    cluster.admin("access", "login", "map", "lab", "--subject", said.split("subject is '")[1].split("'")[0])
+    fay.log_in("--browser")
+
+
+def client_secret(cluster: Cluster) -> None:
+    """Both flows work with a client secret, which is in no output and in no file of a user or an agent."""
+    gus = Person(cluster, "gus", "physics")
+    said = configure(cluster, "--client-secret", CLIENT_SECRET, status=3)
+    cluster.admin("secret", "set", "sso", text="wrong")
+    said += configure(cluster, "--client-id", "private", "--client-secret", "sso", "--redirect-localhost")
+    expect("--client-secret" in gus.log_in("--device", status=6), "a wrong secret gets no remedy")
+    cluster.admin("secret", "set", "sso", text=CLIENT_SECRET)
+    follower = next(node for node in cluster.nodes.values() if node is not cluster.leader())
+    said += gus.log_in("--browser") + gus.log_in("--device", "--agent", follower.address)
+    expect("redirect_uri=http%3A%2F%2Flocalhost" in said, said)
+    expect(CLIENT_SECRET not in said, "the secret was printed")
+    for folder in [cluster.folder / "home", *(node.folder for node in cluster.nodes.values())]:
+        search = ["grep", "-rlF", "--devices=skip", CLIENT_SECRET, folder]
+        found = subprocess.run(search, capture_output=True, text=True, check=False).stdout
+        expect(not found, f"the secret is in {found}")
+    expect("logins at 'lab'" in cluster.admin("secret", "remove", "sso", status=1), "a needed secret is removed")
+    expect("belongs to" in configure(cluster, "--client-id", "godwit", status=1), "another client gets the secret")
+    configure(cluster, "--client-id", "godwit", "--client-secret", "none", "--no-redirect-localhost")
+
+
 def leaving(cluster: Cluster) -> None:
     """Disabling, the loss of a group and a lapse end tokens and hold schedules."""
     cy = Person(cluster, "cy", "physics")
@@ -130,4 +173,4 @@ def outages(cluster: Cluster) -> None:
     eventually("the end of the login", di.expect_refused_everywhere)
 
 
-CHECKS = [first_login, refusals, device_flow, leaving, outages]
+CHECKS = [first_login, refusals, device_flow, single_people, client_secret, leaving, outages]

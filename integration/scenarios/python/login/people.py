@@ -23,7 +23,8 @@ WEB = "http://127.0.0.1:8401/"
 @functools.cache
 def provider_of(cluster: Cluster) -> Provider:
     """Starts the provider, and configures the cluster to use it."""
-    redirects = [f"http://127.0.0.1:{REDIRECT_PORT}/callback", f"{WEB}api/v1/login/callback"]
+    redirects = [f"http://{host}:{REDIRECT_PORT}/callback" for host in ("127.0.0.1", "localhost")]
+    redirects.append(f"{WEB}api/v1/login/callback")
     provider = Provider(cluster.folder / "provider", cluster.ingress.address, redirects)
     atexit.register(provider.stop)
     client = ["--client-id", "godwit", "--scopes", "", "--redirect-port", REDIRECT_PORT]

@@ -17,6 +17,7 @@ from expectations import Failure, eventually, expect
 PROGRAM = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "godwit/glewlwyd/usr")
 PORT = 4593
 PASSWORD = "not-a-secret"
+CLIENT_SECRET = "a+client&secret=of/the-tests"
 
 CONFIGURATION = """
 port={port}
@@ -51,7 +52,7 @@ def openssl(*words: object, text: str = "") -> str:
 
 
 class Provider:
-    """Listens on the address by which `peer` reaches this process, and has the public client `godwit`."""
+    """Listens on the address by which `peer` reaches this process, and has the clients `godwit` and `private`."""
 
     def __init__(self, folder: Path, peer: str, redirects: list[str]) -> None:
         expect(PROGRAM.exists(), "Glewlwyd is missing; run integration/scenarios/python/login/install")
@@ -66,7 +67,10 @@ class Provider:
         self._administer("POST", "mod/plugin/", self._plugin("rsa"))
         client = {"client_id": "godwit", "name": "Godwit", "enabled": True, "confidential": False, "scope": []}
         flows = ["code", "device_authorization"]
-        self._administer("POST", "client/", client | {"redirect_uri": redirects, "authorization_type": flows})
+        client |= {"redirect_uri": redirects, "authorization_type": flows}
+        self._administer("POST", "client/", client)
+        client |= {"client_id": "private", "confidential": True, "password": CLIENT_SECRET}
+        self._administer("POST", "client/", client | {"token_endpoint_auth_method": ["client_secret_post"]})
 
     def _prepare(self) -> None:
         (self.folder / "none").mkdir(parents=True)
@@ -75,6 +79,7 @@ class Provider:
         openssl("req", "-x509", *key, *names, "-out", self.certificate)
         schema = gzip.decompress((PROGRAM / "share/doc/glewlwyd/database/init.sqlite3.sql.gz").read_bytes()).decode()
         groups = """'$."data-format".groups', json('{"multiple": true, "read": true, "write": true}')"""
+        groups += """, '$."data-format".verified', json('{"multiple": false, "read": true, "write": true}')"""
         allow_groups = f"UPDATE g_user_module_instance SET gumi_parameters = json_set(gumi_parameters, {groups})"
         database = sqlite3.connect(self.folder / "database")
         database.executescript(f"BEGIN; {schema}; {allow_groups}; COMMIT;")
@@ -93,9 +98,9 @@ class Provider:
         self._process.kill()
         self._process.wait()
 
-    def set_user(self, name: str, *groups: str) -> None:
+    def set_user(self, name: str, *groups: str, verified: bool = False) -> None:
         user = {"username": name, "name": name, "email": f"{name}@example.org", "enabled": True}
-        user |= {"scope": ["openid", "g_profile"], "groups": list(groups)}
+        user |= {"scope": ["openid", "g_profile"], "groups": list(groups), "verified": str(verified)}
         if name in self._users:
             self._administer("PUT", f"user/{name}", user)
         else:
@@ -110,7 +115,8 @@ class Provider:
     def confirm(self, user: str, address: str) -> str:
         """Does what a person does at the address of a login, and returns where the browser goes next."""
         session = self._sign_in(user, PASSWORD)
-        self._request("PUT", "/api/auth/grant/godwit", {"scope": "openid"}, session)
+        for client in ("godwit", "private"):
+            self._request("PUT", f"/api/auth/grant/{client}", {"scope": "openid"}, session)
         parts = urllib.parse.urlsplit(address)
         return self._request("GET", f"{parts.path}?{parts.query}&g_continue", None, session).headers["Location"]
 
@@ -118,6 +124,8 @@ class Provider:
         options = ["RSA"] if kind == "rsa" else ["EC", "-pkeyopt", "ec_paramgen_curve:P-256"]
         key = openssl("genpkey", "-algorithm", *options)
         claims = {"groups": "groups", "preferred_username": "username"}
+        verified = {"name": "email_verified", "user-property": "verified", "type": "boolean", "mandatory": True}
+        verified |= {"boolean-value-true": "True", "boolean-value-false": "False"}
         parameters = {
             "iss": self.issuer,
             "jwt-type": kind,
@@ -140,7 +148,8 @@ class Provider:
             "claims": [
                 {"name": name, "user-property": source, "type": "string", "mandatory": True}
                 for name, source in claims.items()
-            ],
+            ]
+            + [verified],
         }
         return {"module": "oidc", "name": "oidc", "display_name": "oidc", "parameters": parameters}
 
