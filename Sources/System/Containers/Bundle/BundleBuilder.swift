@@ -22,9 +22,10 @@ struct BundleBuilder {
     var portable: (hostUser: UInt32, criu: String)?
     var privileges = Privileges.current
     var cdiFolders = DeviceEdits.standardFolders
+    var trustedHooks: [String] = []
 
     /// Builds the specification for a new container, and rejects settings that runc would fail on.
-    func specification(for request: StartRequest) throws -> RuntimeSpecification {
+    func specification(for request: StartRequest, edits: DeviceEdits? = nil) throws -> RuntimeSpecification {
         let image = request.image
         // These are the rules of Kubernetes for `command` and `args`.
         let overridesCommand = !request.command.isEmpty || !request.arguments.isEmpty
@@ -40,7 +41,7 @@ struct BundleBuilder {
         }
         if image.hasLauncher == true { arguments.insert(SIFLauncher.path, at: 0) }
         var (user, home) = try user(of: request)
-        let devices = try DeviceEdits(request.devices, named: request.setup.devices ?? [], folders: cdiFolders)
+        let devices = try edits ?? deviceEdits(for: request)
         let hasAllIDs = privileges.hasAllIDs && portable == nil
         // Under a rootless agent, the agent's UID maps to root in the container, so a job that asks for it runs as
         // root.
@@ -74,7 +75,7 @@ struct BundleBuilder {
         // reach the folder through its file descriptor.
         let reachable = mounts.replacingSources(of: request.suppliedMounts) { $0.folder.path + "/." }
         try createMountPoints(of: request, mounts: reachable, directory: directory, user: user)
-        let environment = environment(request, home: home, devices: devices.environment)
+        let environment = environment(request, home: home, devices: devices)
         var initArguments =
             hasInit
             ? try withImageRoot(of: image) { root in
@@ -170,6 +171,7 @@ struct BundleBuilder {
         if let portable { specification.makePortable(as: portable.hostUser, criu: portable.criu, in: folder) }
         if portable != nil || !privileges.isRoot { specification.adaptToUserNamespace(hasAllIDs: hasAllIDs) }
         if !privileges.isRoot { specification.adaptToRootlessAgent() }
+        if request.setup.nestsContainers == true { try NestedContainers.allow(in: &specification, as: unixUser) }
         return specification
     }
 
@@ -235,7 +237,7 @@ struct BundleBuilder {
         }
     }
 
-    private func environment(_ request: StartRequest, home: String, devices: [String]) -> [String] {
+    private func environment(_ request: StartRequest, home: String, devices: DeviceEdits) -> [String] {
         var names: [String] = []
         var values: [String: String] = [:]
         func set(_ name: String, _ value: String) {
@@ -253,8 +255,13 @@ struct BundleBuilder {
         // Open MPI warns if SHELL is unset and the user is not in the image's /etc/passwd.
         if request.member != nil { set("SHELL", "/bin/sh") }
         set(request.image.environment)
-        set(devices)
+        set(devices.environment)
         for variable in request.environment { set(variable.name, variable.value) }
+        // The scripts of a SIF image set its own search path only if the variable is unset.
+        if devices.links.exposesLibraries, request.image.hasLauncher != true || values["LD_LIBRARY_PATH"] != nil {
+            let folders = [values["LD_LIBRARY_PATH"] ?? "", DriverLinks.folder(in: request.image)]
+            set("LD_LIBRARY_PATH", folders.filter { !$0.isEmpty }.joined(separator: ":"))
+        }
         if request.member != nil { set("PATH", "\(GangLaunch.programFolder):\(values["PATH"] ?? "")") }
         if request.image.hasLauncher == true { set([SIFLauncher.variable(keeping: request.environment.map(\.name))]) }
         return names.map { "\($0)=\(values[$0] ?? "")" }
