@@ -351,6 +351,7 @@ install_for() {
         --all | WorkspacePrograms) "$python/web/tools" install-workspaces ;;&
         --all | ServerImages | ServiceState | DatabaseFaults) agents/packaging/prerequisites servers ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
+        --all | NestedContainers) "$python/isolation/install-apptainer" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&
         --all | RecoveredPrograms | ProgressAndUsage) agents/packaging/prerequisites programs ;;
     esac

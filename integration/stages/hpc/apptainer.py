@@ -5,6 +5,7 @@ import re
 import signal
 
 from expectations import eventually, expect
+from gpus import SHOW_GPUS, install_driver
 from machine import Machine, build_sif, expect_sif_runs, find_apptainer, start_alone
 from rootless_node import COUNTER, Client, expect_datasets, expect_reuse, make_image, processes
 from world import World
@@ -33,6 +34,7 @@ def prepare(world: World) -> None:
     machine.run("unshare", "--user", "true", status=1)
     report = machine.run("godwitd", "doctor", status=None)
     expect(re.search(r"feature.containers +Apptainer", report), f"doctor does not choose Apptainer: {report}")
+    machine.own_variables = install_driver(world)
     NODE.append(start_alone(machine, "site", 7430)[0])
 
 
@@ -118,6 +120,14 @@ def control(world: World) -> None:
     expect("typed" in said, f"`run -i` gave {said!r}")
 
 
+def gpu(world: World) -> None:
+    """A job loads the GPU driver by its usual name, also in a SIF image."""
+    for name, keys in (("gpu", {}), ("gpu-sif", {"image": str(world.folder / "image.sif")})):
+        job = NODE[0].start(name, SHOW_GPUS, resources={"gpus": 1}, **keys)
+        job.ended()
+        expect(job.lines() in (["/dev/nvidia0"], ["/dev/nvidia1"]), f"it printed {job.lines()}")
+
+
 def reuse(_: World) -> None:
     """Tasks that share a container have their own exit code, memory limit and time limit."""
     expect_reuse(NODE[0])
@@ -139,4 +149,4 @@ def limits(world: World) -> None:
     eventually("the removal of the containers' roots", lambda: not list(left.glob("*/layer")), 90)
 
 
-CHECKS = [containers, files, failed_start, control, reuse, datasets, limits]
+CHECKS = [containers, files, failed_start, control, gpu, reuse, datasets, limits]

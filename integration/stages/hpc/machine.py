@@ -31,6 +31,7 @@ class Machine(Host):
         # Only in a network of its own may a user namespace mount /sys.
         self.namespaces += ["--user", "--net"] if has_user_namespace else []
         self.path = world.variables["PATH"]
+        self.own_variables: dict[str, str] = {}
         # The shell waits for the map, and becomes root with the next program. `read` then keeps the namespaces.
         outer = ["unshare", "--user", "--net", "sh", "-c", 'read -r _; exec "$@"', "sh"] if has_user_namespace else []
         inner = ["unshare", "--mount", "bash", "-ec", f"{script}\necho ready; read -r _", "bash", *map(str, words)]
@@ -50,7 +51,7 @@ class Machine(Host):
         command = [str(shutil.which("nsenter")), f"--target={self.holder}", *self.namespaces, f"--wdns={self.home}"]
         command += [f"--setuid={account.pw_uid}", f"--setgid={account.pw_gid}"]
         environment = {"PATH": self.path, "HOME": "/root" if root else str(self.home)}
-        return {"args": [*command, *map(str, words)], "env": environment | (variables or {})}
+        return {"args": [*command, *map(str, words)], "env": environment | self.own_variables | (variables or {})}
 
 
 def start_alone(host: Host, name: str, port: int, *settings: str) -> tuple[Client, Daemon]:

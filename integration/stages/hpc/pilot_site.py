@@ -27,7 +27,7 @@ class PilotSite:
         self, world: World, interval: int = 1, login: tuple[str, ...] = (), *, voters: bool = False, **provider: object
     ) -> None:
         partitions = "PartitionName=short Nodes=ALL MaxTime=1\nPartitionName=graceful Nodes=ALL GraceTime=60"
-        self.world, self.slurm, self._numbers = world, Slurm(world, settings=partitions), itertools.count(1)
+        self.world, self.slurm, self._numbers = world, Slurm(world, settings=partitions, gpus=2), itertools.count(1)
         self.root = world.folder / "counter"
         self.root.mkdir()
         source = WORKLOADS / "counter.c"

@@ -3,6 +3,7 @@
 import json
 
 from expectations import eventually, expect
+from gpus import SHOW_GPUS, install_driver
 from pilot_site import CLASS, PilotSite
 from rootless_node import make_image
 from world import World
@@ -13,7 +14,9 @@ site: PilotSite
 def prepare(world: World) -> None:
     """Ada's agent on the login node joins the cluster, and offers Slurm."""
     global site
-    site = PilotSite(world)
+    make_image(world)
+    variables = " ".join(f"{name}={value}" for name, value in install_driver(world).items())
+    site = PilotSite(world, setup=f"export {variables}")
 
 
 def burst(world: World) -> None:
@@ -37,6 +40,20 @@ def gang(world: World) -> None:
     job = site.submit(0.1, 1, nodes=2, hostNetwork=True, timeLimit="1m")
     world.godwit("job", "wait", job, "--timeout", "100s")
     expect("done" in world.godwit("job", "logs", f"{site.show(job)['name']}[1]"), "member 1 has not run")
+
+
+def own_gpus(world: World) -> None:
+    """A pilot uses the GPU of its allocation, and not the one that Slurm gave to another job."""
+    other = world.login.run("sbatch", "--parsable", "-w", "n1", "--gres=gpu:1", "--wrap", "sleep 600").strip()
+    try:
+        eventually("the other job", lambda: site.slurm.jobs("running"))
+        site.set_class(cpus=1, gpus=1, option="nodelist=n1")
+        keys = {"image": {"rootfs": str(world.folder / "image")}, "command": ["sh", "-c", SHOW_GPUS]}
+        job = site.submit(0, resources={"cpus": 1, "memory": "64MiB", "gpus": 1}, timeLimit="1m", **keys)
+        world.godwit("job", "wait", job, "--timeout", "100s")
+        expect((said := world.godwit("job", "logs", job)).split() == ["/dev/nvidia1"], said)
+    finally:
+        world.login.run("scancel", other)
 
 
 def only_what_fits(world: World) -> None:
@@ -81,7 +98,7 @@ def files_and_exec(world: World) -> None:
     """An uploaded image, an input file and a secret reach a pilot and the next one, where `exec` finds them."""
     site.set_class(time_limit="30s")
     world.godwit("secret", "set", "word", text="swordfish")
-    world.login.run("cp", make_image(world), "image.tar")
+    world.login.run("cp", world.folder / "image.tar", "image.tar")
     job = site.submit(
         image={"rootfsArchive": "./image.tar"},
         command=["sh", "-c", "cat /in/data >/tmp/copy; while :; do sleep 1; done"],
@@ -161,6 +178,7 @@ def budget_runs_out(world: World) -> None:
 CHECKS = [
     burst,
     gang,
+    own_gpus,
     only_what_fits,
     three_allocations,
     one_pilot_at_a_time,

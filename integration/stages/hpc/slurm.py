@@ -10,14 +10,20 @@ from world import COMPUTE, LOGIN, World
 class Slurm:
     """Jobs of the partition `urgent` preempt those of `main`, which is the default; `settings` add to slurm.conf."""
 
-    def __init__(self, world: World, nodes: int = 3, cpus: int = 2, settings: str = "") -> None:
+    def __init__(self, world: World, nodes: int = 3, cpus: int = 2, settings: str = "", gpus: int = 0) -> None:
         self.world, folder = world, world.folder / "slurm"
         folder.mkdir()
         names = [f"n{number}" for number in range(1, nodes + 1)]
         lines = "\n".join(
             f"NodeName={name} NodeHostname={name} NodeAddr={COMPUTE} Port={6820 + index} CPUs={cpus} RealMemory=4096"
+            + f" Gres=gpu:{gpus}" * bool(gpus)
             for index, name in enumerate(names)
         )
+        if gpus:
+            settings += "\nGresTypes=gpu"
+            for number in range(gpus):
+                (folder / f"nvidia{number}").symlink_to("/dev/null")
+            (folder / "gres.conf").write_text(f"Name=gpu File={folder}/nvidia[0-{gpus - 1}]\n")
         (folder / "slurm.conf").write_text(f"""
             ClusterName=test
             SlurmctldHost={socket.gethostname().split(".")[0]}({LOGIN})

@@ -23,11 +23,11 @@ RESTART = "systemctl daemon-reload; systemctl restart godwitd"
 def install_driver(setting: Setting, node: Node) -> None:
     with tempfile.TemporaryDirectory() as folder:
         on_host(sys.executable, "-B", SOURCES / "stand_in.py", folder, "node=16")
-        # As with a real driver: a device file that keeps its name, and a mounted library.
+        # As with a real driver: a device file that keeps its name.
         file = Path(folder, "gpu-driver/node/cdi/nvidia.json")
-        library = {"hostPath": "/srv/gpu-driver/libcuda.so.1", "containerPath": "/lib/libcuda.so.1"}
-        common = {"deviceNodes": [{"path": "/dev/fuse"}], "mounts": [library]}
-        file.write_text(json.dumps(json.loads(file.read_text()) | {"containerEdits": common}))
+        specification = json.loads(file.read_text().replace(folder, "/srv"))
+        specification["containerEdits"]["deviceNodes"] = [{"path": "/dev/fuse"}]
+        file.write_text(json.dumps(specification))
         on_host("tar", "-cf", f"{folder}/driver.tar", "-C", folder, "gpu-driver")
         node.upload(Path(folder, "driver.tar"), "driver.tar")
     setting.afterwards(node, f"rm -r {UNIT_FILE} /run/cdi /srv/gpu-driver; {RESTART}")

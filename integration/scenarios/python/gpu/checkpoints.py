@@ -284,10 +284,11 @@ def sleep(cluster: Cluster) -> None:
 
 
 def doctor(cluster: Cluster) -> None:
-    """`doctor --gpu-test` passes, finds lost device memory, and skips what the machine lacks."""
+    """`doctor --gpu-test` passes, finds lost device memory and a driver that containers lack, and skips the rest."""
     driver = Driver(cluster.folder, "doctor")
     driver.set_devices("40,40")
     variables = os.environ | {"LD_LIBRARY_PATH": str(driver.folder.parent), "GODWIT_GPU_STAND_IN": str(driver.folder)}
+    variables["GODWIT_GPUS_CDI_FOLDERS"] = str(driver.folder / "cdi")
 
     def run(*words: str) -> subprocess.CompletedProcess[str]:
         command = [cluster.programs / "godwitd", "doctor", *words]
@@ -313,6 +314,9 @@ def doctor(cluster: Cluster) -> None:
     variables |= {"PATH": f"{mps}:{os.environ['PATH']}", "GODWIT_GPUS_MPS_FOLDER": str(mps)}
     driver.switch("limits", True)
     expect_report([], [])
+    file = driver.folder / "cdi/nvidia.json"
+    file.write_text(json.dumps(json.loads(file.read_text()) | {"containerEdits": {}}))
+    expect_report(["gpu.container"], [])
 
 
 CHECKS = [opt_in, order, drained, array_task, other_device, not_isolated, portable, preempted]

@@ -10,14 +10,43 @@ from typing import Any
 from paths import REPOSITORY
 
 HERE = Path(__file__).resolve().parent
+VERSION = "580.95.05"
+# Where containers get the driver. As with an image of another distribution than the node's, no loader searches it.
+LIBRARIES = "/opt/stand-in/lib"
 
 
 def compile_all(folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     includes = [f"-I{path}" for path in REPOSITORY.glob("Sources/C/*/include")]
     for source in HERE.glob("lib*.c"):
-        subprocess.run(["cc", "-shared", "-fPIC", *includes, "-o", folder / f"{source.stem}.so.1", source], check=True)
+        library, soname = folder / f"{source.stem}.so.{VERSION}", folder / f"{source.stem}.so.1"
+        subprocess.run(["cc", "-shared", "-fPIC", *includes, "-o", library, source], check=True)
+        library.chmod(0o755)
+        soname.symlink_to(library.name)
+    (folder / "nvidia-cdi-hook").write_text('#!/bin/sh\necho "$1 ${FROM_JOB:-clean}" >>"$0.calls"\n')
+    (folder / "nvidia-cdi-hook").chmod(0o755)
     subprocess.run(["cc", "-static", "-pthread", *includes, "-o", folder / "cuda_job", HERE / "cuda_job.c"], check=True)
+
+
+def common_edits(folder: Path) -> dict[str, Any]:
+    """The hooks and mounts that `nvidia-ctk cdi generate` writes. The libraries have only their full names."""
+    calls = [
+        f"create-symlinks --link libcuda.so.1::{LIBRARIES}/libcuda.so",
+        "create-symlinks --link ../card1::/dev/dri/by-path/pci-0000:01:00.0-card",
+        f"enable-cuda-compat --host-driver-version={VERSION}",
+        f"update-ldcache --folder {LIBRARIES}",
+        "disable-device-node-modification",
+    ]
+    hook = {"hookName": "createContainer", "path": f"{folder}/nvidia-cdi-hook"}
+    options = ["ro", "nosuid", "nodev", "rbind", "rprivate"]
+    return {
+        "env": ["NVIDIA_VISIBLE_DEVICES=void"],
+        "hooks": [hook | {"args": ["nvidia-cdi-hook", *call.split()]} for call in calls],
+        "mounts": [
+            {"hostPath": f"{folder}/{name}", "containerPath": f"{LIBRARIES}/{name}", "options": options}
+            for name in (f"libcuda.so.{VERSION}", f"libnvidia-ml.so.{VERSION}")
+        ],
+    }
 
 
 class Driver:
@@ -70,7 +99,7 @@ class Driver:
             for slot, size in enumerate(sizes if "+" in card else []):
                 add(f"{index}:{slot}", line, size)
         specification = {"cdiVersion": "0.5.0", "kind": "nvidia.com/gpu", "devices": described}
-        self._write("cdi/nvidia.json", json.dumps(specification))
+        self._write("cdi/nvidia.json", json.dumps(specification | {"containerEdits": common_edits(self.folder.parent)}))
         self._write("devices", "".join(lines))
 
     def use(self, device: int, process: int, mebibytes: int, percent: int = 0, is_mps: bool = False) -> None:
