@@ -74,8 +74,14 @@ extension ComposeService {
     }
 
     private func read(check: Field) {
-        guard check["disable"]?.flag != true, let test = check["test"] else {
-            return check.remark(nil, "the image's own check is not run")
+        let isDisabled = check["disable"]?.flag == true
+        // A check of the port replaces the image's HEALTHCHECK.
+        if isDisabled || check["test"]?.elements.first?.text == "NONE", draft.has("port") {
+            _ = draft.setProbe("health", .tcp, for: check)
+        }
+        guard !isDisabled, let test = check["test"] else {
+            let isRun = !isDisabled && draft.has("port")
+            return check.remark(nil, "the image's own check " + (isRun ? "keeps its own timing" : "is not run"))
         }
         // Health checks are stored unencrypted, so expand them with `text`, which records each exposed variable.
         var words = test.elements.compactMap(text)

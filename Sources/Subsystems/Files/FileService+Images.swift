@@ -77,7 +77,8 @@ extension FileService {
             let image = try await nodeFiles.imageForPeer(of: job, under: securityContext) {
                 await imageAccess(of: job.id)
             }
-            guard let image else { throw notFound }
+            guard var image else { throw notFound }
+            image.healthCheck = await nodeFiles.images.healthCheck(of: image.key, from: job.specification.image)
             let description = try JSONEncoder().encode(image)
             let digest = request.step == .pack ? try await pack(image, for: job) : ""
             return .with {
@@ -165,6 +166,7 @@ extension FileService {
                         try await self.fetch(digest, of: job, $0, tries: self.retries) { source }.content
                     }
                 }
+                try await images.record(offeredImage.healthCheck, of: image.key, from: job.specification.image)
                 await recordEvent(job.id, .imageFetched(on: node, from: source))
                 return image
             } catch {

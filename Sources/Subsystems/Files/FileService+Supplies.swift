@@ -20,6 +20,8 @@ extension FileService: JobSupplier {
         let files = job.specification.files
         access.user = job.submitter
         access.pull = files.pull ?? .newer
+        access.needsHealthCheck = job.specification.service?.usesImageHealthCheck == true
+        access.reportProgress = { await self.recordEvent(id, .fetching("its image", on: self.node, progress: $0)) }
         if job.specification.isPortable, await !replica.isView {
             access.distrustsPin = await replica.state.nodes.contains { $0.owner != nil } || !policy.ownerRules.isEmpty
         }

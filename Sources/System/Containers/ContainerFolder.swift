@@ -128,15 +128,26 @@ struct ContainerFolder: Sendable, Equatable {
     /// The overlay is `volatile` (never synced to disk), because the layer does not outlive the container.
     func mountRoot(image: PreparedImage, mappedBy map: IDMap? = nil) throws {
         try withErrorContext("mounting the container's root file system") { () throws(SystemError) in
-            try mountLayers(over: image.rootFolder, mappedBy: map, mayLackMap: image.key.isHostFolder)
+            try mountLayers(
+                over: image.rootFolder,
+                stack: image.stack,
+                mappedBy: map,
+                mayLackMap: image.key.isHostFolder
+            )
         }
     }
 
     /// Mounts the overlay, optionally through ID-mapped mounts.
     ///
-    /// With a map, files keep the container's IDs on disk, so images, checkpoints and output need no chown.
-    func mountLayers(over image: String, mappedBy map: IDMap?, mayLackMap: Bool = false) throws(SystemError) {
-        var image = image
+    /// With a map, files keep the container's IDs on disk, so images, checkpoints and output need no chown. The
+    /// layers of a `stack` replace `image`, and share one ID-mapped mount.
+    func mountLayers(
+        over image: String,
+        stack: LayerStack? = nil,
+        mappedBy map: IDMap?,
+        mayLackMap: Bool = false
+    ) throws(SystemError) {
+        var image = stack?.folder ?? image
         var layers = self
         let shifted = (layers: ContainerFolder(path: "\(path)/shifted"), image: "\(path)/shifted/image")
         // The overlay keeps its own references to the ID-mapped mounts.
@@ -159,15 +170,14 @@ struct ContainerFolder: Sendable, Equatable {
             }
         }
         let placeholders = ((try? FileSystem.list(inodeLayers)) ?? []).map { "\(inodeLayers)/\($0)" }
-        // The upper layer must be self-contained for checkpoints: no references to other inodes, and no redirects.
-        try Mounts.overlay(
+        var lower: [String] = placeholders.reversed() + [layers.skeleton]
+        lower += stack?.paths(below: image) ?? [image]
+        if FileSystem.exists(sharedFiles) { lower.append(layers.sharedFiles) }
+        try LayerStack.mount(
+            lower,
             on: rootMount,
-            lower: (FileSystem.exists(sharedFiles) ? [layers.sharedFiles] : []) + [image, layers.skeleton]
-                + placeholders,
-            upper: layers.upper,
-            work: layers.work,
-            extraOptions: ["volatile", "index=off", "xino=off"]
-                + (hasUserAttributes ? ["userxattr"] : ["metacopy=off", "redirect_dir=off"])
+            writable: (layers.upper, layers.work),
+            hasUserAttributes: hasUserAttributes
         )
     }
 

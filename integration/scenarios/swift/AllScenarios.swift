@@ -34,7 +34,7 @@ let scenarios: [any Scenario.Type] = [
     FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
-    ServerImages.self, ServiceGuards.self,
+    ServerImages.self, ServiceGuards.self, ImagePulls.self, ImagesAcrossUpgrade.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self, ServiceState.self, DatabaseFaults.self,
     EverydayFeatures.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
     IsolatedPostCopy.self, MigrationPauseBenchmark.self,

@@ -30,15 +30,21 @@ struct HealthHook: JobHook {
             (settings.readiness ?? HealthCheck(.tcp), CheckProgress.Purpose.readiness), (settings.liveness, .liveness),
         ] {
             guard let check = check?.addressed(to: settings.routes) else { continue }
-            let progress = CheckProgress(check, for: purpose, hasPassed: wasReady)
             Task(name: "health.check") {
-                await runChecks(progress, port: check.port ?? settings.port, of: key, in: context)
+                var imageCheck: HealthCheck?
+                if purpose == .readiness, settings.usesImageHealthCheck {
+                    imageCheck = await host?.imageHealthCheck(of: key.job, from: record.specification.image)
+                }
+                let progress = CheckProgress(imageCheck ?? check, for: purpose, hasPassed: wasReady)
+                let port = check.port ?? settings.port
+                await runChecks(progress, isFromImage: imageCheck != nil, port: port, of: key, in: context)
             }
         }
     }
 
     private func runChecks(
         _ initialProgress: CheckProgress,
+        isFromImage: Bool,
         port: Int?,
         of key: ContainerKey,
         in context: HookContext
@@ -49,7 +55,14 @@ struct HealthHook: JobHook {
         while context.container?.key == key, context.isRunning, !context.isAgentStopping {
             let age = ContinuousClock.now - began
             let explains = progress.reportsFailure(age: age)
-            if let (failure, record) = await result(of: progress.check, port: port, explains: explains, key, context) {
+            var outcome = await result(of: progress.check, port: port, explains: explains, key, context)
+            if isFromImage, let failure = outcome?.failure {
+                outcome?.failure = "\(failure) (the image's HEALTHCHECK, which `health` replaces)"
+            } else if isFromImage, outcome != nil {
+                // The image's command does not know the service's port.
+                outcome = await result(of: HealthCheck(.tcp), port: port, explains: explains, key, context)
+            }
+            if let (failure, record) = outcome {
                 progress.take(failure, age: age)
                 // Compared with the record, not with the last report, so that a refused report is repeated.
                 let isReady = record.instance?.readySince != nil

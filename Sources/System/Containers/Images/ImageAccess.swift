@@ -32,6 +32,10 @@ package struct ImageAccess: Sendable {
     package var rule: ImageRule?
     /// Why the image rules reject the image; nil if they allow it.
     package var denial: AccessDenial?
+    /// Tells the job's owner how a pull is going, as in "1 GiB downloaded".
+    package var reportProgress: (@Sendable (String) async -> Void)?
+    /// Whether the job uses the image's `HEALTHCHECK`, which costs a request to the registry.
+    package var needsHealthCheck = false
 
     package init() {}
 
@@ -44,7 +48,10 @@ package struct ImageAccess: Sendable {
     package var needsSignature: Bool { rule?.key != nil }
 
     /// The cache partition: images are shared only between jobs with the same credentials and signing key.
-    var cacheScope: String { (login.map { "\(user?.rawValue ?? "") \($0.name)" } ?? "") + (rule?.key ?? "") }
+    var cacheScope: String { (loginScope ?? "") + (rule?.key ?? "") }
+
+    /// Identifies the job's credentials; nil if it has none.
+    var loginScope: String? { login.map { "\(user?.rawValue ?? "") \($0.name)" } }
 
     /// Builds skopeo's auth file from `USER:PASSWORD` or from Docker's `config.json`.
     static func logins(_ secret: [UInt8], for reference: String) throws -> [UInt8] {

@@ -26,10 +26,12 @@ extension ImageCache {
 
     /// Writes the files of an image as a tar.
     package func pack(_ image: PreparedImage, to archive: String) async throws {
+        defer { withExtendedLifetime(image) {} }
         let result = try await Tool("tar").run(
             [
                 "--create", "--file", archive, "--directory", image.rootFolder, "--numeric-owner", "--sparse",
-                "--xattrs", "--xattrs-include=*", "--sort=name", "--pax-option=delete=atime,delete=ctime", ".",
+                "--xattrs", "--xattrs-include=*", "--xattrs-exclude=user.overlay.*", "--sort=name",
+                "--pax-option=delete=atime,delete=ctime", ".",
             ],
             timeout: timeout
         )
@@ -56,6 +58,10 @@ extension ImageCache {
             try await ImageUnpacker(cache: self).unpackTar(file, named: "the image of node \(node)", into: root)
             var image = described
             image.key = key
+            image.layers = nil
+            image.blobs = nil
+            image.stack = nil
+            image.healthCheck = nil
             return image
         }
     }

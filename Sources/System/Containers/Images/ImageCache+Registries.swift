@@ -3,6 +3,7 @@ internal import JobModel
 internal import FoundationEssentials
 internal import LinuxSystem
 internal import Synchronization
+internal import Waiting
 
 extension ImageCache {
     /// Pulls an image, unless the cached copy is current or the pull policy accepts it.
@@ -28,18 +29,21 @@ extension ImageCache {
                     if case .digest(let current) = answer {
                         digest = current
                     } else {
-                        digest = try await manifestDigest(of: source, named: reference, in: temporary, options, access)
+                        // A job does not wait for retries if the node has a copy that it may use.
+                        digest = try await withRetries(
+                            ImageDownload.backoff,
+                            attempts: fallback == nil ? ImageDownload.attemptLimit : 1,
+                            if: { ($0 as? ContainerError).flatMap(RegistryFault.init)?.isTransient == true }
+                        ) { try await manifestDigest(of: source, named: reference, in: temporary, options, access) }
                     }
                     if let cachedEntry, cachedEntry.digest == digest { return cachedEntry.image }
                 }
                 let policy = try access.rule?.skopeoOptions(in: temporary) ?? []
                 // Signatures are removed after skopeo has checked them, because an OCI layout cannot hold them.
                 let arguments = policy + ["copy", "--quiet", "--remove-signatures", "--override-os", "linux"] + options
-                try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference, access)
-                let image = try await ImageUnpacker(cache: self).unpack(
-                    OCILayout(folder: temporary, name: reference),
-                    reference: nil
-                )
+                let image = try await ThreadExecutor.run {
+                    try await self.download(reference, by: arguments + [source], into: temporary, access)
+                }
                 let entry = referenceEntry(of: reference, access)
                 bestEffort("record a pulled image") {
                     try FileSystem.writeAtomically("\(entry.header)\(image.key)\n\(digest ?? "")", to: entry.path)
@@ -49,10 +53,62 @@ extension ImageCache {
                 if let rejection = access.rule?.rejection(of: reference, in: error) { throw rejection }
                 // If the registry is overloaded, use the cached copy. Other nodes would query the same registry and add
                 // to its load.
-                guard Self.isOverloaded(error), let fallback else { throw error }
+                guard RegistryFault(error)?.isOverload == true, let fallback else { throw error }
                 return fallback
             }
         }
+    }
+
+    /// Downloads the layers that this node lacks, and unpacks the image; `arguments` lack only skopeo's destination.
+    private nonisolated func download(
+        _ reference: String,
+        by arguments: [String],
+        into temporary: String,
+        _ access: ImageAccess
+    ) async throws -> PreparedImage {
+        // skopeo's other transports read local files, whose blobs are not for other users.
+        let blobs = try BlobCache(
+            folder: reference.hasPrefix("docker://") ? blobFolder : temporary + "/unshared",
+            access: access
+        )
+        var placeholders = try withErrorContext("linking downloaded layers") { () throws(SystemError) in
+            try blobs.provide(in: temporary + "/blobs/sha256")
+        }
+        let copy = arguments + ["oci:\(temporary):image"]
+        let began = ContinuousClock.now
+        // Each further round has fewer placeholders.
+        while true {
+            try await ImageDownload(
+                of: reference,
+                into: temporary,
+                blobs: blobs,
+                stallLimit: stallLimit,
+                access: access
+            )
+            .run(hasAnswered: Self.digest(in: reference) == nil) {
+                try await self.runSkopeo(copy, for: reference, access, timeout: ImageDownload.longestAttempt)
+            }
+            if .now - began > ImageDownload.firstReport { await access.reportProgress?("unpacking") }
+            var layout = try OCILayout(folder: temporary, name: reference)
+            layout.placeholders = placeholders
+            let digests = try layout.image("image").manifest.layers.map(\.digest)
+            do {
+                let image = try await ImageUnpacker(cache: self).unpack(layout, reference: "image")
+                if image.layers != nil { bestEffort("remove unpacked blobs") { try blobs.release(digests) } }
+                return image
+            } catch let missing as ImageUnpacker.MissingBlobs {
+                placeholders.subtract(missing.digests)
+                for digest in missing.digests { try FileSystem.removeAll(layout.blob(digest)) }
+            } catch let error as ContainerError where error.code == .imageInvalid || error.code == .diskFull {
+                bestEffort("remove unusable blobs") { try blobs.discard(digests) }
+                throw error
+            }
+        }
+    }
+
+    /// How long one attempt may stand still; all attempts together take `images.pullTimeout`.
+    private nonisolated var stallLimit: Duration {
+        max(configuration.imageTimeout / ImageDownload.attemptLimit, .seconds(5))
     }
 
     /// Appends the tag's current digest to a reference, without downloading any layer.
@@ -68,7 +124,7 @@ extension ImageCache {
     }
 
     /// Writes skopeo's auth file into a folder, and returns skopeo's options and the file's content.
-    private func login(
+    func login(
         to reference: String,
         _ access: ImageAccess,
         in folder: String
@@ -100,19 +156,6 @@ extension ImageCache {
         return ("\(folder)/registry-\(fingerprint(header))", header)
     }
 
-    /// Whether the registry was unreachable or overloaded, as opposed to rejecting the request.
-    static func isRegistryUnavailable(_ error: ContainerError) -> Bool {
-        isOverloaded(error)
-            || ["pinging container registry", "dial tcp"].contains { error.details?.contains($0) == true }
-    }
-
-    /// Whether the registry or its token server answered with 429 or 5xx; skopeo versions word this differently.
-    static func isOverloaded(_ error: ContainerError) -> Bool {
-        let statuses = ["HTTP status: ", "status code from registry ", "StatusCode: ", "error parsing HTTP "]
-        let signs = ["toomanyrequests: ", "too many requests"] + statuses.flatMap { [$0 + "429", $0 + "5"] }
-        return signs.contains { error.details?.contains($0) == true }
-    }
-
     /// Builds a reference by digest; nil unless the source is a registry.
     ///
     /// The tag is removed, because skopeo rejects a tag beside a digest.
@@ -124,7 +167,7 @@ extension ImageCache {
     }
 
     /// The digest in a registry reference, if it has one.
-    private static func digest(in reference: String) -> String? {
+    static func digest(in reference: String) -> String? {
         guard reference.hasPrefix("docker://"), let at = reference.lastIndex(of: "@") else { return nil }
         return String(reference[reference.index(after: at)...])
     }
@@ -147,9 +190,10 @@ extension ImageCache {
         guard let digest, digest != image.registryDigest else { return image }
         var image = image
         image.registryDigest = digest
+        let name = Self.documentName(hasLayers: image.layers != nil)
         if let document = try? JSONEncoder().encode(image) {
             bestEffort("record an image's digest") {
-                try FileSystem.writeAtomically(Array(document), to: "\(folder)/\(image.key)/image.json")
+                try FileSystem.writeAtomically(Array(document), to: "\(folder)/\(image.key)/\(name)")
             }
         }
         return image
@@ -190,16 +234,26 @@ extension ImageCache {
     }
 
     @discardableResult
-    private func runSkopeo(_ arguments: [String], for name: String, _ access: ImageAccess) async throws -> ProgramResult
-    {
+    nonisolated func runSkopeo(
+        _ arguments: [String],
+        for name: String,
+        _ access: ImageAccess,
+        timeout: Duration? = nil
+    ) async throws -> ProgramResult {
         let lastRefusal = LastRefusal()
-        let result = try await Tool(configuration.skopeo, package: "skopeo").run(
-            Self.withPolicy(arguments),
-            // The environment configures proxies, certificates and credential helpers.
-            environment: Self.skopeoEnvironment,
-            mayConnect: access.connectionRefusal.map { check in { @Sendable in lastRefusal.allows(check($0, $1)) } },
-            timeout: timeout
-        )
+        let result: ProgramResult
+        do {
+            result = try await Tool(configuration.skopeo, package: "skopeo").run(
+                Self.withPolicy(arguments),
+                // The environment configures proxies, certificates and credential helpers.
+                environment: Self.skopeoEnvironment,
+                mayConnect: access.connectionRefusal.map { check in { @Sendable in lastRefusal.allows(check($0, $1)) }
+                },
+                timeout: timeout ?? stallLimit
+            )
+        } catch let error as ContainerError where error.code == .timedOut && timeout == nil {
+            throw RegistryFault.standstill(of: name, for: stallLimit)
+        }
         if result.isSuccess { return result }
         let complaint = result.errorMessage
         if reportsFullDisk(complaint) { throw diskFull("fetching \(name)") }
@@ -212,10 +266,8 @@ extension ImageCache {
             remedy: Self.fetchRemedy(name),
             details: complaint
         )
-        if Self.isOverloaded(error) {
-            error.remedy =
-                "The registry is overloaded or limits the rate of pulls. Try again later, or name a secret in "
-                + "`registryLogin` for a higher limit."
+        if let fault = RegistryFault(error) {
+            error.remedy = fault == .unreachable ? "\(error.remedy) \(fault.remedy)" : fault.remedy
         }
         throw error
     }

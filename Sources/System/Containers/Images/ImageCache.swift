@@ -7,13 +7,27 @@ internal import LinuxSystem
 /// The images of this node: each unpacked once, shared read-only by all containers that use it.
 ///
 /// Each image is a folder named by its key. It is built under a temporary name and then renamed, so a crash leaves no
-/// partial image. Concurrent requests for one image share one unpacking.
+/// partial image. Concurrent requests for one image share one unpacking. The files of an OCI image are in the
+/// ``LayerStore`` instead of its folder.
 package actor ImageCache {
+    /// The least time for unpacking one archive or layer.
+    private static let unpackTime = Duration.seconds(900)
+    /// How long the blobs of a pull that did not finish are kept.
+    private static let blobLifetime = Duration.seconds(86_400)
+
     let folder: String
     let timeout: Duration
     let configuration: ContainersConfiguration
-    private var preparing: [Preparation: Task<PreparedImage, any Error>] = [:]
+    private let preparations = SharedPreparations<Preparation>()
+    private var stacks: [ImageKey: LayerStack] = [:]
+    /// The layers of images that are being unpacked.
+    private var heldLayers: [[String]] = []
     private var lastTemporary = 0
+
+    nonisolated var layers: LayerStore { LayerStore(folder: folder + "/layers") }
+    nonisolated var blobFolder: String { folder + "/blobs" }
+    /// Whether this agent can mount overlays.
+    nonisolated var stacksLayers: Bool { configuration.engine == .runc && geteuid() == 0 }
 
     /// Identifies an unpacking in progress; only requests with the same permissions share one.
     private struct Preparation: Hashable {
@@ -27,11 +41,13 @@ package actor ImageCache {
     package init(_ configuration: ContainersConfiguration) throws {
         self.configuration = configuration
         folder = configuration.imagesFolder
-        timeout = configuration.imageTimeout
+        timeout = max(configuration.imageTimeout, Self.unpackTime)
         try withErrorContext("making the folder for images") { () throws(SystemError) in
             try FileSystem.createFolder(configuration.imagesFolder, mode: 0o700)
             for name in try FileSystem.list(configuration.imagesFolder) where name.hasPrefix("unpacking-") {
-                try FileSystem.removeAll("\(configuration.imagesFolder)/\(name)")
+                let path = "\(configuration.imagesFolder)/\(name)"
+                try Mounts.unmountAll(within: HeldFile(path).realPath ?? path)
+                try FileSystem.removeAll(path)
             }
         }
     }
@@ -53,13 +69,14 @@ package actor ImageCache {
         access: ImageAccess = ImageAccess()
     ) async throws -> PreparedImage {
         if let denial = access.denial { throw ContainerError(.pathRefused, denial.reason, remedy: denial.remedy) }
-        do { return try await prepareLocally(source, pinned, securityContext, access) } catch let error
-            as ContainerError
-            where error.code == .imageMissing
-        {
+        do {
+            let image = try await prepareLocally(source, pinned, securityContext, access)
+            if access.needsHealthCheck { await fetchHealthCheck(of: image.key, from: source, access) }
+            return image
+        } catch let error as ContainerError where error.code == .imageMissing {
             switch source {
             case .rootFolder: throw error
-            case .registry where pinned == nil && !Self.isRegistryUnavailable(error): throw error
+            case .registry where pinned == nil && RegistryFault(error) == nil: throw error
             default: break
             }
             do {
@@ -93,7 +110,10 @@ package actor ImageCache {
             do {
                 let image = try await makeOnce(.registry(reference: exact), securityContext, access)
                 if image.key == pinned?.key.origin { return image }
-            } catch let error as ContainerError where error.code == .imageMissing {}
+            } catch let error as ContainerError where error.code == .imageMissing {
+                // The retries are used up, and another name would fare no better.
+                if RegistryFault(error)?.isTransient == true { throw error }
+            }
         }
         let image = try await makeOnce(source, securityContext, access)
         guard let pinned, image.key != pinned.key.origin else { return image }
@@ -117,18 +137,21 @@ package actor ImageCache {
         var identity = Preparation(source: Array("\(source)".utf8), securityContext: securityContext, access: accessKey)
         if case .registry = source { identity.securityContext = nil }
         let pathGuard = PathGuard(configuration: configuration, securityContext: securityContext)
-        if let running = preparing[identity] { return try await running.value }
-        let task = Task(name: "prepare image") {
+        return try await preparations.run(identity, report: access.reportProgress) { report in
+            var shared = access
+            shared.reportProgress = report
             // Unpack outside this actor, so that a hanging file server does not block the whole cache.
-            try await withSpaceCheck(access.requireSpace) {
+            return try await withSpaceCheck(access.requireSpace) { [shared] in
                 try await ThreadExecutor.run {
-                    try await ImageUnpacker(cache: self).make(source, by: pathGuard, access)
+                    try await ImageUnpacker(cache: self).make(source, by: pathGuard, shared)
                 }
             }
         }
-        preparing[identity] = task
-        defer { preparing[identity] = nil }
-        return try await task.value
+    }
+
+    /// The folders that hold an image, including the layers that it shares with others.
+    package nonisolated func folders(of key: ImageKey) -> [String] {
+        ["\(folder)/\(key)"] + ((try? read(key))?.layers ?? []).map(layers.path)
     }
 
     /// Returns a cached image, or nil.
@@ -148,40 +171,87 @@ package actor ImageCache {
         keeping: Set<ImageKey>,
         sparing: Duration = .zero
     ) throws -> [ImageKey] {
-        let spared = WallClock.now() - sparing
-        var images: [(key: ImageKey, size: ByteCount, used: Timestamp)] = []
-        for name in (try? FileSystem.list(folder)) ?? [] {
-            guard let image = read(ImageKey(rawValue: name)) else { continue }
-            let used = FileSystem.status("\(folder)/\(name)/used")?.modified ?? .epoch
-            images.append((image.key, image.size, used))
+        let now = WallClock.now()
+        var eviction = ImageEviction()
+        let blobs = BlobCache.files(in: blobFolder)
+        let blobPaths = Dictionary(grouping: blobs.keys) { blobs[$0] ?? "" }
+        var unusedBlobs = Set(blobs.keys)
+        for path in blobs.keys { eviction.sizes[path] = FileSystem.status(path)?.size }
+        for id in (try? FileSystem.list(layers.folder)) ?? [] {
+            eviction.sizes[layers.path(of: id)] = layers.size(of: id)
         }
-        var total = images.reduce(ByteCount.zero) { $0 + $1.size }
-        var removed: [ImageKey] = []
-        for image in images.sorted(by: { $0.used < $1.used })
-        where total > limit && image.used <= spared && !keeping.contains(image.key) {
+        eviction.entries.append(.init(parts: Set(heldLayers.joined().map(layers.path)), used: now, isKept: true))
+        // A failed read ends the collection, because the layers of that image would count as unused.
+        let images = try FileSystem.list(folder).filter { !$0.hasPrefix("unpacking-") }
+            .compactMap { try read(ImageKey(rawValue: $0)) }
+        for image in images {
+            let path = "\(folder)/\(image.key)"
+            let used = FileSystem.status(path + "/used")?.modified ?? .epoch
+            let ownBlobs = (image.blobs ?? []).flatMap { blobPaths[$0] ?? [] }
+            let parts = Set([path] + ownBlobs + (image.layers ?? []).map(layers.path))
+            unusedBlobs.subtract(ownBlobs)
+            eviction.sizes[path] = image.layers == nil ? image.size : .zero
+            eviction.entries.append(
+                .init(parts: parts, used: used, isKept: used > now - sparing || keeping.contains(image.key))
+            )
+        }
+        for path in unusedBlobs {
+            guard let used = FileSystem.status(path)?.modified, used > now - Self.blobLifetime else { continue }
+            eviction.entries.append(.init(parts: [path], used: used, isKept: false))
+        }
+        let unneeded = eviction.unneededParts(limit: limit)
+        let removed = images.map(\.key).filter { unneeded.contains("\(folder)/\($0)") }
+        for key in removed { stacks[key] = nil }
+        // Images go first, so that a crash leaves none without its layers.
+        let imagePaths = removed.map { "\(folder)/\($0)" }
+        for path in imagePaths + unneeded.subtracting(imagePaths) where FileSystem.exists(path) {
             let trash = temporaryFolder()
-            try withErrorContext("removing image \(image.key)") { () throws(SystemError) in
-                try FileSystem.move("\(folder)/\(image.key)", to: trash)
+            try withErrorContext("evicting an image") { () throws(SystemError) in
+                try FileSystem.move(path, to: trash, durably: blobs[path] == nil)
                 try FileSystem.removeAll(trash)
             }
-            total = total - image.size
-            removed.append(image.key)
         }
         return removed
+    }
+
+    /// Protects layers from eviction while `body` builds an image on them.
+    func holding(
+        _ ids: [String],
+        _ body: @escaping @Sendable () async throws -> PreparedImage
+    ) async throws -> PreparedImage {
+        heldLayers.append(ids)
+        defer { if let index = heldLayers.firstIndex(of: ids) { heldLayers.remove(at: index) } }
+        return try await ThreadExecutor.run(body)
     }
 
     // MARK: Stored images
 
     func stored(_ key: ImageKey) -> PreparedImage? {
-        guard let image = read(key) else { return nil }
+        guard let described = try? read(key), described.layers == nil || stacksLayers,
+            let image = bestEffort("open an image's layers", of: key, { try withStack(described) })
+        else { return nil }
         bestEffort("record an image's use") { try FileSystem.writePlain([], to: "\(folder)/\(key)/used") }
         return image
     }
 
-    private func read(_ key: ImageKey) -> PreparedImage? {
-        guard !key.rawValue.contains("/"), let bytes = try? FileSystem.read("\(folder)/\(key)/image.json") else {
-            return nil
-        }
+    private func withStack(_ image: PreparedImage) throws -> PreparedImage {
+        guard let ids = image.layers else { return image }
+        if !ids.allSatisfy(layers.contains) { stacks[image.key] = nil }
+        let stack = try stacks[image.key] ?? LayerStack(ids, in: layers.folder, mountPoint: temporaryFolder())
+        stacks[image.key] = stack
+        var image = image
+        image.stack = stack
+        image.rootFolder = stack.root
+        return image
+    }
+
+    /// The name of an image's description; release 0.5.0 must not find images with layers after a rollback.
+    static func documentName(hasLayers: Bool) -> String { hasLayers ? "stack.json" : "image.json" }
+
+    private nonisolated func read(_ key: ImageKey) throws -> PreparedImage? {
+        let paths = [true, false].map { "\(folder)/\(key)/\(Self.documentName(hasLayers: $0))" }
+        guard !key.rawValue.contains("/"), let path = paths.first(where: FileSystem.exists) else { return nil }
+        let bytes = try FileSystem.read(path, limit: 64 << 20)
         return try? JSONDecoder().decode(PreparedImage.self, from: Data(bytes))
     }
 
@@ -202,6 +272,10 @@ package actor ImageCache {
             }
             var image = try await fill("\(temporary)/rootfs", "\(temporary)/scratch")
             image.rootFolder = "\(folder)/\(key)/rootfs"
+            if let ids = image.layers {
+                image.size = max(ids.map(layers.size).reduce(.zero, +), .bytes(1))
+                return try await publish(image, JSONEncoder().encode(image), from: temporary, as: key)
+            }
             let root = "\(temporary)/rootfs"
             if geteuid() != 0 {
                 // Fix the permissions: without a user namespace, even the owner could not copy or delete some files.
@@ -229,14 +303,21 @@ package actor ImageCache {
             bestEffort("remove a temporary image folder") { try FileSystem.removeAll(temporary) }
             return other
         }
+        let name = Self.documentName(hasLayers: image.layers != nil)
+        // Containers may still use the layers of an image whose view could not be opened, so it is not replaced.
+        if stacksLayers, let old = try read(key), old.layers?.allSatisfy(layers.contains) == true {
+            bestEffort("remove a temporary image folder") { try FileSystem.removeAll(temporary) }
+            return try withStack(old)
+        }
+        let opened = try withStack(image)
         try withErrorContext("storing the image") { () throws(SystemError) in
             try FileSystem.removeAll("\(temporary)/scratch")
-            try FileSystem.writeAtomically(Array(document), to: "\(temporary)/image.json")
+            try FileSystem.writeAtomically(Array(document), to: "\(temporary)/\(name)")
             try FileSystem.writeAtomically("", to: "\(temporary)/used")
             if FileSystem.exists("\(folder)/\(key)") { try FileSystem.removeAll("\(folder)/\(key)") }
             try FileSystem.move(temporary, to: "\(folder)/\(key)")
         }
-        return image
+        return opened
     }
 
     nonisolated func inTemporaryFolder<Value: Sendable>(_ body: (String) async throws -> Value) async throws -> Value {
@@ -247,7 +328,7 @@ package actor ImageCache {
 
     // MARK: Error messages
 
-    private static func sourceName(of source: JobSpecification.ImageSource) -> String {
+    static func sourceName(of source: JobSpecification.ImageSource) -> String {
         switch source {
         case .ociFolder(let path, let reference), .ociArchive(let path, let reference):
             path + (reference.map { ":\($0)" } ?? "")

@@ -43,7 +43,7 @@ extension ImageRule {
     /// The error for an image that skopeo has rejected under this rule; nil when it failed for another reason.
     func rejection(of reference: String, in error: ContainerError) -> ContainerError? {
         guard key != nil, let complaint = error.details, let mark = complaint.firstRange(of: "Source image rejected: "),
-            !ImageCache.isRegistryUnavailable(error)
+            [nil, .interrupted].contains(RegistryFault(error))
         else { return nil }
         // Keep only the text before the next colon, after which skopeo prints all of the signature's fields.
         let cause = complaint.suffix(from: mark.upperBound).split(separator: ": ").first?.prefix {

@@ -8,15 +8,13 @@ internal import LinuxSystem
 /// umoci finds images only by tag. Up to version 0.4 it rejects Docker manifests, zstd layers, and layers whose
 /// compression does not match their media type. skopeo reads all of these.
 extension ImageUnpacker {
-    private static let layer = "application/vnd.oci.image.layer.v1.tar"
-
     /// Turns the empty `folder` into an OCI layout with one image, tagged `image`.
     ///
     /// An OCI image with plain or gzip layers is linked unchanged. Any other image is converted to OCI format with
     /// uncompressed layers, which use disk space until the folder is removed.
     func writeCompatibleLayout(_ image: OCILayout.Image, of layout: OCILayout, in folder: String) async throws {
         if try image.manifest.layers.allSatisfy({ try isPlain($0, layout) })
-            && image.manifest.config.mediaType == "application/vnd.oci.image.config.v1+json"
+            && image.manifest.config.mediaType == OCIImage.configurationType
         {
             try withErrorContext("linking the image") { () throws(SystemError) in
                 try FileSystem.link("\(folder)/blobs", to: "\(layout.folder)/blobs")
@@ -31,18 +29,18 @@ extension ImageUnpacker {
     private func isPlain(_ layer: OCIImage.Descriptor, _ layout: OCILayout) throws -> Bool {
         let path = try layout.blob(layer.digest)
         let isGzip = (try? FileSystem.readHead(path, count: 2)) == [0x1f, 0x8b]
-        return layer.mediaType == (isGzip ? "\(Self.layer)+gzip" : Self.layer)
+        return layer.mediaType == (isGzip ? "\(OCIImage.layerType)+gzip" : OCIImage.layerType)
     }
 
-    private func tag(_ digest: String, at path: String, in folder: String) throws {
+    func tag(_ digest: String, at path: String, in folder: String) throws {
         var entry = OCIImage.Descriptor(digest: digest)
         entry.mediaType = OCIImage.manifestType
         entry.annotations = [OCIImage.nameAnnotation: "image"]
         entry.size = FileSystem.status(path, followingLinks: true)?.size.rawValue
         let index = try JSONEncoder().encode(OCIImage.Index(manifests: [entry]))
         try withErrorContext("naming the image") { () throws(SystemError) in
-            try FileSystem.writeAtomically(Array(index), to: "\(folder)/index.json")
-            try FileSystem.writeAtomically("{\"imageLayoutVersion\":\"1.0.0\"}", to: "\(folder)/oci-layout")
+            try FileSystem.writePlain(Array(index), to: "\(folder)/index.json")
+            try FileSystem.writePlain(Array(#"{"imageLayoutVersion":"1.0.0"}"#.utf8), to: "\(folder)/oci-layout")
         }
     }
 
@@ -68,10 +66,10 @@ extension ImageUnpacker {
         var plain = try layout.decode(OCIImage.Manifest.self, at: "\(converted)/manifest.json", "manifest.json")
         // Label all layers as uncompressed. skopeo keeps the media type of a layer that was wrongly labelled as
         // compressed.
-        for index in plain.layers.indices { plain.layers[index].mediaType = Self.layer }
+        for index in plain.layers.indices { plain.layers[index].mediaType = OCIImage.layerType }
         let document = Array(try JSONEncoder().encode(plain))
         try withErrorContext("writing the converted image") { () throws(SystemError) in
-            try FileSystem.writeAtomically(document, to: "\(converted)/manifest.json")
+            try FileSystem.writePlain(document, to: "\(converted)/manifest.json")
         }
         let digest = try await digest(of: "\(converted)/manifest.json", layout)
         let path = "\(converted)/\(digest.split(separator: ":").last ?? "")"
@@ -140,8 +138,12 @@ extension ImageUnpacker {
             ],
             for: path
         )
+        let inspect = ["inspect", "--config", "--raw", "docker-archive:\(archive):@\(index)"]
+        let original = Data(try await runSkopeo(inspect, for: path).output)
         // Free the space for the unpacked image.
         bestEffort("remove a converted archive") { try FileSystem.removeAll(archive) }
-        return try OCILayout(folder: layout, name: path)
+        var converted = try OCILayout(folder: layout, name: path)
+        converted.dockerSettings = (try? JSONDecoder().decode(OCIImage.Configuration.self, from: original))?.config
+        return converted
     }
 }

@@ -132,27 +132,6 @@ struct ImageUnpacker: Sendable {
         return (identity(of: path, status), { file })
     }
 
-    func unpack(_ layout: OCILayout, reference: String?, owner: String = "") async throws -> PreparedImage {
-        let found = try layout.image(reference)
-        let key = ImageKey(rawValue: found.digest.split(separator: ":").joined(separator: "-") + owner)
-        if let image = await cache.stored(key) { return image }
-        let umoci = try Tool(cache.configuration.umoci, package: "umoci")
-        return try await cache.store(key) { root, scratch in
-            try await writeCompatibleLayout(found, of: layout, in: scratch)
-            let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)
-                .unpackLayers(
-                    of: OCILayout(folder: scratch, name: layout.name),
-                    with: umoci,
-                    as: FileSystem.name(of: root)
-                )
-            guard result.isSuccess else {
-                if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(layout.name)") }
-                throw ContainerError.damagedImage(layout.name, result.errorMessage)
-            }
-            return describe(found.configuration.config, key: key, root: root)
-        }
-    }
-
     func describe(
         _ execution: OCIImage.Configuration.Execution?,
         key: ImageKey,

@@ -55,11 +55,10 @@ struct ImageUsers {
 
     /// Parses a colon-separated file in the image's /etc.
     ///
-    /// The result is empty if the file is missing, or is a symlink, which could lead out of the image.
+    /// The result is empty if the file is missing. Symlinks are resolved within the image.
     private func entries(_ file: String) -> [[String]] {
-        guard FileSystem.status("\(rootFolder)/etc")?.kind == .folder,
-            FileSystem.status("\(rootFolder)/etc/\(file)")?.kind == .file,
-            let text = try? FileSystem.readText("\(rootFolder)/etc/\(file)", limit: 4 << 20)
+        guard let path = ImageFiles(root: rootFolder).hostPath(of: "/etc/\(file)"),
+            FileSystem.status(path)?.kind == .file, let text = try? FileSystem.readText(path, limit: 4 << 20)
         else { return [] }
         return text.split(separator: "\n").filter { !$0.hasPrefix("#") }
             .map { $0.split(separator: ":", omittingEmptySubsequences: false).map(String.init) }

@@ -9,11 +9,20 @@ struct OCILayout {
         var digest: String
         var manifest: OCIImage.Manifest
         var configuration: OCIImage.Configuration
+
+        /// The folders of `VOLUME`, outermost first.
+        var volumes: [String] { Array((configuration.config?.volumes ?? [:]).keys.sorted().prefix(volumeLimit)) }
     }
+
+    private static let volumeLimit = 256
 
     let folder: String
     /// The layout's name in messages: the folder or tar that it came from.
     let name: String
+    /// The digests of blobs that have their size, but not their content; see ``BlobCache``.
+    var placeholders: Set<String> = []
+    /// The settings of a Docker archive before its conversion, which drops `HEALTHCHECK`.
+    var dockerSettings: OCIImage.Configuration.Execution?
     /// Called with the name of each file in the folder before it is used.
     private let provide: @Sendable (String) throws -> Void
 

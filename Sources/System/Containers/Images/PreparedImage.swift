@@ -61,7 +61,7 @@ package struct PinnedImage: Sendable, Hashable {
 /// An image that is unpacked on this node and can be run.
 package struct PreparedImage: Sendable, Codable, Equatable {
     package var key: ImageKey
-    /// The unpacked root file system; shared, never written.
+    /// The unpacked root file system, or the merged view of its layers; shared, never written.
     package var rootFolder: String
     /// The program and first arguments that the image runs; empty when it names none.
     package var entryPoint: [String]
@@ -75,12 +75,25 @@ package struct PreparedImage: Sendable, Codable, Equatable {
     package var user: String?
     /// The signal that the image wants to be stopped with, if not SIGTERM.
     package var stopSignal: Int32?
-    /// The size on disk; zero for a user's folder that is used in place.
+    /// The size on disk, including shared layers; zero for a user's folder that is used in place.
     package var size: ByteCount
     /// The registry's digest at the last pull; see ``PinnedImage``.
     package var registryDigest: String?
     /// Whether its programs are started through ``SIFLauncher``.
     var hasLauncher: Bool?
+    /// The `HEALTHCHECK` that came with its files; see ``ImageCache/healthCheck(of:from:)``.
+    package var healthCheck: HealthCheck?
+    /// The IDs of its layers in the ``LayerStore``, lowest first; nil if it is one folder.
+    var layers: [String]?
+    /// The digests of the blobs that it was unpacked from.
+    var blobs: [String]?
+    /// Keeps ``rootFolder`` valid for an image with layers; not stored.
+    var stack: LayerStack?
+
+    private enum CodingKeys: String, CodingKey {
+        case key, rootFolder, entryPoint, command, environment, workingDirectory, user, stopSignal, size
+        case registryDigest, hasLauncher, healthCheck, layers, blobs
+    }
 
     /// The pin with which a job or checkpoint refers to this image.
     package var pin: PinnedImage { PinnedImage(key, registryDigest: registryDigest) }

@@ -62,7 +62,7 @@ package struct NodeFiles: Sendable {
         let userOutputIDs = (kept.ids + kept.resultIDs).filter {
             (try? kept.description(of: $0))?.user == user.rawValue
         }
-        let images = jobs.compactMap(jobImages.image).map { "\(state)/images/\($0.key)" }
+        let images = Set(jobs.compactMap { jobImages.image(of: $0)?.key }).flatMap(self.images.folders)
         let inputs = jobs.flatMap { ["\(callsFolder)/\($0)", "\(stepsFolder)/\($0)"] }
         let sharesDisk = FileSystem.status(state + "/checkpoints/.")?.device == FileSystem.status(state + "/.")?.device
         return userOutputIDs.compactMap { try? kept.folder(of: $0) } + images + inputs

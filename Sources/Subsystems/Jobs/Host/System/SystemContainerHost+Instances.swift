@@ -57,6 +57,11 @@ extension SystemContainerHost: InstanceHost {
             ? "the command could not be started, or exited with 255" : "the command exited with \(status)"
     }
 
+    package func imageHealthCheck(of job: JobID, from source: JobSpecification.ImageSource) async -> HealthCheck? {
+        guard let pin = jobImages.image(of: job) else { return nil }
+        return await images.healthCheck(of: pin.key, from: source)
+    }
+
     package func connectionCount(to port: Int, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int? {
         guard let process = processes(of: key.job).min() else { return 0 }
         // A kernel without IPv6 has no `tcp6` table.
