@@ -347,7 +347,7 @@ tutorials() {
 install_for() {
     local python=integration/scenarios/python
     case $1 in
-        --all | TriggerServers | FunctionsOfOSCAR | FunctionSites | DatasetContent) "$python/triggers/install" ;;&
+        --all | TriggerServers | TESPipelines | FunctionsOfOSCAR | FunctionSites | DatasetContent) "$python/triggers/install" ;;&
         --all | WorkspacePrograms) "$python/web/tools" install-workspaces ;;&
         --all | ServerImages | ServiceState | DatabaseFaults) agents/packaging/prerequisites servers ;;&
         --all | GangExamples) "$python/gangs/install" ;;&

@@ -41,6 +41,7 @@ let scenarios: [any Scenario.Type] = [
     Isolation.self, IsolatedNetworks.self, IsolatedWork.self, SharedDisk.self, IsolationBenchmark.self,
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
     WebPage.self, WebTabs.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
-    TESRequests.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self, SlurmCommandFaults.self,
+    TESRequests.self, TESPipelines.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self,
+    SlurmCommandFaults.self,
     WithoutRoot.self, FilesInAndOut.self, MachinesComeAndGo.self, RollingUpgrade.self,
 ]

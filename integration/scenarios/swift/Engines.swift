@@ -7,6 +7,16 @@ struct TESRequests: PythonScenario {
     static let nodes = ["north3"]
 }
 
+/// Tasks with several executors, with Nextflow's outputs, and with several storages.
+struct TESPipelines: PythonScenario {
+    static let name = "TESPipelines"
+    static let promise = "executors share their files, also through a migration or a crash, and all outputs are stored"
+    static let folder = "engines"
+    static let module = "tes_pipelines"
+    static let nodes = ["north1", "north3"]
+    static let isLong = true
+}
+
 /// Real clients of TES, configured as in the manual.
 struct TESEngines: PythonScenario {
     static let name = "TESEngines"

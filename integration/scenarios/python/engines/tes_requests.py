@@ -169,12 +169,12 @@ def refusals(cluster: Cluster) -> None:
     (lab.shared(cluster) / "of-root").touch(0o600)
     with connected(cluster) as tasks:
         for status, words, fields in [
-            (400, "exactly one executor", {"executors": tasks.task(":")["executors"] * 2}),
+            (400, "executors: there are 0", {"executors": []}),
             (400, "inputs[0]: 'a' must be absolute", {"volumes": ["/v"], "inputs": [{"path": "a", "content": "a"}]}),
             (400, "backend_parameters.time_limit", {"resources": {"backend_parameters": {"time_limit": "soon"}}}),
             (400, "64 GPUs", {"resources": {"backend_parameters": {"gpus": "64"}}}),
             (400, "Allow more time", {"resources": {"cpu_cores": 1, "backend_parameters": hurried}}),
-            (409, "godwit secret set s3", {"inputs": [{"path": "/a", "url": "s3://bucket/a"}]}),
+            (409, "godwit secret set s3", {"outputs": [{"path": "/a", "url": "s3://bucket/a"}]}),
             (403, "may not use", {"inputs": [{"path": "/a", "url": f"{folder}/../../closed"}]}),
             (403, "may not use", {"outputs": [{"path": "/a", "url": f"{closed}/a"}]}),
         ]:

@@ -21,10 +21,12 @@ class Server:
 
     url: str
 
-    def __init__(self, node: Node | str, folder: Path) -> None:
-        """A string names a machine of `integration/harness/sites` that has no agent."""
+    def __init__(self, node: Node | str | None, folder: Path) -> None:
+        """A string names a machine of `integration/harness/sites` that has no agent; None is the scenario itself."""
         self.folder = folder
-        if isinstance(node, Node):
+        if node is None:
+            self.enter = []
+        elif isinstance(node, Node):
             self.enter = ["nsenter", f"--net=/proc/{node.process}/ns/net"]
         else:
             self.enter = ["nsenter", f"--net=/run/netns/{os.environ['GODWIT_SITES']}-{node}"]
@@ -57,7 +59,9 @@ class Server:
 
 
 class ObjectStore(Server):
-    """Has the bucket `inbox`."""
+    """Has one bucket."""
+
+    bucket = "inbox"
 
     def login(self, secret: str = SECRET) -> str:
         return f"AWS_ACCESS_KEY_ID={KEY}\nAWS_SECRET_ACCESS_KEY={secret}\nAWS_ENDPOINT_URL={self.url}\n"
@@ -66,7 +70,7 @@ class ObjectStore(Server):
         signature = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{KEY}:{SECRET}"]
         headers = ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "Content-Type: application/octet-stream"]
         body = ["--data-binary", "@-"] if verb in ("PUT", "POST") else []
-        return self.curl(f"/inbox{path}", "-X", verb, *signature, *headers, *body, *words, data=data)
+        return self.curl(f"/{self.bucket}{path}", "-X", verb, *signature, *headers, *body, *words, data=data)
 
     def put(self, key: str, data: bytes) -> None:
         self.s3("PUT", "/" + quote(key), data=data)
@@ -126,9 +130,11 @@ class Orthanc(Server):
         return json.loads(self.curl(path, "--user", f"{KEY}:{SECRET}"))
 
     @contextlib.contextmanager
-    def running(self, stable_age: int) -> Iterator[None]:
+    def running(self, stable_age: int, dicomweb: bool = False) -> Iterator[None]:
         settings = {"StorageDirectory": "data", "Plugins": [], "StableAge": stable_age, "RemoteAccessAllowed": False}
         settings |= {"AuthenticationEnabled": True, "RegisteredUsers": {KEY: SECRET}}
+        if dicomweb:
+            settings |= {"Plugins": ["/usr/share/orthanc/plugins/libOrthancDicomWeb.so"]}
         (self.folder / "orthanc.json").write_text(json.dumps(settings))
         with self.serving("/usr/sbin/Orthanc", "orthanc.json"):
             eventually("Orthanc", lambda: self.get("/system"))

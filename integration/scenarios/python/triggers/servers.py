@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import tarfile
 import zipfile
 from collections.abc import Callable, Iterator
 
@@ -81,6 +82,8 @@ def webhook(cluster: Cluster, store: Store, name: str) -> None:
             web.curl(path, "-H", f"Authorization: Bearer {token}", "--data", '{"Key": "inbox/in/invented"}')
         status = web.run("curl", "-s", "--noproxy", "*", "-o/dev/null", "-w%{http_code}", "-d{}", web.url + path)
         expect(status == "401", f"an event without a token got {status}")
+        # Ceph can send a token only as a basic password.
+        web.curl(path, "--user", f"anybody:{token}", "--data", "{}")
         store.put("in/second", b"second")
         copier.await_result("second", b"second")
         expect(len(copier.show("--calls", 10)["calls"]) == 2, "repeated or invented events started calls")
@@ -135,7 +138,45 @@ def studies(cluster: Cluster) -> None:
         expect(orthanc.PATIENT.lower() not in "".join(texts).lower(), "the patient's name is shown")
 
 
-CHECKS = [studies]
+def dicomweb(cluster: Cluster) -> None:
+    """With Orthanc's DICOMweb plug-in, a study counts when it has settled, and again only after a late image."""
+    orthanc = Orthanc(cluster.nodes[WORKER], cluster.folder / "dicomweb")
+    orthanc.allow(cluster)
+    url = f"{orthanc.url}/dicom-web"
+    copier = Copier(cluster, "dicomweb", dicomweb=url, login="pacs", settle="1h", existing="skip")
+
+    def images() -> list[bytes]:
+        with tarfile.open(copier.await_result("2.25.2")) as archive:
+            return [archive.extractfile(member).read() for member in archive]
+
+    with orthanc.running(stable_age=3600, dicomweb=True):
+        cluster.godwit("secret", "set", "pacs", text=f"{KEY}:wrong")
+        expect("401" in copier.apply(status=4), "a wrong password was accepted")
+        cluster.godwit("secret", "set", "pacs", text=f"{KEY}:{SECRET}\n")
+        said = Copier(cluster, "mistaken", dicomweb=orthanc.url, login="pacs").apply(status=4)
+        expect("/dicom-web" in said, said)
+        orthanc.send(1, 1)
+        filtered = Copier(cluster, "filtered", dicomweb=f"{url}?StudyDate=20270101-", login="pacs", settle="0s")
+        with copier, filtered:
+            orthanc.send(2, 1)
+            orthanc.send(2, 2)
+            copier.expect_calls(0)
+            copier.document["trigger"]["settle"] = "1s"
+            copier.apply()
+            expect(len(images()) == 2, "the study is incomplete")
+            orthanc.send(2, 3)
+            eventually("the late image", lambda: len(images()) == 3)
+            originals = [file.read_bytes() for file in orthanc.folder.glob("data/*/*/*")]
+            expect(all(image in originals for image in images()), "an image has changed")
+            cluster.nodes[WORKER].kill()
+            cluster.nodes[WORKER].start()
+            orthanc.send(3, 1)
+            copier.await_result("2.25.3")
+            copier.expect_calls(3)
+            filtered.expect_calls(0)
+
+
+CHECKS = [studies, dicomweb]
 for store in (MinIO, SeaweedFS):
     CHECKS += [
         with_store(store, versions, "Odd keys, folders, parts, tags, equal content, an outage and a burst."),
