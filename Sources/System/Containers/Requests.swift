@@ -99,6 +99,10 @@ package struct StartRequest: Sendable {
     /// For a ``PortableContainer``: the folder with the checkpoint that it resumes from, as `checkpoint` wrote it.
     package var checkpoint: String?
     package var member: ContainerMember?
+    /// Further lines for `/etc/hosts` of a container on the node's network.
+    package var hosts = ""
+    /// Whether a container with the node's programs gets entries for its user in `/etc/passwd` and `/etc/group`.
+    package var addsUserEntries = false
 
     /// Whether the container is denied the node's network.
     var isNetworkIsolated: Bool { isolation != nil && setup.usesHostNetwork != true }
