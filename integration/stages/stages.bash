@@ -350,6 +350,7 @@ install_for() {
         --all | TriggerServers | TESPipelines | FunctionsOfOSCAR | FunctionSites | DatasetContent) "$python/triggers/install" ;;&
         --all | WorkspacePrograms) "$python/web/tools" install-workspaces ;;&
         --all | ServerImages | ServiceState | DatabaseFaults) agents/packaging/prerequisites servers ;;&
+        --all | ImagePulls | ImagesAcrossUpgrade) agents/packaging/prerequisites registry ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
         --all | NestedContainers) "$python/isolation/install-apptainer" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&

@@ -94,6 +94,11 @@ class Node:
             ).pid
         eventually(f"the start of {self.name}", lambda: is_running(self.process), pause=0.01)
 
+    def use(self, programs: Path) -> None:
+        """Runs the agent of another build from the next start on."""
+        old = Path(self._command[0]).parent
+        self._command = [word.replace(f"{old}/", f"{programs}/") for word in self._command]
+
     def join_through(self, seed: "Node | None") -> None:
         """Replaces `--join` from the next start on."""
         while "--join" in self._command:

@@ -83,9 +83,10 @@ def containers(world: World) -> None:
 
 
 def image_formats(world: World) -> None:
-    """Images from a layout, `docker save` and a registry run, although they have files of several owners."""
+    """Images from a layout, `docker save` and a registry run, with whiteouts and files of several owners."""
     layout, saved = world.folder / "layout", world.folder / "saved.tar"
     script = "umoci init --layout layout; umoci new --image layout:v; umoci raw add-layer --image layout:v image.tar; "
+    script += "mkdir -p second/old; echo replaced >second/old/new; umoci insert --opaque --image layout:v second /data; "
     script += "skopeo --insecure-policy copy oci:layout:v docker-archive:saved.tar; chmod -R a+rX layout saved.tar; "
     script += "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=registry "
     script += "-addext subjectAltName=IP:127.0.0.1 -keyout registry.key -out registry.crt"
@@ -96,9 +97,9 @@ def image_formats(world: World) -> None:
     world.write(f".config/containers/certs.d/{server}/ca.crt", (world.folder / "registry.crt").read_text())
     images = {"pulled": {"registry": f"{server}/app:v"}, "layout": {"ociLayout": str(layout)}, "saved": {"ociArchive": str(saved)}}
     for name, image in images.items():
-        job = client(world).start(name, "cat /data/old/file", image=image)
+        job = client(world).start(name, "cat /data/old/*", image=image)
         job.ended()
-        expect(job.lines() == ["of the image"], f"the job printed {job.lines()}")
+        expect(job.lines() == ["replaced"], f"the job printed {job.lines()}")
 
 
 def foreign_folder(world: World) -> None:
