@@ -14,6 +14,11 @@ command:
   - bash
   - -ec
   - |
+    # Jupyter's images activate conda and set up Spark in these hooks. Their entry point would also change the user.
+    if [[ -e /usr/local/bin/run-hooks.sh ]]; then
+      source /usr/local/bin/run-hooks.sh /usr/local/bin/start-notebook.d
+      source /usr/local/bin/run-hooks.sh /usr/local/bin/before-notebook.d
+    fi
     # Both SQLite databases stay in memory. In the home folder, another work space could change them and block a
     # restore; elsewhere, SQLite takes a restored file for a replaced one and refuses to write.
     mkdir -p $IPYTHONDIR/profile_default
