@@ -17,7 +17,9 @@ extension Presentation {
         for (row, job) in graph.jobs.enumerated() {
             let drawing = draw(row, after: Set(job.after.map(\.from)), lanes: &lanes, lastRows: lastRows)
             let after = job.after.map { $0.on == "success" ? $0.job : "\($0.on) of \($0.job)" }
-            let parts = "\(job.counts.done) done, \(job.counts.failed) failed, \(job.counts.left) left"
+            // A schedule counts no future runs, so "0 left" would be wrong for it.
+            let left = job.counts.left > 0 ? ", \(job.counts.left) left" : ""
+            let parts = "\(job.counts.done) done, \(job.counts.failed) failed\(left)"
             table.rows.append([
                 .init(drawing), .init(job.name, .strong),
                 .init(job.state, WireJobSummary.with { $0.state = job.state }.stateTone),
