@@ -66,7 +66,9 @@ extension GangChange {
             return
         } else if hasSucceeded {
             gang.record.keptOutput = members.compactMap(\.record.keptOutput).first
-            gang.ended(.exited(code: 0))
+            // Another member may report an OOM kill only when it is stopped, after member 0 has succeeded.
+            let wasKilled = members.contains { $0.record.oomKillReported != nil }
+            gang.ended(wasKilled ? .signalled(number: SignalName.kill, isOutOfMemory: true) : .exited(code: 0))
         } else if let (member, end) = failure {
             gang.trigger = end.cause == nil ? end.exit.reason(on: member.node) : Reason(.nodeLost, node: member.node)
             gang.trigger?.job = member.id
