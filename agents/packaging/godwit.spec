@@ -28,7 +28,7 @@ cp -al "%{godwit_tree}/." "%{buildroot}"
 %post
 # The package does not own this file, so that what `godwitd init` wrote survives a removal.
 if [ ! -e /etc/godwit/agent.yaml ] && [ ! -L /etc/godwit/agent.yaml ]; then
-    install -m 644 /usr/share/godwit/worker.yaml /etc/godwit/agent.yaml
+    cp /usr/share/godwit/worker.yaml /etc/godwit/agent.yaml
 fi
 if [ "$1" = 1 ]; then
     echo "Godwit is installed, and not yet started. Run 'godwitd doctor', then 'godwitd init' or 'godwitd join TOKEN'."

@@ -15,6 +15,7 @@ for name in etc usr; do
     mkdir -p "$2/$name" "$2/$name.work"
     mount -t overlay -o "lowerdir=$1/$name:/$name,upperdir=$2/$name,workdir=$2/$name.work" none "/$name"
 done
+ln -sfr /usr/share/polkit-1/actions/org.fedoraproject.FirewallD1.{server.policy.choice,policy}
 dbus-daemon --system --fork --nosyslog
 """
 
@@ -30,7 +31,7 @@ def follow(world: World, name: str) -> None:
 
 def prepare(world: World) -> None:
     """A second node can join once the ports are opened as `doctor` says."""
-    world.home.run("sh", "-ec", PRIVATE_FILES, "sh", CACHE / "firewalld", world.folder / "layers", root=True)
+    world.home.run("bash", "-ec", PRIVATE_FILES, "bash", CACHE / "firewalld", world.folder / "layers", root=True)
     world.home.start("firewalld", "firewalld", "--nofork", "--nopid", "--log-target=console", root=True)
     eventually("firewalld", lambda: world.home.run("firewall-cmd", "--state", root=True), 90, pause=1)
     world.login.run("nft", "delete", "table", "inet", "site", root=True)
@@ -64,7 +65,7 @@ def containers(world: World) -> None:
     eventually("the problem in `status`", is_reported, 60, pause=1)
     server = {"image": {"rootfsArchive": str(image)}, "command": ["/busybox", "httpd", "-f", "-p", "8080"]}
     for node in ("home", "other"):
-        world.submit(server | {"name": f"at-{node}", "constraints": {"node": node}, "network": {"address": "auto"}})
+        world.submit(server | {"name": f"at-{node}", "constraints": {"node": node}, "network": {"address": "automatic"}})
         eventually("the server", lambda node=node: fetches(f"at-{node}", "127.0.0.1"), 90, pause=1)
     expect(not fetches("at-other", "at-home.godwit"), "firewalld rejects nothing")
     follow(world, "firewalld.forward")

@@ -4,6 +4,7 @@ import json
 import os
 import pwd
 import re
+import shutil
 import signal
 import time
 from pathlib import Path
@@ -208,8 +209,10 @@ def subordinate_ids(world: World) -> None:
 
 
 def no_namespaces(world: World) -> None:
-    """Without user namespaces and Apptainer, `doctor` says that no container can run, and why."""
+    """Without user namespaces, Apptainer and PRoot, `doctor` says that no container can run, and why."""
     script = "echo 0 >/proc/sys/user/max_user_namespaces; exec setpriv --reuid 4000 --regid 4000 --clear-groups "
+    if proot := shutil.which("proot"):
+        world.home.run("mount", "--bind", "/dev/null", proot, root=True)
     folder = world.folder / "restricted"
     folder.mkdir()
     os.chown(folder, 4000, 4000)
