@@ -106,7 +106,7 @@ def private_home(setting: Setting) -> tuple[str, str]:
 
 
 def with_homes(setting: Setting, name: str, script: str, user: str = "ada", **keys: Any) -> Job:
-    """Submits a job that mounts the automounter's folder, as a batch script does."""
+    """Submits a job that mounts the automounter's folder."""
     mounts = [{"source": HOMES, "target": HOMES}]
     command = ["sh", "-ec", script]
     return setting.submit(name, user=user, image={"rootfs": ROOTFS}, command=command, mounts=mounts, **keys)
@@ -118,11 +118,19 @@ def homes(setting: Setting) -> None:
     server = setting.nodes[0]
     order = server.run("systemctl show --value --property After godwitd").split()
     expect({"remote-fs.target", "autofs.service"} <= set(order), f"the agent starts after {order}")
-    script = "exec 3>>log; echo begun >&3; /bin/sh /workload home count; echo ended >&3"
+    server.run("godwit access scripts --on-nodes")
+    script = f"exec 3>>log; echo begun >&3; /bin/sh {ROOTFS}/workload home count; echo ended >&3"
     # The output is in another home, because its check would mount this one.
     results, served_results = private_home(setting)
-    job = with_homes(setting, "home", script, workingDirectory=project, output={"to": f"{results}/out"})
-    job.finder = "pgrep --oldest --full '^/bin/sh /workload home '"
+    job = setting.submit(
+        "home",
+        user="ada",
+        image={"rootfs": "/"},
+        command=["sh", "-ec", script],
+        workingDirectory=project,
+        output={"to": f"{results}/out"},
+    )
+    job.finder = f"pgrep --oldest --full '^/bin/sh {ROOTFS}/workload home '"
     count = job.expect_counting(seconds=120)
     node = job.process().node
     retry(job.expect_running)
