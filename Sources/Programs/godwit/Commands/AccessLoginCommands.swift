@@ -144,8 +144,8 @@ struct AccessLoginSet: GodwitCommand {
             request.firstUid = range.lowerBound
             request.lastUid = range.upperBound
         }
-        return try await options.callAndPrint(.accessLogin, request, in: context, warnings: warnings) {
-            $0.providers($1)
+        return try await options.callAndPrint(.accessLogin, request, in: context) {
+            warnings(about: $1) + $0.providers($1)
         }
     }
 
