@@ -27,11 +27,11 @@ struct StepHook: JobHook {
             record.continuesWithNextStep(after: exit)
         else { return [] }
         let files = StepFiles(after: record.stepIndex, of: record, in: host.nodeFiles.stepsFolder)
-        let output = host.runtime.output(of: host.id(key))
         let secrets = (record.specification.files.secrets ?? []).compactMap(\.target)
         let paths = record.specification.pathsSharedBySteps
         var warnings: [String]
         do {
+            let output = try host.runtime.output(of: host.id(key))
             warnings = try await tryOnThread {
                 try files.save { try output.takeOut([], withholding: secrets, to: $0, staging: paths) }.warnings
             }

@@ -1,16 +1,18 @@
 """TESPipelines: several executors, the output patterns of Nextflow, and several storages."""
 
+import contextlib
 import functools
 import json
 import os
 import signal
 import subprocess
+from pathlib import Path
 from typing import Any
 
-from cluster import Cluster, processes_of
+from cluster import Cluster
 from engines import lab
 from engines.tes_requests import TASKS, Tasks, connected
-from expectations import eventually, expect, note
+from expectations import Failure, eventually, expect, note
 from triggers.peers import PROGRAMS, MinIO
 
 
@@ -34,6 +36,14 @@ def submit(tasks: Tasks, *executors: dict[str, Any], **fields: Any) -> str:
 
 def codes(log: dict[str, Any]) -> list[int]:
     return [entry["exit_code"] for entry in log["logs"]]
+
+
+def init_process(job: dict[str, Any]) -> int:
+    for folder in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if (folder / "comm").read_text() == ".godwit-init\n" and f"/{job['id']}-" in (folder / "cgroup").read_text():
+                return int(folder.name)
+    raise Failure("the job has no container")
 
 
 def shared_files(cluster: Cluster) -> None:
@@ -105,13 +115,13 @@ def disturbances(cluster: Cluster) -> None:
 
             return eventually(f"container {incarnation}", running)
 
-        os.kill(min(processes_of(await_second_executor(2))), signal.SIGKILL)
+        os.kill(init_process(await_second_executor(2)), signal.SIGKILL)
         await_second_executor(4)
         job("migrate")
         job("checkpoint")
-        os.kill(min(processes_of(await_second_executor(5))), signal.SIGKILL)
+        os.kill(init_process(await_second_executor(5)), signal.SIGKILL)
         shown = await_second_executor(6)
-        process, node = min(processes_of(shown)), cluster.nodes[shown["node"]]
+        process, node = init_process(shown), cluster.nodes[shown["node"]]
         job("exec", "--", "sh", "-c", "(sleep 3; touch /v/go) >/dev/null 2>&1 &")
         node.kill()
         eventually("the executor's end", lambda: not os.path.exists(f"/proc/{process}/root/v"))
