@@ -67,7 +67,7 @@ struct GPUContainerTrial {
         request.files = [ContainerFile(.copy(of: FileSystem.linkTarget("/proc/self/exe") ?? ""), at: program)]
         request.command = [program, CUDAHelper.trialArgument, device.uuid]
         for library in try Self.libraries() {
-            let file = FileSystem.name(of: library)
+            let file = Self.fileName(library)
             let path = "\(Self.programFolder)/\(file)"
             if file.hasPrefix("ld-") || file == "ld.so" { request.command.insert(path, at: 0) }
             request.files.append(ContainerFile(.copy(of: library), at: path))
@@ -78,12 +78,14 @@ struct GPUContainerTrial {
         return request
     }
 
+    private static func fileName(_ path: String) -> String { String(path.split(separator: "/").last ?? "") }
+
     /// The dynamic loader and the libraries of this process, without those of the driver.
     private static func libraries() throws -> Set<String> {
         var paths: Set<String> = []
         for line in try FileSystem.readText("/proc/self/maps", limit: 16 << 20).split(separator: "\n") {
             let path = String(line.drop { $0 != "/" })
-            let name = FileSystem.name(of: path)
+            let name = fileName(path)
             guard name.contains(".so"), !name.hasPrefix("libnvidia"), !name.hasPrefix("libcuda") else { continue }
             paths.insert(path)
             guard name.hasPrefix("libc.") || name.hasPrefix("libc-") else { continue }
