@@ -66,10 +66,12 @@ struct Firewalld {
         "--zone=godwit --add-service=dns",
         "--zone=godwit --add-forward",
         "--new-policy=godwit-out",
-        "--policy=godwit-out --add-ingress-zone=godwit --add-egress-zone=ANY",
+        "--policy=godwit-out --add-ingress-zone=godwit",
+        "--policy=godwit-out --add-egress-zone=ANY",
         "--policy=godwit-out --set-target=ACCEPT",
         "--new-policy=godwit-in",
-        "--policy=godwit-in --add-ingress-zone=ANY --add-egress-zone=godwit",
+        "--policy=godwit-in --add-ingress-zone=ANY",
+        "--policy=godwit-in --add-egress-zone=godwit",
         "--policy=godwit-in --set-target=ACCEPT",
     ]
 
