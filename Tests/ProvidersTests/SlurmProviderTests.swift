@@ -165,6 +165,13 @@ struct SlurmProviderTests {
         #expect(try FileSystem.list(bench.folder).isEmpty)
     }
 
+    @Test func theExitCodesOfNewerReleasesAreRead() {
+        let lines = ["3:0", "0:9"].map { "1|FAILED|\($0)|N/A|N/A|N/A|1|0|None|godwit:a|" }
+        let jobs = SlurmCommands.jobs(in: lines.joined(separator: "\n"))
+        #expect(jobs.map(\.exitCode) == [3, nil])
+        #expect(jobs.map(\.signal) == [nil, 9])
+    }
+
     @Test func theOutputOfSqueueIsRead() throws {
         let jobs = SlurmCommands.jobs(
             in: """

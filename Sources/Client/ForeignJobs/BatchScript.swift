@@ -20,6 +20,8 @@ final class BatchScript {
 
     /// Linux takes no argument longer than 128 KiB.
     private static let byteLimit = 120 << 10
+    /// What a login shell runs after its profile.
+    static let pathRestoration = "PATH=${0%/*}:$PATH; "
 
     let draft: Draft
     let lines: [String]
@@ -37,6 +39,8 @@ final class BatchScript {
     var launchVariables: Set<String> = []
     /// The interpreter for a script without a `#!` line.
     var interpreter = "/bin/bash"
+    /// Whether the launcher must be bash, because dash drops exported functions from the environment.
+    var needsBash = false
 
     init(_ lines: [String], draft: Draft) {
         self.lines = lines
@@ -173,6 +177,10 @@ final class BatchScript {
         let scanner = ScriptScanner(script: self)
         followLinks(in: streamPaths.map { (0, $0) } + [(0, folder)] + scanner.namedPaths)
         scanner.remark()
+        SiteModules(script: self).provide()
+        if submitter.sbatch?.isAllocation != true, draft.scriptKeys?.sets("failOnOOM") != true {
+            draft.set("failOnOOM", .bare("true"))
+        }
         let (text, format) = argument(of: content)
         if text.utf8.count > Self.byteLimit {
             draft.refuse(.nowhere, "", "the script is larger than 120 KiB; move a part into a file that it calls")
@@ -180,7 +188,13 @@ final class BatchScript {
         if draft.mounts.contains(where: { $0.target == "/" }) {
             draft.refuse(.nowhere, "", "the script would mount the node's root folder; run it in another folder")
         }
-        let files = [("script", text)] + programs
+        // With -p, bash passes the user's functions and BASH_ENV on without running them.
+        let launcherShell = needsBash ? ["/bin/bash", "-p"] : ["/bin/sh"]
+        func adapted(_ helper: String) -> String {
+            helper.replacing("#!/bin/sh\n", with: "#!\(launcherShell.joined(separator: " "))\n", maxReplacements: 1)
+        }
+        let isGenerated = submitter.sbatch?.streams ?? .files != .files
+        let files = [("script", isGenerated ? adapted(text) : text)] + programs.map { ($0.name, adapted($0.text)) }
         // Exit code 125 distinguishes a failure of the launcher from one of the script.
         var launcher = ["set -e", "trap 'exit 125' EXIT"] + setupCommands + ["godwit_files=$(mktemp -d)"]
         launcher += zip(1..., files).map {
@@ -188,9 +202,10 @@ final class BatchScript {
             "printf \($0 == 1 ? format : "%s") \"${\($0)}\" >\"$godwit_files/\($1.0)\""
         }
         launcher += ["shift \(files.count)", "chmod +x \"$godwit_files\"/*", "export PATH=\"$godwit_files:$PATH\""]
+        if launchVariables.contains("SLURM_JOB_ID") { launcher.append(AllocationScripts.recording(self)) }
         launcher += ["umask 0" + String(submitter.umask, radix: 8)] + redirections
         launcher += ["trap - EXIT", "exec \"$godwit_files/script\" \"$@\""]
-        draft.command = ["/bin/sh", "-c", launcher.joined(separator: "\n") + "\n", "godwit"]
+        draft.command = launcherShell + ["-c", launcher.joined(separator: "\n") + "\n", "godwit"]
         draft.arguments = files.map(\.1) + submitter.arguments
         draft.reasons["command"] = "starts the script with the variables and output files that it expects"
         draft.reasons["arguments"] = (["the script"] + programs.map(\.name) + ["its arguments"]).joined(separator: ", ")
@@ -216,7 +231,7 @@ final class BatchScript {
         {
             // A login shell's profile resets PATH. Restore it without adding a line, so that line numbers stay the
             // same.
-            bytes.insert(contentsOf: "PATH=${0%/*}:$PATH; ".utf8, at: end + 1)
+            bytes.insert(contentsOf: Self.pathRestoration.utf8, at: end + 1)
         }
         return (lines[0].hasPrefix("#!") ? [] : Array("#!\(interpreter)\n".utf8)) + bytes
     }

@@ -60,7 +60,7 @@ final class Draft {
         startingWith: """
             name function service image trigger output port instances health liveness route objective update after \
             pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
-            ulimits timeLimit stop logFile retries checkpoint array schedule notify constraints labels env \
+            ulimits timeLimit stop failOnOOM logFile retries checkpoint array schedule notify constraints labels env \
             expandCommand command arguments
             """
     )
@@ -120,6 +120,8 @@ final class Draft {
     func mount(_ source: String, at target: String, isReadOnly: Bool = false) {
         mounts.append((source, target, isReadOnly))
     }
+
+    func unmount(_ target: String) { mounts.removeAll { $0.target == target } }
 
     func remark(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
         remarks.append(Remark(line: line, subject: subject, difference: difference, reason: reason))

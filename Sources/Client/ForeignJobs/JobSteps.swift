@@ -10,7 +10,7 @@ struct JobSteps {
         o:output= e:error= i:input= D:chdir= mpi= export= open-mode= l:label u:unbuffered overlap O:overcommit \
         s:oversubscribe K:kill-on-bad-exit exclusive exact v:verbose Q:quiet J:job-name= G:gpus= gres= gpus-per-task= \
         gpus-per-node= mem= mem-per-cpu= cpu-bind= cpu_bind= gpu-bind= mem-bind= hint= m:distribution= \
-        threads-per-core= ntasks-per-core= ntasks-per-socket= p:partition= A:account= jobid=
+        threads-per-core= ntasks-per-core= ntasks-per-socket= p:partition= A:account= jobid= t:time= W:wait= multi-prog
         """.fields
 
     /// The variables that only the tasks of a step have.

@@ -16,7 +16,7 @@ package struct SbatchCall: Sendable {
 
     /// The Slurm commands for which `godwit slurm install` creates links to `godwit`.
     package static let commands = [
-        "sbatch", "squeue", "sacct", "scancel", "sinfo", "srun", "scontrol", "sacctmgr", "seff",
+        "sbatch", "squeue", "sacct", "scancel", "sinfo", "srun", "scontrol", "sacctmgr", "seff", "salloc",
     ]
 
     /// The options that have an effect.
@@ -37,6 +37,10 @@ package struct SbatchCall: Sendable {
     package var sameNameJobs: [String] = []
     /// Whether the job requests the implicit partition, which has no Godwit queue behind it.
     package var isImplicitPartition = false
+    /// Whether the job is an allocation of `salloc`, which only waits for steps.
+    package var isAllocation = false
+    /// The node for each host name of the job from which this one is submitted.
+    package var nodeAliases: [String: String] = [:]
     /// The PEM identity of the token with which commands inside the job authenticate.
     package var identity = ""
     /// The addresses of the agents that Slurm commands inside the job connect to.
@@ -63,7 +67,7 @@ package struct SbatchCall: Sendable {
         var rest = words[...]
         while let word = rest.first, word.hasPrefix("-"), word != "-", word != "--" {
             if isStep, let (name, takesValue) = stepOption(word) {
-                let count = takesValue && !word.contains("=") ? 2 : 1
+                let count = takesValue && (word.hasPrefix("--") ? !word.contains("=") : word.count == 2) ? 2 : 1
                 options.append((name, Array(rest.prefix(count))))
                 rest = rest.dropFirst(count)
             } else if let option = SlurmScript.nextOption(in: &rest) {
@@ -74,10 +78,25 @@ package struct SbatchCall: Sendable {
     }
 
     /// The options that `srun` has and `sbatch` lacks; `=` marks those with a value.
-    package static let stepOptions = "pty label unbuffered kill-on-bad-exit overlap exact mpi= cpu-bind= cpu_bind="
-        .fields
+    package static let stepOptions = """
+        pty label unbuffered kill-on-bad-exit overlap exact mpi= cpu-bind= cpu_bind= wait= multi-prog jobid=
+        """.fields
+
+    /// The script that a job with this command and these arguments was converted from; nil for any other job.
+    package static func script(command: [String], arguments: [String]) -> [UInt8]? {
+        guard command.last == "godwit", let argument = arguments.first else { return nil }
+        let text = argument.replacing(BatchScript.pathRestoration, with: "", maxReplacements: 1)
+        guard command.contains(where: { $0.contains("\nprintf %b ") }) else { return Array(text.utf8) }
+        // Each backslash begins a byte in four octal digits.
+        let parts = text.parts(between: "\\")
+        return parts.dropFirst().reduce(into: Array(parts[0].utf8)) { bytes, part in
+            bytes.append(UInt8(part.prefix(4), radix: 8) ?? 0)
+            bytes += part.dropFirst(4).utf8
+        }
+    }
 
     private static func stepOption(_ word: String) -> (name: String, takesValue: Bool)? {
+        if word.hasPrefix("-W") { return ("wait", true) }
         let long = ["-l": "--label", "-u": "--unbuffered", "-K": "--kill-on-bad-exit"][word] ?? word.cut(at: "=").head
         return stepOptions.map { $0.cut(at: "=") }.first { "--" + $0.head == long }.map { ($0.head, $0.tail != nil) }
     }

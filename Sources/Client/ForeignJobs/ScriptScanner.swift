@@ -60,21 +60,11 @@ struct ScriptScanner {
             for words in commands(in: text) {
                 ApptainerUse.note(words, line: line, in: draft)
                 if ApptainerUse.programs.contains(words[0]), ApptainerUse.isPossible(in: draft) { continue }
-                if words[0] == "module" || words[0] == "ml" {
-                    if !script.programs.contains(where: { $0.name == words[0] }) {
-                        script.programs.append((words[0], "#!/bin/sh\n"))
-                    }
-                    remarkOnce(
-                        line,
-                        words.joined(separator: " "),
-                        nil,
-                        "no module is loaded; \(draft.software) must have the software in PATH"
-                    )
-                } else if ["conda", "mamba", "source"].contains(words[0]), words.dropFirst().first == "activate" {
+                if ["conda", "mamba", "source"].contains(words[0]), words.dropFirst().first == "activate" {
                     remarkOnce(line, words.joined(separator: " "), nil, "\(draft.software) must have this environment")
                 } else if ["source", "[[", "declare", "function"].contains(words[0]), script.shell == "sh" {
                     remarkOnce(line, "#!/bin/sh", .shell, Self.needsBash)
-                } else if draft.submitter.sbatch != nil, SbatchCall.commands.contains(words[0]) {
+                } else if draft.submitter.sbatch != nil, SbatchCall.commands.contains(words[0]), words[0] != "salloc" {
                     continue
                 } else if Self.schedulerCommands.contains(words[0]), !JobSteps.showsHostnames(words) {
                     remarkOnce(line, words[0], .scheduler, "this command of the other system does not exist here")
@@ -93,7 +83,17 @@ struct ScriptScanner {
                 remarkOnce(line, path.written, .paths, Reason.pathNotMounted)
             }
         }
+        remarkOnTunnel()
         draft.remark(0, "", nil, "the script sees \(draft.visibleFiles)")
+    }
+
+    /// Explains the usual Jupyter recipe, which prints an SSH tunnel to the script's host name.
+    private func remarkOnTunnel() {
+        let tunnel = code.first { $0.text.contains("ssh ") && ($0.text.contains(" -L") || $0.text.contains(" -NL")) }
+        guard let tunnel, !draft.has("hostNetwork") else { return }
+        let remedy = "reach its server with 'godwit forward PORT JOB:PORT', or submit with --network=host"
+        let difference: Difference? = draft.submitter.sbatch == nil ? nil : .network
+        draft.remark(tunnel.line, "ssh -L", difference, "the job's host name is not its node's; \(remedy)")
     }
 
     /// Splits a line into commands.

@@ -6,12 +6,8 @@ extension SlurmScript {
     /// The options that refer to this cluster; the entries from `wrap` onwards are handled by the `sbatch` command.
     static let clusterOptions = """
         partition account reservation nice priority comment constraint nodelist dependency kill-on-invalid-dep begin \
-        hold deadline wrap container-image clusters parsable quiet verbose wait test-only
+        hold deadline exclude licenses wrap container-image clusters parsable quiet verbose wait test-only
         """.fields
-    /// Options that `sbatch` refuses.
-    ///
-    /// Ignoring them is safe only in a script that was written for another cluster.
-    static let unsupported = ["exclude", "licenses"]
 
     private static let conditions = [
         "after": "start", "afterany": "end", "afterok": "success", "afternotok": "failure",
@@ -27,7 +23,9 @@ extension SlurmScript {
         readSchedulingOptions(call)
         readStart(call)
         readDependencies(call)
+        readNodeLists(call)
         readConstraints()
+        readLicences()
         provideCommands(call)
         if call.streams == .attached { draft.set("attended", .bare("true")) }
     }
@@ -106,11 +104,32 @@ extension SlurmScript {
         script.set("SLURM_JOB_DEPENDENCY", to: option.value)
     }
 
-    private func readConstraints() {
-        if let option = options["nodelist"] {
+    private func readNodeLists(_ call: SbatchCall) {
+        for (name, key) in [("nodelist", "constraints.node"), ("exclude", "constraints.excludeNode")] {
+            guard let option = options[name] else { continue }
             guard let names = HostList.expand(option.value) else { return option.refuse("nodes such as node[1-4]") }
-            draft.set("constraints.node", .list(names.map { .text($0, at: option.place) }, at: option.place))
+            draft.set(key, .list(names.map { .text(call.nodeAliases[$0] ?? $0, at: option.place) }, at: option.place))
         }
+    }
+
+    private func readLicences() {
+        guard let option = options["licenses"] else { return }
+        var counts: [String: Int] = [:]
+        for request in option.value.split(whereSeparator: ",;".contains) {
+            let (name, number) = String(request).replacing("*", with: ":").cut(at: ":")
+            guard let count = nonNegativeInteger(number ?? "1"), !name.contains("|") else {
+                return option.refuse("licences such as solver:2,mesher")
+            }
+            if count > 0 { counts[name, default: 0] += count }
+        }
+        guard !counts.isEmpty else { return }
+        let pairs = counts.sorted(by: <).map { ($0.key, DocumentNode.bare("\($0.value)", at: option.place)) }
+        draft.set("resources.licences", .mapping(pairs, at: option.place))
+        label(.licences, option.value)
+        script.set("SLURM_JOB_LICENSES", to: option.value)
+    }
+
+    private func readConstraints() {
         if let option = options["constraint"] {
             guard !option.value.contains(where: "|*[(".contains) else {
                 return option.refuse("node labels joined by &, such as ssd&rack=4")

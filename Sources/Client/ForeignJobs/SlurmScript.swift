@@ -20,8 +20,10 @@ struct SlurmScript {
     static let supportedNames = """
         job-name output error input chdir open-mode export array time signal nodes ntasks ntasks-per-node \
         tasks-per-node cpus-per-task cpus-per-gpu mem mem-per-cpu mem-per-gpu gres gpus gpus-per-node gpus-per-task \
-        requeue no-requeue tmp mail-type mail-user exclusive network
+        requeue no-requeue tmp mail-type mail-user exclusive network container-mounts
         """.fields
+    /// More GPUs than a node has.
+    private static let gpuLimit = 1024
     private static let omissions = [
         Omission("partition account qos reservation clusters wckey licenses exclude", nil, Reason.foreignName),
         Omission("nice priority", nil, Reason.order),
@@ -54,7 +56,7 @@ struct SlurmScript {
     private static let variables = """
         JOB_NAME OUTPUT ERROR INPUT OPEN_MODE EXPORT ARRAY_INX=array TIMELIMIT=time SIGNAL CPUS_PER_GPU \
         MEM_PER_NODE=mem MEM_PER_CPU MEM_PER_GPU GRES GPUS GPUS_PER_NODE GPUS_PER_TASK NO_REQUEUE REQUEUE CONSTRAINT \
-        PARTITION ACCOUNT QOS RESERVATION CONTAINER_IMAGE
+        PARTITION ACCOUNT QOS RESERVATION CONTAINER_IMAGE NETWORK
         """
     /// Groups of mutually exclusive options, in which the last one given wins.
     private static let exclusiveGroups = ["requeue no-requeue", "mem mem-per-cpu mem-per-gpu"].map(\.fields)
@@ -68,10 +70,15 @@ struct SlurmScript {
 
     init(_ script: BatchScript) {
         self.script = script
-        // `srun` ignores the `SBATCH_*` variables.
-        let variables = script.draft.submitter.sbatch?.streams ?? .files == .files ? Self.variables : "CONTAINER_IMAGE"
+        let isAllocation = script.draft.submitter.sbatch?.isAllocation == true
+        let readsVariables = isAllocation || script.draft.submitter.sbatch?.streams ?? .files == .files
+        // `srun` and `salloc` ignore the `SBATCH_*` variables, except the one for the image.
+        let variables = readsVariables ? Self.variables : "CONTAINER_IMAGE"
+        func prefixed(_ name: String) -> String {
+            (isAllocation && name != "CONTAINER_IMAGE" ? "SALLOC_" : "SBATCH_") + name
+        }
         let inherited = variables.fields.map { $0.cut(at: "=") }.compactMap { variable, option in
-            script.draft.submitter.environment("SBATCH_" + variable).map { value -> BatchScript.Directive in
+            script.draft.submitter.environment(prefixed(variable)).map { value -> BatchScript.Directive in
                 let name = option ?? variable.lowercased().replacing("_", with: "-")
                 return (0, [Self.flagOptions.contains(name) ? "--\(name)" : "--\(name)=\(value)"])
             }
@@ -125,9 +132,7 @@ struct SlurmScript {
             } else if isSbatch, Self.clusterOptions.contains(name) {
                 // Scripts pass variables that may be empty, as in --dependency=$PREVIOUS.
                 options[name] = lacksValue && name != "wrap" ? nil : option
-            } else if let omission = Self.omissions.first(where: { $0.keys.fields.contains(name) }),
-                !isSbatch || !Self.unsupported.contains(name)
-            {
+            } else if let omission = Self.omissions.first(where: { $0.keys.fields.contains(name) }) {
                 option.remark(omission.difference, omission.reason)
             } else if isSbatch {
                 draft.refuse(
@@ -152,6 +157,7 @@ struct SlurmScript {
         draft.name = options["job-name"]?.value ?? submitter.fileName.cut(at: ".").head
         if let folder = options["chdir"] { script.folder = absolute(folder.value, from: submitter.folder) }
         script.mountFolder(script.folder)
+        if let mounts = options["container-mounts"] { PyxisOptions.readMounts(mounts, into: script) }
         let exports = options["export"]?.value.parts(between: ",") ?? ["ALL"]
         script.export(exports.filter { !["ALL", "NONE", "NIL"].contains($0.uppercased()) }.joined(separator: ","))
         if let export = options["export"] { script.set("SLURM_EXPORT_ENV", to: export.value) }
@@ -165,12 +171,16 @@ struct SlurmScript {
         script.setAtLaunch("SLURM_JOB_GID", to: "\"$(id -g 2>/dev/null)\"")
         script.setAtLaunch("SLURMD_NODENAME", to: "\"$HOSTNAME\"")
         readArray()
-        readResources(readNodes())
+        let layout = readNodes()
+        readResources(layout)
+        ThreadCounts.set(in: script, layout: layout)
         JobSteps(script: script).provide()
         readTermination()
         readMail()
         if submitter.sbatch?.streams ?? .files == .files { readFiles(name: name) }
         if let call = submitter.sbatch { read(call, name: name) }
+        let partition = "${GODWIT_QUEUE:-${SLURM_JOB_PARTITION:-\(SlurmCluster.implicitPartition)}}"
+        script.setAtLaunch("SLURM_JOB_PARTITION", to: partition)
         script.launch(exportsAll: exports.contains { $0.uppercased() == "ALL" })
     }
 
@@ -292,7 +302,15 @@ struct SlurmScript {
             draft.set("resources.gpus", .bare("\(total)", at: option.place))
             script.set("SLURM_GPUS_ON_NODE", to: total)
         }
+        if total > 0 { nameGPUs(count: total) }
         return total
+    }
+
+    /// Numbers the GPUs from 0, as Slurm does where a job sees only its own, unless the agent has named them.
+    private func nameGPUs(count: Int) {
+        let numbers = (0..<min(count, Self.gpuLimit)).map { "\($0)" }.joined(separator: ",")
+        script.setAtLaunch("CUDA_VISIBLE_DEVICES", to: "\"${CUDA_VISIBLE_DEVICES:-\(numbers)}\"")
+        script.set("SLURM_JOB_GPUS", to: numbers)
     }
 
     private func readTermination() {
@@ -345,72 +363,5 @@ struct SlurmScript {
             guard draft.has("notify") else { return }
         }
         if !events.isSubset(of: ["END", "FAIL"]) { option.remark(nil, Reason.mail) }
-    }
-
-    private func readFiles(name: String) {
-        let pattern = options["output"]?.value ?? (options["array"] == nil ? "slurm-%j.out" : "slurm-%A_%a.out")
-        let output = file(pattern, name: name)
-        let errors = options["error"].map { file($0.value, name: name) } ?? output
-        label(.output, output.displayPath)
-        label(.error, errors.displayPath)
-        script.redirect(
-            output: output,
-            errors: errors,
-            input: options["input"].map { file($0.value, name: name) },
-            appends: options["open-mode"]?.value.lowercased().hasPrefix("a") == true
-        )
-    }
-
-    /// The `logFile` placeholder for each of Slurm's job and task numbers.
-    private static let placeholders = [
-        "SLURM_JOB_ID": "$GODWIT_JOB_NUMBER", "SLURM_ARRAY_JOB_ID": "$GODWIT_ARRAY_NUMBER",
-        "SLURM_ARRAY_TASK_ID": "$GODWIT_TASK_INDEX",
-    ]
-
-    /// Expands a Slurm file name pattern such as `slurm-%j.out`.
-    private func file(_ pattern: String, name: String) -> BatchScript.StreamFile {
-        let isArray = options["array"] != nil
-        var known: [Character: String] = [
-            "x": name, "u": draft.submitter.userName, "n": "0", "t": "0", "s": "batch", "%": "%",
-        ]
-        // Slurm prints its NO_VAL constant as the task index of a job that is not an array.
-        if !isArray { known["a"] = "4294967294" }
-        let launchTimePatterns: [Character: String] = [
-            "j": "SLURM_JOB_ID", "J": "SLURM_JOB_ID", "a": "SLURM_ARRAY_TASK_ID", "N": "HOSTNAME",
-            "A": isArray ? "SLURM_ARRAY_JOB_ID" : "SLURM_JOB_ID",
-        ]
-        // A backslash turns patterns off.
-        var (text, rest) = pattern.contains("\\") ? (pattern.filter { $0 != "\\" }, "") : ("", pattern[...])
-        var word = ""
-        var displayPath = ""
-        var isSharedByTasks = true
-        while let character = rest.popFirst() {
-            let digits = rest.prefix(while: \.isNumber)
-            guard character == "%", let letter = rest.dropFirst(digits.count).first,
-                known[letter] ?? launchTimePatterns[letter] != nil
-            else {
-                text.append(character)
-                continue
-            }
-            rest = rest.dropFirst(digits.count + 1)
-            let width = "AjJant".contains(letter) ? min(10, Int(digits) ?? 0) : 0
-            if let value = known[letter] {
-                text += String(repeating: "0", count: max(0, width - value.count)) + value
-            } else if let variable = launchTimePatterns[letter] {
-                if word.isEmpty { script.mountFolder(containing: text) }
-                word +=
-                    shellQuoted(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
-                let placeholder = Self.placeholders[variable].map { (width > 0 ? "*" : "") + $0 } ?? "*"
-                displayPath = displayPath + text + placeholder
-                text = ""
-                isSharedByTasks = isSharedByTasks && "AN".contains(letter)
-            }
-        }
-        if word.isEmpty { script.mountFolder(containing: text) }
-        return .init(
-            word: word + shellQuoted(text),
-            displayPath: absolute(displayPath + text, from: script.folder),
-            isSharedByTasks: isSharedByTasks
-        )
     }
 }

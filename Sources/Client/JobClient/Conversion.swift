@@ -112,6 +112,9 @@ package struct Conversion: Sendable {
             {
                 var submitter = submitter(of: source, context)
                 submitter.defaultImage = defaults.image
+                if case .named(let path) = defaults.image, path.hasPrefix("/"), context.files.isRootFolder(path) {
+                    submitter.defaultImage = .rootFolder(path)
+                }
                 submitter.automaticMounts = defaults.automaticMounts
                 submitter.secretNames = defaults.secretNames
                 submitter.allowedFolders = defaults.allowedFolders

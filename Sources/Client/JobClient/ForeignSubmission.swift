@@ -75,6 +75,10 @@ extension Submission {
                     omittedKeys.insert("notify").inserted
                 {
                     report(.remarks([Remark(note: "no mail is sent: administrators do not allow its address here")]))
+                } else if Self.needsUpgrade(failure), job.has("failOnOOM"), omittedKeys.insert("failOnOOM").inserted {
+                    let note =
+                        "until all nodes are upgraded, a script can complete although a command ran out of memory"
+                    report(.remarks([Remark(note: note)]))
                 } else if Self.needsUpgrade(failure), conversion.sbatch == nil,
                     omittedKeys.isDisjoint(with: ForeignJob.newerKeys)
                 {
@@ -97,7 +101,7 @@ extension Submission {
 
     /// Whether the agent, or another node of its cluster, is too old for a key.
     private static func needsUpgrade(_ failure: RPCFailure) -> Bool {
-        failure.problems.contains { ForeignJob.newerKeys.contains($0.path) }
+        failure.problems.contains { ForeignJob.newerKeys.contains($0.path) || $0.path == "failOnOOM" }
             || failure.reason.code == .upgradeNeeded
     }
 

@@ -28,7 +28,31 @@ package struct Sacct {
     private static let optionTable = """
         account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= \
         duplicates|D endtime|E= format|fields|o= helpformat|e jobs|job|j= local name= noconvert nodelist|N= noheader|n \
-        parsable|p parsable2|P partition|r= starttime|S= state|s= units= user|uid|u=
+        long|l parsable|p parsable2|P partition|r= starttime|S= state|s= units= user|uid|u=
+        """
+    /// The fields of `--long`.
+    private static let longFormat = """
+        JobID JobIDRaw JobName Partition MaxVMSize MaxVMSizeNode MaxVMSizeTask AveVMSize MaxRSS MaxRSSNode \
+        MaxRSSTask AveRSS MaxPages MaxPagesNode MaxPagesTask AvePages MinCPU MinCPUNode MinCPUTask AveCPU NTasks \
+        AllocCPUS Elapsed State ExitCode AveCPUFreq ReqCPUFreqMin ReqCPUFreqMax ReqCPUFreqGov ReqMem ConsumedEnergy \
+        MaxDiskRead MaxDiskReadNode MaxDiskReadTask AveDiskRead MaxDiskWrite MaxDiskWriteNode MaxDiskWriteTask \
+        AveDiskWrite ReqTRES AllocTRES TRESUsageInAve TRESUsageInMax TRESUsageInMaxNode TRESUsageInMaxTask \
+        TRESUsageInMin TRESUsageInMinNode TRESUsageInMinTask TRESUsageInTot TRESUsageOutMax TRESUsageOutMaxNode \
+        TRESUsageOutMaxTask TRESUsageOutAve TRESUsageOutTot
+        """
+    /// The fields that are always empty, as in a Slurm cluster that does not gather them, with their widths.
+    private static let emptyFields = """
+        AdminComment%15 AssocID%7 AveCPU%10 AveCPUFreq%10 AveDiskRead%14 AveDiskWrite%14 AvePages%10 AveRSS%10 \
+        AveVMSize%10 BlockID%16 Constraints%19 ConsumedEnergy%14 ConsumedEnergyRaw%17 Container%19 DBIndex%10 \
+        DerivedExitCode%15 Flags%19 GID%6 Group%9 Layout%9 MaxDiskRead%12 MaxDiskReadNode%15 MaxDiskReadTask%15 \
+        MaxDiskWrite%12 MaxDiskWriteNode%16 MaxDiskWriteTask%16 MaxPages%8 MaxPagesNode%12 MaxPagesTask%14 \
+        MaxRSSNode%10 MaxRSSTask%10 MaxVMSize%10 MaxVMSizeNode%14 MaxVMSizeTask%14 McsLabel%12 MinCPU%10 \
+        MinCPUNode%10 MinCPUTask%10 QOSRAW%6 ReqCPUFreq%10 ReqCPUFreqGov%13 ReqCPUFreqMax%13 ReqCPUFreqMin%13 \
+        ReservationId%8 Reserved%10 ResvCPU%10 ResvCPURAW%10 SubmitLine%20 Suspended%10 SystemCPU%10 \
+        TRESUsageInAve%14 TRESUsageInMax%14 TRESUsageInMaxNode%18 TRESUsageInMaxTask%18 TRESUsageInMin%14 \
+        TRESUsageInMinNode%18 TRESUsageInMinTask%18 TRESUsageInTot%14 TRESUsageOutAve%15 TRESUsageOutMax%15 \
+        TRESUsageOutMaxNode%19 TRESUsageOutMaxTask%19 TRESUsageOutMin%15 TRESUsageOutMinNode%19 \
+        TRESUsageOutMinTask%19 TRESUsageOutTot%15 UID%6 UserCPU%10 WCKey%10 WCKeyID%10
         """
 
     /// The help text that lists the options.
@@ -59,6 +83,7 @@ package struct Sacct {
         selection.endedSince = try start.map(moment) ?? 0
         if selection.users.isEmpty, !hasJobIDs, !arguments.has("allusers") { selection.users = [caller.user] }
         var names = (arguments.has("brief") ? ["JobID", "State", "ExitCode"] : []) + arguments.list("format")
+        if arguments.has("long") { names = Self.longFormat.split(separator: " ").map(String.init) + names }
         if names.isEmpty {
             names =
                 (caller.environment("SACCT_FORMAT") ?? "JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode")
@@ -66,14 +91,17 @@ package struct Sacct {
         }
         for word in names {
             let (name, width) = word.filter { $0 != " " }.lowercased().splitOnce(at: "%")
-            let matches = availableFields.filter { $0.name.lowercased().hasPrefix(name) }
-            guard var field = matches.first else {
+            let first = availableFields.filter { $0.name.lowercased().hasPrefix(name) }.prefix(1)
+            let matches = name == "all" ? availableFields : Array(first)
+            guard !matches.isEmpty else {
                 throw SlurmError("Invalid field requested: \"\(word)\"; --helpformat lists the fields")
             }
-            if let width = width.flatMap({ Int($0) }), width != 0 {
-                field.width = max(-widthLimit, min(widthLimit, width))
+            for var field in matches {
+                if let width = width.flatMap({ Int($0) }), width != 0 {
+                    field.width = max(-widthLimit, min(widthLimit, width))
+                }
+                fields.append(field)
             }
-            fields.append(field)
         }
     }
 
@@ -187,9 +215,10 @@ package struct Sacct {
             .job("User", 9, \.user),
             .job("WorkDir", 20, \.folder),
         ]
-        // These fields are always empty, as they are in a Slurm cluster that does not gather them.
-        let empty = ["AveCPU", "AveRSS", "AveVMSize", "MaxDiskRead", "MaxDiskWrite", "MaxVMSize"]
-        return (supportedFields + empty.map { Field($0, 10) { _ in "" } }).sorted {
+        let empty = emptyFields.split(separator: " ").map { String($0).splitOnce(at: "%") }.map { name, width in
+            Field(name, Int(width ?? "") ?? 0) { _ in "" }
+        }
+        return (supportedFields + empty).sorted {
             $0.name.lowercased() < $1.name.lowercased()
         }
     }

@@ -42,6 +42,34 @@ extension Scontrol {
         }
     }
 
+    /// The output of `show reservation`.
+    package func lines(reservations names: [String], of cluster: SlurmCluster) throws(SlurmError) -> [String] {
+        let found = try lookUp("Reservation", names, among: cluster.reservations, by: \.name)
+        if found.isEmpty { return ["No reservations in the system"] }
+        return found.flatMap { reservation -> [String] in
+            let times = "StartTime=\(clock.text(reservation.start)) EndTime=\(clock.text(reservation.end))"
+            let duration = longDuration(max(0, reservation.end - reservation.start))
+            let flags = reservation.accounts.isEmpty ? "MAINT,SPEC_NODES" : "SPEC_NODES"
+            let isActive = reservation.start <= clock.callTime && clock.callTime < reservation.end
+            let accounts = reservation.accounts.joined(separator: ",").or("(null)")
+            return record([
+                "ReservationName=\(reservation.name) \(times) Duration=\(duration)",
+                "Nodes=\(HostList.compress(reservation.nodes)) NodeCnt=\(reservation.nodes.count) Flags=\(flags)",
+                "Users=(null) Accounts=\(accounts) State=\(isActive ? "ACTIVE" : "INACTIVE")",
+            ])
+        }
+    }
+
+    /// The output of `show licenses`.
+    package func lines(licences names: [String], of cluster: SlurmCluster) throws(SlurmError) -> [String] {
+        let found = try lookUp("License", names, among: cluster.licences) { $0.name }
+        if found.isEmpty { return ["No licenses configured in Slurm."] }
+        return found.map { name, total, used in
+            let counts = "Total=\(total) Used=\(used) Free=\(max(0, total - used)) Reserved=0 Remote=no"
+            return "LicenseName=\(cell(name))\(isOneLiner ? " " : "\n    ")\(counts)"
+        }
+    }
+
     private func lookUp<Item>(
         _ kind: String,
         _ names: [String],
@@ -73,6 +101,7 @@ extension Scontrol {
             "NumNodes=\(job.nodeCount) NumCPUs=\(job.allCPUs)", "TRES=\(job.resources.joined(separator: ","))",
             "MinCPUsNode=\(job.cpus) MinMemoryNode=\(job.memoryText)",
             job.reservation.isEmpty ? nil : "Reservation=\(job.reservation)",
+            job.licences.isEmpty ? nil : "Licenses=\(job.licences)",
             "Command=\(job.command.or("(null)"))", "WorkDir=\(job.folder)",
             job.comment.isEmpty ? nil : "Comment=\(job.comment)",
             job.systemComment.isEmpty ? nil : "SystemComment=\(job.systemComment)",

@@ -11,6 +11,10 @@ package struct Scontrol {
         /// An empty list selects all nodes.
         case showNodes([String])
         case showPartitions([String])
+        case showReservations([String])
+        case showLicences([String])
+        /// The file is nil for the default name, and `-` for standard output.
+        case writeScript(SlurmSelection, file: String?)
         /// A job control operation, named by Godwit's verb: `hold`, `release`, `pause`, `resume` or `update`.
         case control(String, SlurmSelection, Update)
         case requeue(SlurmSelection)
@@ -37,7 +41,8 @@ package struct Scontrol {
     /// The help text that lists the commands and options.
     package static var help: [String] {
         [
-            "  show job|node|partition [NAME]", "  show config", "  show hostnames|hostlist|hostlistsorted [NODES]",
+            "  show job|node|partition|reservation|licenses [NAME]", "  write batch_script JOB [FILE]", "  show config",
+            "  show hostnames|hostlist|hostlistsorted [NODES]",
             "  hold|release|suspend|resume|requeue JOBS", "  update JobId=JOB KEY=VALUE..., with \(keys)", "  ping", "",
         ] + SlurmArguments.help(optionTable)
     }
@@ -59,6 +64,8 @@ package struct Scontrol {
         case "ping": action = .ping
         case "show": action = try Self.show(rest.flatMap { $0.split(separator: "=") }.map(String.init), caller)
         case "requeue": action = .requeue(try Self.jobs(rest))
+        case "write" where rest.first.map { "batch_script".hasPrefix($0.lowercased()) } == true:
+            action = .writeScript(try Self.jobs(Array(rest.dropFirst().prefix(1))), file: rest.dropFirst(2).first)
         case "update": action = try Self.update(rest)
         default:
             guard let godwitVerb = Self.verbs[verb] else {
@@ -80,13 +87,16 @@ package struct Scontrol {
         let list = words.dropFirst().joined(separator: ",")
         let entities = [
             "jobs", "jobid", "nodes", "partitions", "configuration", "hostnames", "hostlist", "hostlistsorted",
+            "reservations", "reservationname", "licenses",
         ]
         switch entities.first(where: { !entity.isEmpty && $0.hasPrefix(entity) }) {
         case "jobs", "jobid":
             var selection = try SlurmSelection(jobs: list)
             selection.endedSince = list.isEmpty ? caller.clock.callTime - Squeue.minJobAgeSeconds : 0
             return .showJobs(selection)
-        case "nodes": return .showNodes(try HostList.names(list))
+        case "nodes": return .showNodes(try caller.nodes(in: list))
+        case "reservations", "reservationname": return .showReservations(list.commaSeparated)
+        case "licenses": return .showLicences(list.commaSeparated)
         case "partitions": return .showPartitions(list.commaSeparated)
         case "configuration": return .text(configuration(caller))
         case "hostnames":

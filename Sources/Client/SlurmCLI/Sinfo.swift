@@ -58,7 +58,7 @@ package struct Sinfo {
         )
         self.arguments = arguments
         clock = caller.clock
-        names = Set(try HostList.names(arguments["nodes"]))
+        names = Set(try caller.nodes(in: arguments["nodes"]))
     }
 
     /// The output for a cluster.
@@ -117,6 +117,7 @@ package struct Sinfo {
             Field("G", "gres", "GRES") { $0.shared(\.gres) },
             Field("h", "oversubscribe", "OVERSUBSCRIBE") { _ in "NO" },
             Field("H", "timestamp", "TIMESTAMP") { _ in "Unknown" },
+            Field("I", "priorityjobfactor", "PRIO_JOB_FACTOR") { _ in "1" },
             Field("l", "time", "TIMELIMIT") { $0.partition.timeLimit.map(shortDuration) ?? "infinite" },
             Field("L", "defaulttime", "DEFAULTTIME") { _ in "n/a" },
             Field("m", "memory", "MEMORY") { $0.shared(\.mebibytes.description) },
@@ -124,6 +125,7 @@ package struct Sinfo {
             Field("N", "nodelist", "NODELIST") { HostList.compress($0.nodes.map(\.name)) },
             Field("o", "nodeaddr", "NODE_ADDR") { $0.shared(\.address) },
             Field("O", "cpusload", "CPU_LOAD") { $0.shared(\.loadText) },
+            Field("p", "prioritytier", "PRIO_TIER") { _ in "1" },
             Field("P", "partition", "PARTITION") { $0.partition.name + ($0.partition.isDefault ? "*" : "") },
             Field("r", "root", "ROOT") { _ in "no" },
             Field("R", "partitionname", "PARTITION", \.partition.name),

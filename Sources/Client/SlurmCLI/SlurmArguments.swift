@@ -49,7 +49,8 @@ struct SlurmArguments {
                 throw SlurmError("the option '\(word)' is \(fault); --help lists the options")
             }
             if !option.takesValue, !isLong, let attached { rest = ["-" + attached] + rest }
-            guard let value = option.takesValue ? attached ?? rest.popFirst() : "" else {
+            let optionalValue = isLong ? attached ?? "" : ""
+            guard let value = option.takesValue ? attached ?? rest.popFirst() : optionalValue else {
                 throw SlurmError("the option '\(word)' requires an argument")
             }
             values[option.names[0], default: []].append(value)

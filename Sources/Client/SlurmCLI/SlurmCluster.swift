@@ -71,8 +71,27 @@ package struct SlurmCluster: Sendable {
         }
     }
 
+    /// Nodes that are kept for some accounts, or for maintenance.
+    package struct Reservation: Sendable {
+        let name: String
+        let start, end: Int
+        let nodes, accounts: [String]
+
+        package init(_ name: String, start: Int, end: Int, nodes: [String], accounts: [String]) {
+            self.name = name
+            self.start = start
+            self.end = end
+            self.nodes = nodes
+            self.accounts = accounts
+        }
+    }
+
     let nodes: [Node]
     let partitions: [Partition]
+    /// The current and future reservations.
+    package var reservations: [Reservation] = []
+    /// The counted licences.
+    package var licences: [(name: String, total: Int, used: Int)] = []
 
     /// Adds the implicit partition unless a queue is the default.
     package init(nodes: [Node], queues: [Partition]) {

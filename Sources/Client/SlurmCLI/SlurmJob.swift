@@ -35,7 +35,7 @@ package struct SlurmJob: Sendable, Equatable {
     /// The job labels in which `sbatch` stores values that only Slurm's commands show.
     package enum Label: String, Sendable {
         case name = "slurm.name", comment = "slurm.comment", command = "slurm.command"
-        case output = "slurm.output", error = "slurm.error"
+        case output = "slurm.output", error = "slurm.error", licences = "slurm.licenses"
     }
 
     /// The Godwit job ID.
@@ -60,6 +60,8 @@ package struct SlurmJob: Sendable, Equatable {
     package var reservation = ""
     /// The text of `--comment`, or empty.
     package var comment = ""
+    /// The text of `--licenses`, or empty.
+    package var licences = ""
     /// The script's path; empty if unknown.
     package var command = ""
     /// The working directory; empty if unknown.

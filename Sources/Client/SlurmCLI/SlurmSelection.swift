@@ -10,6 +10,8 @@ package struct SlurmCaller: Sendable {
     package let clock: SlurmClock
     let cluster: String
     let environment: @Sendable (String) -> String?
+    /// The node for each host name of the job in which the command runs.
+    package var nodeAliases: [String: String] = [:]
 
     package init(
         user: String,
@@ -26,6 +28,10 @@ package struct SlurmCaller: Sendable {
     }
 
     func user(named name: String) -> String { aliases.contains(name) ? user : name }
+
+    func nodes(in list: String?) throws(SlurmError) -> [String] {
+        try HostList.names(list).map { nodeAliases[$0] ?? $0 }
+    }
 
     /// Throws if `--clusters` is given and does not include the current cluster.
     package func requireCluster(among names: String?) throws(SlurmError) {
@@ -109,7 +115,7 @@ package struct SlurmSelection: Sendable {
         partitions = arguments.list("partition")
         accounts = arguments.list("account")
         reservations = arguments.list("reservation")
-        nodes = try HostList.names(arguments["nodelist"])
+        nodes = try caller.nodes(in: arguments["nodelist"])
         for word in arguments.list("state").map({ $0.uppercased() }) {
             let found = SlurmJob.State.allCases.filter { ["ALL", $0.code, $0.rawValue].contains(word) }
             guard !found.isEmpty || Self.otherStates.contains(word[...]) else {

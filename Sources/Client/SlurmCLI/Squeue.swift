@@ -5,7 +5,8 @@ package struct Squeue {
 
     private static let optionTable = """
         account|A= all|a array|r clusters|M= format|o= Format|O= jobs|job|j= local long|l me name|n= nodelist|nodes|w= \
-        noheader|h partition|partitions|p= reservation|R= sort|S= start state|states|t= user|users|u=
+        noheader|h only-job-state partition|partitions|p= reservation|R= sort|S= start state|states|t= \
+        steps|s user|users|u=
         """
 
     /// The help text that lists the options and format fields.
@@ -23,19 +24,22 @@ package struct Squeue {
     /// Reads the command line.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
         let arguments = try SlurmArguments(words, table: Self.optionTable)
-        if let word = arguments.operands.first { throw SlurmError("Unrecognized option: \(word)") }
+        let showsSteps = arguments.has("steps")
+        if let word = arguments.operands.first, !showsSteps { throw SlurmError("Unrecognized option: \(word)") }
         self.arguments = arguments
         self.caller = caller
-        columns = Self.columns(caller.clock, cluster: caller.cluster)
+        columns = (showsSteps ? Self.stepColumns : []) + Self.columns(caller.clock, cluster: caller.cluster)
         var defaultFormat = caller.environment("SQUEUE_FORMAT") ?? "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
         if arguments.has("long") { defaultFormat = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R" }
         if arguments.has("start") { defaultFormat = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R" }
+        if showsSteps { defaultFormat = "%.15i %.8j %.9P %.8u %.9M %N" }
         format = try ColumnFormat(
             short: arguments["format"] ?? defaultFormat,
             long: arguments["Format"],
             among: columns
         )
-        selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
+        let jobs = arguments.list("jobs") + arguments.list("steps") + arguments.operands
+        selection = try SlurmSelection(arguments, jobs: jobs, caller: caller)
         let defaultStates = SlurmJob.State.allCases.filter { arguments.has("start") ? $0 == .pending : !$0.isFinal }
         let states = selection.states ?? Set(defaultStates)
         selection.states = states
@@ -49,12 +53,28 @@ package struct Squeue {
             throw .unknownJob
         }
         var jobs = selection.select(found)
+        if arguments.has("steps") { jobs = jobs.filter(hasSelectedStep) }
         if arguments.has("array") { jobs = jobs.flatMap(\.expanded) }
         let order = arguments["sort"] ?? caller.environment("SQUEUE_SORT") ?? (arguments.has("start") ? "S" : "P,t,-p")
         jobs = try ColumnFormat.sorted(jobs, by: order, among: columns)
         let hasHeader = !arguments.has("noheader")
         return (hasHeader && arguments.has("long") ? [caller.clock.heading] : [])
             + format.lines(jobs, hasHeader: hasHeader)
+    }
+
+    private func hasSelectedStep(_ job: SlurmJob) -> Bool {
+        let steps = selection.specifiers(of: job).map { $0.step ?? "batch" }
+        return job.state != .pending && !job.state.isFinal && (steps.isEmpty || steps.contains("batch"))
+    }
+
+    /// The columns that differ for the step `batch`, which is the only one that the cluster knows.
+    private static var stepColumns: [Column<SlurmJob>] {
+        [
+            Column("i", "stepid", "STEPID") { $0.shownID + ".batch" },
+            Column("j", "stepname", "NAME") { _ in "batch" },
+            Column("A", "numtasks", "TASKS") { _ in "1" },
+            Column("N", "nodes", "NODELIST") { $0.nodes.first ?? "" },
+        ]
     }
 
     private static func columns(_ clock: SlurmClock, cluster: String) -> [Column<SlurmJob>] {
@@ -96,6 +116,7 @@ package struct Squeue {
             Field("u", "username", "USER", \.user),
             Field("v", "reservation", "RESERVATION") { $0.reservation.or("(null)") },
             Field("V", "submittime", "SUBMIT_TIME") { clock.text($0.submitted) },
+            Field("W", "licenses", "LICENSES") { $0.licences.or("(null)") },
             Field("y", "nice", "NICE") { "\(-$0.priority)" },
             Field("Y", "schednodes", "SCHEDNODES") { _ in "(null)" },
             Field("Z", "workdir", "WORK_DIR", \.folder),

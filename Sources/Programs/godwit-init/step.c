@@ -9,6 +9,8 @@
 
 /* Tells the ranks of mpirun how many tasks each member has. */
 #define LAYOUT_VARIABLE "GODWIT_STEP_TASKS"
+/* Gives them the content of the file of --multi-prog. */
+#define PROGRAMS_VARIABLE "GODWIT_STEP_PROGRAMS"
 
 static char **with_all(char **environment, const char *names, const char *value) {
     for (const char *name; (name = next_part(&names, ' '));) environment = with_variable(environment, name, value);
@@ -17,12 +19,29 @@ static char **with_all(char **environment, const char *names, const char *value)
 
 static const char *listed(const char *items, const char *item) { return join(items, *items ? "," : "", item); }
 
+/* Adapts the thread counts to the size of a task, as far as they still have the default of ThreadCounts.swift. */
+static char **with_thread_counts(char **environment, const struct step *step, const struct step_options *options) {
+    const char *before = variable(environment, "GODWIT_THREADS");
+    int cpus = whole_number(variable(environment, "SLURM_CPUS_ON_NODE"));
+    if (!before || cpus < 1) return environment;
+    const char *layout = variable(environment, "SLURM_TASKS_PER_NODE") ?: "";
+    int requested = whole_number(variable(environment, "SLURM_CPUS_PER_TASK"));
+    if (requested < 1) requested = cpus / (read_number(&layout, 10) ?: 1);
+    int share = cpus / ((step->tasks + step->nodes - 1) / step->nodes);
+    const char *count = decimal(options->cpusPerTask ?: (requested < share ? requested : share) ?: 1);
+    for (const char *names = variable(environment, "GODWIT_THREAD_VARIABLES"), *name; (name = next_part(&names, ' '));)
+        if (is(before, variable(environment, name) ?: "")) environment = with_variable(environment, name, count);
+    return with_variable(environment, "GODWIT_THREADS", count);
+}
+
 static char **step_environment(char **environment, const struct step *step, const struct step_options *options) {
     const char *names = "", *counts = "", *layout = "";
     for (int member = 0; member < gang.count; member++) {
         layout = listed(layout, decimal(step->tasksOn[member]));
         if (step->tasksOn[member]) names = listed(names, gang.members[member].name), counts = listed(counts, decimal(step->tasksOn[member]));
     }
+    environment = with_thread_counts(environment, step, options);
+    if (options->programs) environment = with_variable(environment, PROGRAMS_VARIABLE, options->programs);
     for (const char *exports = options->exports, *entry; (entry = next_part(&exports, ','));) {
         const char *value = entry, *name = next_part(&value, '=');
         if (name && !is(name, entry)) environment = with_variable(environment, name, value);
@@ -94,7 +113,7 @@ static struct task make_task(int rank, const struct step *step, const struct ste
     environment = with_variable(environment, "SLURM_NODEID", decimal(node));
     environment = with_variable(environment, "SLURMD_NODENAME", gang.members[member].name);
     int reader = whole_number(options->input);
-    struct task task = {member, options->command, environment, "", 1, 2, reader < 0 || reader == rank, 0};
+    struct task task = {member, command_of(rank, step->tasks, options), environment, "", 1, 2, reader < 0 || reader == rank, 0};
     if (step->tasks > 1) task.environment = without_lone_ranks(environment);
     if (options->isLabelled) task.label = join(padded(decimal(rank), " ", length_of(decimal(step->tasks - 1))), ": ");
     if (options->output) task.errors = task.output = open_output(options->output, environment, options->appends);
@@ -133,12 +152,16 @@ void run_step(char **arguments, char **environment) {
     call(prctl, PR_SET_NAME, PROCESS_NAME);
     read_gang(environment);
     struct step_options options = read_step_options(arguments + 1);
+    if (options.job && !is(options.job, variable(environment, "SLURM_JOB_ID") ?: ""))
+        fail(1, "srun: inside a job, --jobid must name that job; enter another one with 'godwit job exec'");
+    if (options.hasPrograms) options.programs = read_programs(options.command[0]);
+    task_limits = (struct task_limits){options.timeLimit, options.waitLimit};
     struct step step = place_step(&options, join(arguments[0], ".steps"), environment);
     long error = options.folder ? call(chdir, options.folder) : 0;
     if (error) fail(1, "srun: cannot enter ", options.folder, ": ", error_text(error));
     if (options.input && whole_number(options.input) < 0 && !is("all", options.input)) call(dup3, open_file(options.input, O_RDONLY), 0);
     environment = step_environment(environment, &step, &options);
-    const char *mpirun = step.tasks > 1 ? find_mpirun(&options, environment) : 0;
+    const char *mpirun = step.tasks > 1 ? find_mpirun(&options, command_of(0, step.tasks, &options), environment) : 0;
     allow_files(step.tasks);
     /* This also empties the files to which the ranks of mpirun append. */
     struct task *tasks = allocate(step.tasks * sizeof *tasks);
@@ -164,6 +187,7 @@ void run_rank(char **arguments, char **environment) {
     int rank = mpi_rank(environment);
     if (rank < 0 || rank >= step.tasks) fail(1, "srun: this mpirun is neither Open MPI's nor MPICH's; call it yourself instead of srun");
     options.appends = 1;
+    if (options.hasPrograms) options.programs = variable(environment, PROGRAMS_VARIABLE);
     struct task task = make_task(rank, &step, &options, environment);
     if (!options.isLabelled) become(&task);
     task.member = gang.own;

@@ -5,9 +5,11 @@
 
 /* The options of one call; 0 where one is not given. */
 struct step_options {
-    int tasks, nodes, tasksPerNode, cpusPerTask, firstNode;
-    int isLabelled, isUnbuffered, overlaps, overcommits, killsOnFailure, appends;
-    const char *nodeList, *excluded, *output, *errors, *input, *folder, *mpi, *exports;
+    int tasks, nodes, tasksPerNode, cpusPerTask, firstNode, timeLimit, waitLimit;
+    int isLabelled, isUnbuffered, overlaps, overcommits, killsOnFailure, appends, hasPrograms;
+    const char *nodeList, *excluded, *output, *errors, *input, *folder, *mpi, *exports, *job;
+    /* The content of the file of --multi-prog. */
+    const char *programs;
     char **command;
 };
 
@@ -18,11 +20,17 @@ struct step {
 
 struct step_options read_step_options(char **arguments);
 
+/* Reads the file of --multi-prog. */
+const char *read_programs(const char *path);
+
+/* The command of one of a step's tasks. */
+char **command_of(int rank, int tasks, const struct step_options *options);
+
 /* Chooses the members of a step, and waits until other steps leave it their CPUs. Holds those until this process ends. */
 struct step place_step(const struct step_options *options, const char *lockFile, char **environment);
 
 /* The mpirun that must start a step of several tasks; 0 if its program is not known to use MPI. */
-const char *find_mpirun(const struct step_options *options, char **environment);
+const char *find_mpirun(const struct step_options *options, char **command, char **environment);
 
 /* Writes the step's host files, whose paths begin with `stem`, and names them to mpirun. */
 char **with_host_files(char **environment, const struct step *step, const char *stem);

@@ -19,13 +19,14 @@ static int mentions_mpi(const char *path) {
     return isFound;
 }
 
-const char *find_mpirun(const struct step_options *options, char **environment) {
-    if (options->mpi && is("none", options->mpi)) return 0;
+const char *find_mpirun(const struct step_options *options, char **command, char **environment) {
+    const char *type = options->mpi ?: variable(environment, "SLURM_MPI_TYPE") ?: "";
+    if (is("none", type)) return 0;
     const char *mpirun = find_program("mpirun", environment, "") ?: find_program("mpiexec", environment, "");
-    if (mpirun && options->mpi) return mpirun;
+    if (mpirun && *type) return mpirun;
     /* The program may follow a wrapper such as `time` or `python`. */
-    for (int at = 0; at < (mpirun ? 16 : 1) && options->command[at]; at++) {
-        const char *word = options->command[at];
+    for (int at = 0; at < (mpirun ? 16 : 1) && command[at]; at++) {
+        const char *word = command[at];
         if (!is("mpi4py", word) && !mentions_mpi(word) && !mentions_mpi(find_program(word, environment, "") ?: "")) continue;
         if (mpirun) return mpirun;
         fail(1, "srun: ", word, " uses MPI, and PATH has no mpirun to connect its ranks; add the folder with its mpirun to PATH");

@@ -9,12 +9,25 @@ static const char known[] =
     "i:input= D:chdir= mpi= export= open-mode= l:label u:unbuffered overlap O:overcommit s:oversubscribe K:kill-on-bad-exit "
     "exclusive exact v:verbose Q:quiet J:job-name= G:gpus= gres= gpus-per-task= gpus-per-node= mem= mem-per-cpu= cpu-bind= "
     "cpu_bind= gpu-bind= mem-bind= hint= m:distribution= threads-per-core= ntasks-per-core= ntasks-per-socket= p:partition= "
-    "A:account= jobid=";
+    "A:account= jobid= t:time= W:wait= multi-prog";
 
 static int number(const char *name, const char *value, int least) {
     int result = whole_number(value);
     if (result < least || result > 1 << 20) fail(1, "srun: --", name, " needs a number from ", decimal(least), ", not '", value, "'");
     return result;
+}
+
+/* The seconds of [DAYS-]HOURS:MINUTES:SECONDS or its short forms, rounded up to minutes as in Slurm; 0 for no limit. */
+static int time_limit(const char *value) {
+    enum { MINUTE = 60, HOUR = 3600, DAY = 86400, LONGEST = 1 << 30 };
+    if (is(value, "UNLIMITED") || is(value, "unlimited") || is(value, "INFINITE") || is(value, "infinite")) return 0;
+    int hasDays = 0, colons = 0;
+    for (const char *at = value; *at; at++) hasDays |= *at == '-', colons += *at == ':';
+    if (colons > 2) fail(1, "srun: --time needs minutes, HOURS:MINUTES:SECONDS or DAYS-HOURS, not '", value, "'");
+    long seconds = hasDays ? (long)DAY * number("time", next_part(&value, '-') ?: "", 0) : 0;
+    for (long unit = hasDays || colons == 2 ? HOUR : MINUTE; colons-- >= 0; unit /= 60)
+        seconds += unit * number("time", next_part(&value, ':') ?: "", 0);
+    return seconds > LONGEST ? 0 : (int)((seconds + MINUTE - 1) / MINUTE * MINUTE);
 }
 
 static void take(struct step_options *options, const char *name, const char *value) {
@@ -23,6 +36,10 @@ static void take(struct step_options *options, const char *name, const char *val
     if (is(name, "ntasks-per-node") || is(name, "tasks-per-node")) options->tasksPerNode = number(name, value, 1);
     if (is(name, "cpus-per-task")) options->cpusPerTask = number(name, value, 1);
     if (is(name, "relative")) options->firstNode = number(name, value, 0);
+    if (is(name, "time")) options->timeLimit = time_limit(value);
+    if (is(name, "wait")) options->waitLimit = number(name, value, 0);
+    if (is(name, "multi-prog")) options->hasPrograms = 1;
+    if (is(name, "jobid")) options->job = value;
     if (is(name, "nodelist")) options->nodeList = value;
     if (is(name, "exclude")) options->excluded = value;
     if (is(name, "output")) options->output = value;

@@ -23,6 +23,11 @@ enum {
 /* Asks the caller of supervised tasks to send them the signal that is its value. */
 enum { SIGNAL_TASKS = 43 };
 
+/* The seconds after which `run_tasks` ends the tasks, from their start and from the first exit; 0 for never. */
+extern struct task_limits {
+    int time, afterFirstExit;
+} task_limits;
+
 /* Runs the tasks at once, in the caller's folder. Returns the highest exit code, which is 128 + N for signal N. */
 int run_tasks(struct task *tasks, int count, int flags);
 

@@ -15,6 +15,15 @@ struct run {
     int count, flags;
 };
 
+struct task_limits task_limits;
+
+/* In milliseconds. The grace period is the default of KillWait in slurm.conf. */
+enum { TICK = 250, LONGEST_TICK = 5000, GRACE = 30000 };
+
+struct stopwatch {
+    long last, sinceStart, sinceFirstExit;
+};
+
 /* A task on this member needs no listener, which a job on one node does not have. */
 static int connect_task(const struct run *run, int index) {
     enum { AF_UNIX = 1, SOCK_STREAM = 1 };
@@ -102,6 +111,20 @@ static int take_frame(const struct run *run, int index, char *buffer) {
     return 1;
 }
 
+static void enforce_limits(const struct run *run, struct stopwatch *watch, int hasExit) {
+    long now = milliseconds(), tick = now - watch->last;
+    watch->last = now;
+    /* The clock jumps when the job is paused, restored or migrated. */
+    if (tick < 0 || tick > LONGEST_TICK) return;
+    long timeLeft = 1000l * task_limits.time - watch->sinceStart, waitLeft = 1000l * task_limits.afterFirstExit - watch->sinceFirstExit;
+    watch->sinceStart += tick;
+    if (hasExit) watch->sinceFirstExit += tick;
+    if (timeLeft > 0 && tick >= timeLeft) say("srun: the step has reached its time limit\n"), signal_tasks(run, SIGTERM);
+    if (task_limits.time && timeLeft < -GRACE) signal_tasks(run, SIGKILL);
+    if (hasExit && waitLeft > 0 && tick >= waitLeft)
+        say(join("srun: First task exited ", decimal(task_limits.afterFirstExit), "s ago\n")), signal_tasks(run, SIGKILL);
+}
+
 int run_tasks(struct task *tasks, int count, int flags) {
     struct run run = {tasks, allocate((count + 2) * sizeof *run.files), allocate(count), count, flags};
     /* A socket must not take the number of a standard stream that the caller has closed. */
@@ -116,9 +139,12 @@ int run_tasks(struct task *tasks, int count, int flags) {
     *signals = (struct pollfd){(int)call(signalfd4, -1, &passed, sizeof passed), POLLIN, 0};
     char *buffer = allocate(REQUEST_LIMIT);
     for (int at = 0; at < count; at++) send_request(run.files[at].fd, &tasks[at], flags, buffer);
+    struct stopwatch watch = {milliseconds(), 0, 0};
+    int hasLimits = task_limits.time || task_limits.afterFirstExit;
     for (int running = count; running > 0;) {
         *input = (struct pollfd){wants_input(&run) ? 0 : -1, POLLIN, 0};
-        await(run.files, count + 2, -1);
+        await(run.files, count + 2, hasLimits ? TICK : -1);
+        if (hasLimits) enforce_limits(&run, &watch, running < count);
         if (input->revents) pass_input(&run, buffer);
         if (signals->revents) pass_signal(&run, signals->fd);
         for (int at = 0; at < count; at++)

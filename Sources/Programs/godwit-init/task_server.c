@@ -31,7 +31,7 @@ static char **take_words(char **text, const char *end, unsigned count) {
 static char **with_own_variables(char **environment, char **own) {
     for (; *own; own++) {
         const char *value = *own, *name = next_part(&value, '=') ?: "";
-        for (const char **start = list("GODWIT_", "HOSTNAME", "NODE_RANK", "PET_NODE_RANK", "NVIDIA_VISIBLE_DEVICES"); *start; start++)
+        for (const char **start = list("GODWIT_", "HOSTNAME", "NODE_RANK", "PET_NODE_RANK", "NVIDIA_VISIBLE_DEVICES", "CUDA_VISIBLE_DEVICES"); *start; start++)
             if (after(*start, name)) environment = with_variable(environment, name, value);
     }
     if (!variable(environment, "SLURMD_NODENAME")) return environment;

@@ -43,7 +43,8 @@ struct ForegroundJob {
         let follower = JobFollower(options: options)
         if job.node.isEmpty {
             let reason = context.calendar.localized(oneLine(job.waitsFor))
-            context.diagnostics.write("godwit: \(printable(job.name)) waits: \(reason)\n")
+            let suffix = reason.isEmpty ? " for its turn in the queue" : ": \(reason)"
+            context.diagnostics.write("godwit: \(printable(job.name)) waits\(suffix)\n")
             _ = try await follower.wait(for: job.id, in: context) { $0.state != JobState.queued.rawValue }
         }
         if isInteractive {

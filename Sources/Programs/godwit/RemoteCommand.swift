@@ -42,6 +42,15 @@ struct RemoteCommand: Sendable {
         }
     }
 
+    /// Sends the program's whole input.
+    func feed(_ bytes: [UInt8]) async throws {
+        let pieceSize = 16 << 10
+        for start in stride(from: 0, to: bytes.count, by: pieceSize) {
+            _ = try await call.send(.with { $0.data = Data(bytes[start...].prefix(pieceSize)) })
+        }
+        call.finish()
+    }
+
     func resize(to size: TerminalSize) async throws { try await call.send(Self.message(size)) }
 
     /// Forwards the program's output, and returns its exit code.

@@ -72,8 +72,7 @@ package struct SlurmCommands: BatchCommands {
             else { return nil }
             let token = String(comment.dropFirst(commentPrefix.count))
             var job = BatchJob(id: String(fields[0]), token: token, state: state(fields[1]))
-            // The `exit_code` column is a wait(2) status.
-            if job.state.isFinal, let status = Int(fields[2]) {
+            if job.state.isFinal, let status = waitStatus(fields[2]) {
                 if status & 0x7F == 0 { job.exitCode = status >> 8 & 0xFF } else { job.signal = status & 0x7F }
             }
             job.start = BatchProgram.time(fields[3])
@@ -84,6 +83,12 @@ package struct SlurmCommands: BatchCommands {
             job.reason = fields[8] == "None" ? "" : BatchProgram.oneLine(fields[8])
             return job
         }
+    }
+
+    /// Reads the column `exit_code`, which is a wait(2) status in Slurm 22.05, and `CODE:SIGNAL` in 24.11.
+    private static func waitStatus(_ text: Substring) -> Int? {
+        let parts = text.split(separator: ":").compactMap { UInt8($0) }
+        return parts.count == 2 ? Int(parts[0]) << 8 | Int(parts[1]) : Int(text)
     }
 
     private static func state(_ word: Substring) -> BatchJob.State {

@@ -42,6 +42,6 @@ let scenarios: [any Scenario.Type] = [
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
     WebPage.self, WebTabs.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
     TESRequests.self, TESPipelines.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self,
-    SlurmCommandFaults.self,
+    SlurmCommandFaults.self, SiteScripts.self,
     WithoutRoot.self, FilesInAndOut.self, MachinesComeAndGo.self, RollingUpgrade.self,
 ]

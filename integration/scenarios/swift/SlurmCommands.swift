@@ -8,6 +8,18 @@ struct SlurmCommands: PythonScenario {
     static let settings = ["limits.endedJobs=0"]
 }
 
+/// Batch scripts as sites have them, on several nodes.
+struct SiteScripts: PythonScenario {
+    static let name = "SiteScripts"
+    static let promise =
+        "scripts exclude nodes, name their hosts and fail after an OOM kill, and an allocation ends with its salloc"
+    static let folder = "engines"
+    static let module = "site_scripts"
+    static let nodes = ServiceFailures.nodes
+    static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true", "limits.hostNetwork=true"]
+    static let isLong = true
+}
+
 /// The same commands while jobs move and agents fail.
 struct SlurmCommandFaults: PythonScenario {
     static let name = "SlurmCommandFaults"

@@ -95,7 +95,7 @@ FILES = [
     Case("two-files", "-o out -e errors", "echo out; echo error >&2", b"errors\nerror"),
     Case("only-errors-named", "--error=errors", "echo out; echo error >&2", b"slurm-NUMBER.out\nout"),
     Case("same-file-twice", "-o both -e ./both", "echo out; echo error >&2; echo out", b"out\nerror\nout"),
-    Case("patterns", "-J name -o %x-%u-%j-%A-%n-%t-%s-%%", "echo a", b"name-nobody-NUMBER-NUMBER-0-0-batch-%"),
+    Case("patterns", "-J name -o %x-%u-%j-%A-%n-%t-%s-%%", "echo a", b"name-ada-NUMBER-NUMBER-0-0-batch-%"),
     Case("padding", "-a 7 -o %3a-%2t", "echo a", b"007-00"),
     Case("backslash", r"-o 'a\%j' -J b\#c\\d", "echo $SLURM_JOB_NAME", b"aNUMBER\nb#c\\d"),
     Case("patterns-off", r"-o a\\%j", "echo a", b"a%j"),
@@ -132,13 +132,16 @@ ARRAYS = [
     ),
 ]
 
-SIZES = show(
+# 1000 is the default that this Slurm needs to enforce memory limits.
+SIZES = "[[ $SLURM_MEM_PER_NODE != 1000 ]] || unset SLURM_MEM_PER_NODE\n" + show(
     "SLURM_{CPUS_ON_NODE,JOB_CPUS_PER_NODE,CPUS_PER_TASK,NTASKS,NPROCS,NTASKS_PER_NODE,TASKS_PER_NODE} "
     "SLURM_{JOB_NUM_NODES,NNODES,MEM_PER_NODE,MEM_PER_CPU}"
 )
 
 VARIABLES = [
     Case("identity", "", "id -u; id -g; " + show("USER HOME SLURM_JOB_{NAME,USER,UID,GID}"), b"NAME=job.sh"),
+    Case("ldap-user", "", "whoami; id -gn; echo ~ada; ssh -TG host | grep '^user '", b"ada\nscientists\n/nonexistent"),
+    Case("partition", "", show("SLURM_JOB_PARTITION"), b"=main"),
     Case("numbers", "", show("SLURM_{JOB_ID,JOBID,PROCID,LOCALID,NODEID,GTIDS,ARRAY_TASK_ID}"), b"JOBID=NUMBER"),
     Case("default-size", "", SIZES, b"NTASKS=unset"),
     Case("cpus", "-c 3 --mem=200M", SIZES, b"MEM_PER_NODE=200"),
@@ -194,6 +197,16 @@ STEPS = [
     Case("step-files", "-n 2 -J x", "srun -o %x-%s-%2t -e errors sh -c 'echo a; echo b >&2'", b"x-0-01"),
     Case("step-exit", "-n 3", QUIET + "srun sh -c 'exit $SLURM_PROCID'; echo $?; srun -n4 true; echo $?", b"2\n1"),
     Case("step-export", "-n 2", "export A=a; mkdir d; srun -D d --export=ALL,B=b sh -c 'echo $A$B ${PWD##*/}'", b"ab d"),
+    Case("step-time", "", QUIET + "srun --time=1 sleep 600; echo $?; srun -t 1-0:30 echo a", b"143\na"),
+    Case("step-wait", "-n 2", QUIET + "srun --wait=1 sh -c 'sleep $((SLURM_PROCID * 600))'; echo $?", b"137"),
+    Case(
+        "step-programs",
+        "-n 4",
+        QUIET + "srun -l --multi-prog tasks more; srun -n2 --multi-prog tasks; echo $?",
+        b"3: a 3 2 more",
+        before="""printf '%s\\n' '# comment' '0,2-3 echo a %t %o' '' "* echo 'b  %t' c" >tasks""",
+        sort=True,
+    ),
     Case("step-warning", "-t 2 --signal=USR2@110", f"trap 'echo script warned' USR2; {WARNED}", b"task warned"),
 ]
 

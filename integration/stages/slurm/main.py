@@ -12,12 +12,16 @@ import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
+import site_software
 from cases import CASES, Case
 from expectations import Failure, eventually
 from namespaces import run_isolated
-from schedulers import Godwit, Scheduler, Slurm, as_user, run_as_user
-from sessions import PRELUDE, SESSIONS, Session
+from schedulers import HAS_CGROUP_V1, Godwit, Scheduler, Slurm, as_user, run_as_user
+import sessions
+import site_sessions
+from sessions import PRELUDE, Session
 
+SESSIONS = sessions.SESSIONS + site_sessions.SESSIONS + ([site_sessions.OUT_OF_MEMORY] if HAS_CGROUP_V1 else [])
 JOB_NUMBER = rb"(?<![1-9])100\d{3}(?!\d)"
 
 
@@ -96,7 +100,8 @@ def compare(cases: list[Case | Session], programs: Path, folder: Path) -> int:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     # With 127.0.0.1 alone, getaddrinfo tells Slurm that the machine has no IPv4.
     subprocess.run(["ip", "address", "add", "127.0.0.2/8", "dev", "lo"], check=True)
-    schedulers = [Slurm(folder / "slurm"), Godwit(folder / "godwit", programs, cgroup=folder.name)]
+    site_software.install(folder / "site")
+    schedulers = [Slurm(folder / "slurm", cgroup=f"{folder.name}-peer"), Godwit(folder / "godwit", programs, cgroup=folder.name)]
     failures = 0
     # All at once, the slow ones first: Slurm's time limits are whole minutes.
     with ThreadPoolExecutor(2 * len(cases)) as pool:
@@ -115,6 +120,8 @@ def compare(cases: list[Case | Session], programs: Path, folder: Path) -> int:
             print(f"{'FAILED' if found else 'agrees'}  {case.name}", *found, sep="\n        ", flush=True)
             failures += bool(found)
     print(f"{len(cases) - failures} of {len(cases)} scripts and sessions agree")
+    if not HAS_CGROUP_V1:
+        print("out-of-memory was skipped: this Slurm limits memory only with cgroup v1")
     return 1 if failures else 0
 
 
@@ -131,9 +138,10 @@ def main() -> int:
     if arguments.inside:
         cases = [case for case in CASES + SESSIONS if case.name in arguments.names or not arguments.names]
         return compare(cases, arguments.programs.resolve(), arguments.inside)
+    site_software.download()
     folder = Path(tempfile.mkdtemp(prefix="godwit-slurm-", dir="/var/tmp"))
     folder.chmod(0o755)
-    status = run_isolated(__file__, ["--inside", folder, *sys.argv[1:]], cgroups=folder.name)
+    status = run_isolated(__file__, ["--inside", folder, *sys.argv[1:]], cgroups=f"{folder.name}*")
     if status == 0:
         shutil.rmtree(folder)
     else:

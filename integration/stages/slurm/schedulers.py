@@ -15,8 +15,10 @@ from typing import Any
 
 from cases import Case
 from expectations import Failure, eventually
+from site_software import UID, USER
 
-USER, UID = "nobody", 65534
+MEMORY_CGROUPS = Path("/sys/fs/cgroup/memory")
+HAS_CGROUP_V1 = (MEMORY_CGROUPS / "memory.oom_control").exists()
 CPUS = 256
 # Of the first job; long enough to be told from other numbers in the output.
 FIRST_NUMBER = 100002
@@ -75,8 +77,10 @@ class Scheduler:
 
 
 class Slurm(Scheduler):
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, cgroup: str) -> None:
         super().__init__(folder)
+        if HAS_CGROUP_V1:
+            self.limit_memory(cgroup)
         host = socket.gethostname().split(".")[0]
         (folder / "slurm.conf").write_text(f"""
             ClusterName=test
@@ -93,15 +97,17 @@ class Slurm(Scheduler):
             AccountingStorageHost=127.0.0.1
             AccountingStoragePass={folder}/munge.socket
             ProctrackType=proctrack/linuxproc
-            TaskPlugin=task/none
+            TaskPlugin=task/{"cgroup" if HAS_CGROUP_V1 else "none"}
+            Licenses=solver:2
             MpiDefault=none
             SelectType=select/cons_tres
-            SelectTypeParameters=CR_CPU
+            SelectTypeParameters=CR_CPU_Memory
+            DefMemPerNode=1000
             SchedulerParameters=batch_sched_delay=0
             # The node claims more processors than the machine has, and a job too large for it is refused.
             SlurmdParameters=config_overrides
             EnforcePartLimits=ALL
-            NodeName=node NodeHostname={host} NodeAddr=127.0.0.1 CPUs={CPUS} RealMemory=4096
+            NodeName=node NodeHostname={host} NodeAddr=127.0.0.1 CPUs={CPUS} RealMemory=1000000
             PartitionName=main Nodes=ALL Default=YES
             PartitionName=short Nodes=ALL MaxTime=30
             """)
@@ -116,6 +122,21 @@ class Slurm(Scheduler):
         self.start("slurmctld", "slurmctld", "-D")
         self.start("slurmd", "slurmd", "-D", "-N", "node")
         eventually("the start of Slurm's node", lambda: self.ask("sinfo", "-h", "-t", "idle", "-o", "%N").strip(), seconds=60)
+        reservation = "ReservationName=course StartTime=2099-01-01T00:00 Duration=60 Nodes=node Users=root"
+        command = ["scontrol", "create", "reservation", *reservation.split()]
+        subprocess.run(command, env=self.variables | {"PATH": PATH, "TZ": "UTC"}, capture_output=True, check=True)
+
+    def limit_memory(self, cgroup: str) -> None:
+        """Slurm takes a cgroup of this run for the root of the hierarchy."""
+        (MEMORY_CGROUPS / cgroup).mkdir()
+        (self.folder / "cgroup/memory").mkdir(parents=True)
+        subprocess.run(["mount", "--bind", MEMORY_CGROUPS / cgroup, self.folder / "cgroup/memory"], check=True)
+        (self.folder / "cgroup.conf").write_text(f"""
+            CgroupPlugin=cgroup/v1
+            CgroupMountpoint={self.folder}/cgroup
+            ConstrainRAMSpace=yes
+            ConstrainSwapSpace=yes
+            """)
 
     def start_accounting(self, host: str) -> None:
         """sacct answers only from a database."""
@@ -183,6 +204,7 @@ class Godwit(Scheduler):
             "folders": {"state": f"{folder}/state", "runtime": f"{folder}/runtime"},
             "cgroup": {"parent": f"/{cgroup}"},
             "checkpoints": {"tmpfs": f"{folder}/runtime/images"},
+            "limits": {"hostNetwork": True},
             "qos": {"capacity": CPUS},
         }
         (folder / "agent.yaml").write_text(json.dumps(configuration))
@@ -195,6 +217,8 @@ class Godwit(Scheduler):
         self.administer("queue set main --default")
         self.administer("queue set short --time-limit 30min")
         self.administer(f"account set lab --add-member {USER}")
+        self.administer("licence set solver 2")
+        self.administer("queue reserve course --node node --account lab --from 2099-01-01T00:00Z --for 1h")
         self.variables["PATH"] = f"{folder}/bin:{PATH}"
         self.administer(f"slurm install {folder}/bin")
         self.administer(f"access paths add {folder}/bin")

@@ -153,7 +153,7 @@ SESSIONS = [
     ),
     Session(
         "inside",
-        "nobody RUNNING",
+        "ada RUNNING",
         r"""
         j=$(submit -o outer --wrap 'squeue -h -j $SLURM_JOB_ID -o "%u %T"
             sbatch -d afterany:$SLURM_JOB_ID -o inner --wrap "id -un; sbatch -Q --wrap \"touch last\""

@@ -390,6 +390,9 @@ struct AccessScripts: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessScriptsRequest()
         if let image { request.image = image == "none" ? "" : image }
+        if let image, image.hasPrefix("/"), !image.hasSuffix("/"), context.submitter.files.isRootFolder(image) {
+            request.image += "/"
+        }
         if let onNodes { request.runsOnNodes = onNodes }
         if let restore { request.restores = restore }
         let reply = try await options.withConnection(in: context) { [request] in

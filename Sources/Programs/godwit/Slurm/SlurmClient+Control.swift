@@ -1,4 +1,6 @@
 import ControlMessages
+import ForeignJobs
+import FoundationEssentials
 import JobClient
 import LinuxSystem
 import Methods
@@ -59,6 +61,9 @@ extension SlurmClient {
         case .showJobs(let selection): return try print(command.lines(await jobs(selection), selection))
         case .showNodes(let names): return try print(command.lines(nodes: names, of: await cluster()))
         case .showPartitions(let names): return try print(command.lines(partitions: names, of: await cluster()))
+        case .showReservations(let names): return try print(command.lines(reservations: names, of: await cluster()))
+        case .showLicences(let names): return try print(command.lines(licences: names, of: await cluster()))
+        case .writeScript(let selection, let file): return try await writeScript(of: selection, to: file)
         case .control(let verb, let selection, let update): return try await control(verb, selection, update)
         case .requeue(let selection): return try await requeue(selection)
         case .ping:
@@ -66,6 +71,27 @@ extension SlurmClient {
             try print(["Slurmctld(primary) at \(leader.isEmpty ? "(null) is DOWN" : "\(leader) is UP")"])
             return leader.isEmpty ? .failure : .success
         }
+    }
+
+    private func writeScript(of selection: SlurmSelection, to file: String?) async throws -> ExitStatus {
+        struct Program: Decodable { let command, arguments: [String] }
+        var selection = selection
+        selection.endedSince = 0
+        let job = try await job(selection)
+        let reply = try await connected { try await $0.call(.jobShow, .with { $0.job.nameOrID = job.id }) }
+        guard let program = try? JSONDecoder().decode(Program.self, from: Data(reply.specificationJson.utf8)),
+            let script = SbatchCall.script(command: program.command, arguments: program.arguments)
+        else { throw SlurmError("job script retrieval failed: job \(job.shownID) has no script, or is archived") }
+        if file == "-" {
+            try context.output.send(script)
+            context.output.finish()
+            return .success
+        }
+        let path = file ?? "slurm-\(job.number).sh"
+        do { try Data(script).write(to: URL(filePath: path)) } catch {
+            throw SlurmError("cannot write \(path); name another file, or - for standard output")
+        }
+        return try print(["batch script for job \(job.number) written to \(path)"])
     }
 
     private func control(

@@ -12,7 +12,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// `sbatch`, and `srun` outside a job.
+// `sbatch`, `salloc`, and `srun` outside a job.
 extension SlurmClient {
     /// A batch script with its `sbatch` options and its arguments.
     private struct Script {
@@ -68,14 +68,40 @@ extension SlurmClient {
         isStep: Bool
     ) throws -> (options: [(name: String?, words: [String])], rest: [String]) {
         let line = SbatchCall.split(words, isStep: isStep)
-        let batchOnlyOptions = isStep ? ["array", "wrap", "wait", "parsable", "test-only"] : []
+        let sallocLacks = ["wait", "output", "error", "input", "open-mode", "export", "requeue"]
+        let batchOnlyOptions =
+            command == "sbatch" ? [] : ["array", "wrap", "parsable", "test-only"] + (isStep ? [] : sallocLacks)
         guard let unknown = line.options.first(where: { $0.name.map(batchOnlyOptions.contains) ?? true }) else {
             return line
         }
         throw SlurmError("the option '\(unknown.words[0])' is not supported; --help lists the options")
     }
 
+    func salloc(_ words: [String]) async throws -> ExitStatus {
+        guard context.environment("GODWIT_JOB_NUMBER") == nil else {
+            throw SlurmError("salloc does not work inside a job; use srun for a step, or sbatch for another job")
+        }
+        let (options, program) = try split(words, isStep: false)
+        // Each step brings its caller's environment.
+        let allWords = options.flatMap(\.words) + ["--export=NIL", "--no-requeue"]
+        var script = Script(call: SbatchCall(options: allWords, clock: caller.clock))
+        script.bytes = Array(AllocationScripts.holder.utf8)
+        script.call.streams = .log
+        script.call.isAllocation = true
+        script.call.defaultName = "interactive"
+        script.options = script.call.values(for: [], environment: context.environment)
+        let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
+        let reply = try await submit(script) { context.divertInterrupt(receiver) }
+        var allocation = SlurmAllocation(client: self, id: reply.id, number: "\(reply.number)")
+        allocation.isQuiet = script.options["quiet"] != nil
+        allocation.folder = script.options["chdir"]
+        if reply.node.isEmpty { allocation.say("Pending job allocation \(reply.number)") }
+        let shell = context.environment("SHELL") ?? "/bin/sh"
+        return try await allocation.hold(for: program.isEmpty ? [shell] : program, unless: interruptions)
+    }
+
     func srun(_ words: [String]) async throws -> ExitStatus {
+        if let status = try await SlurmAllocation.runStep(words, with: self) { return status }
         let (options, program) = try split(words, isStep: true)
         guard let name = program.first?.split(separator: "/").last else {
             throw SlurmError("No command given to execute.")
@@ -160,6 +186,8 @@ extension SlurmClient {
         var call = script.call
         var generator = SystemRandomNumberGenerator()
         call.suffix = String(JobID.random(using: &generator).rawValue.prefix(8))
+        call.nodeAliases = caller.nodeAliases
+        if let list = script.options["exclude"] { try await requireKnownNodes(HostList.expand(list) ?? []) }
         call.program = SlurmProgram.path
         call.isImplicitPartition = try await isImplicit(String(script.options["partition"]?.prefix { $0 != "," } ?? ""))
         if script.isSingleton {
@@ -177,7 +205,7 @@ extension SlurmClient {
         }
         submission.conversion.sbatch = call
         submission.conversion.arguments = script.arguments
-        submission.conversion.image = script.options["container-image"]
+        submission.conversion.image = script.options["container-image"].map(PyxisOptions.image)
         // Accept all behaviour differences from Slurm that the converter reports, because here they are only guesses
         // based on the script's text. Unsupported options are rejected separately.
         submission.conversion.accepted = Difference.allCases
@@ -191,6 +219,13 @@ extension SlurmClient {
         return submission
     }
 
+    /// Refuses a misspelt node, as Slurm does, because the job could run on the node that was meant.
+    private func requireKnownNodes(_ names: [String]) async throws {
+        let known = try await connected { try await $0.call(.nodeList).nodes.map(\.name) }
+        guard let unknown = Set(names.map { caller.nodeAliases[$0] ?? $0 }).subtracting(known).min() else { return }
+        throw SlurmError("Invalid node name specified: --exclude=\(unknown); 'sinfo -N' lists the nodes")
+    }
+
     private func sending<Reply>(_ body: () async throws -> Reply) async throws -> Reply {
         let text: String
         do { return try await retrying(body) } catch SubmissionFailure.invalidDocument(_, let failure) {
@@ -202,7 +237,7 @@ extension SlurmClient {
             text = context.calendar.localized((failure as? CommandFailure)?.message ?? "\(failure)")
         }
         throw SlurmError(
-            "\(command == "srun" ? "Unable to allocate resources" : "Batch job submission failed"): \(text)"
+            "\(command != "sbatch" ? "Unable to allocate resources" : "Batch job submission failed"): \(text)"
         )
     }
 

@@ -19,7 +19,7 @@ struct SlurmClient: Sendable {
 
     let command: String
     let context: CommandContext
-    let caller: SlurmCaller
+    private(set) var caller: SlurmCaller
     /// The credentials, or the error from loading them.
     ///
     /// The error is thrown only on use, because some commands need no credentials.
@@ -38,6 +38,31 @@ struct SlurmClient: Sendable {
             clock: SlurmClock(now: Int(context.now()), offset: context.calendar.offsetSeconds),
             environment: context.environment
         )
+    }
+
+    /// Lets the host names of the caller's job stand for its nodes, if one of the arguments has such a name.
+    func resolvingHostNames(in arguments: [String]) async throws -> SlurmClient {
+        let names = (context.environment("SLURM_JOB_NODELIST") ?? "").split(separator: ",").map(String.init)
+        let words = Set(arguments.flatMap { $0.split(whereSeparator: ",=".contains) }.map(String.init))
+        // `scontrol show hostnames` needs no cluster.
+        let listsHosts = command == "scontrol" && arguments.contains { $0.lowercased().hasPrefix("host") }
+        guard !listsHosts, !words.isDisjoint(with: names),
+            let number = context.environment("GODWIT_JOB_NUMBER") ?? context.environment(SlurmAllocation.variable)
+        else { return self }
+        let reply = try await connected { try await $0.call(.jobShow, .with { $0.job.nameOrID = "#" + number }) }
+        var client = self
+        for (name, member) in zip(names, reply.members.isEmpty ? [reply.job] : reply.members) {
+            client.caller.nodeAliases[name] = member.node
+        }
+        return client
+    }
+
+    /// The first selected job that has not ended.
+    func job(_ selection: SlurmSelection) async throws -> SlurmJob {
+        guard let job = selection.select(try await jobs(selection)).first else {
+            throw SlurmError("Invalid job id specified; 'squeue' lists the jobs that have not ended")
+        }
+        return job
     }
 
     /// Retries `body` for up to `retrySeconds` while no agent or no leader answers.

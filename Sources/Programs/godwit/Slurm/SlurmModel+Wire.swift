@@ -11,12 +11,14 @@ extension SlurmJob {
         "dependencyFailed": "DependencyNeverSatisfied", "throttled": "JobArrayTaskLimit", "notBefore": "BeginTime",
         "backoff": "BeginTime", "queueStopped": "PartitionDown", "quotaReached": "AssociationResourceLimit",
         "reservationPending": "Reservation", "nodesTooSmall": "PartitionConfig", "noEligibleNode": "ReqNodeNotAvail",
-        "nodeReserved": "ReqNodeNotAvail",
+        "nodeReserved": "ReqNodeNotAvail", "insufficientLicences": "Licenses",
     ]
     private static let failures: [State: String] = [
         .failed: "NonZeroExitCode", .timeout: "TimeLimit", .outOfMemory: "OutOfMemory", .deadline: "DeadLine",
         .nodeFailure: "NodeDown",
     ]
+    /// What Slurm shows as the signal of a job that ran out of memory.
+    private static let outOfMemorySignal = 125
     private static let conditions = ["success": "afterok", "failure": "afternotok", "end": "afterany"]
 
     init(_ row: WireJobRow, now: Int) {
@@ -35,6 +37,7 @@ extension SlurmJob {
             row.labels[Label.name.rawValue] ?? (array != nil && !row.isGroup ? splitIndex(job.name)?.parent : nil)
             ?? job.name
         comment = label(.comment)
+        licences = label(.licences)
         command = label(.command)
         output = label(.output)
         error = label(.error)
@@ -73,6 +76,7 @@ extension SlurmJob {
         if row.used.suggestedVcpus > 0 { suggestedCPUs = Int(row.used.suggestedVcpus) }
         exitCode = Int(whole: row.exit.numbers["exitCode"] ?? 0)
         signal = Int(whole: row.exit.numbers["signal"] ?? 0)
+        if state == .outOfMemory { signal = Self.outOfMemorySignal }
         guard state == .failed, exitCode == 0 else { return }
         // Never report a failed job with the ExitCode 0:0 (exit code and signal), which scripts read as success.
         reason = "JobLaunchFailure"
@@ -115,6 +119,16 @@ extension SlurmCluster {
             return partition
         }
         self.init(nodes: workers.map { Node($0) }, queues: queues)
+        reservations = shares.reservations.map {
+            Reservation(
+                $0.name,
+                start: Int(whole: $0.startUnixSeconds),
+                end: Int(whole: $0.endUnixSeconds),
+                nodes: $0.nodes,
+                accounts: $0.accounts
+            )
+        }
+        licences = shares.licences.map { ($0.name, Int($0.total), Int($0.used)) }
     }
 }
 

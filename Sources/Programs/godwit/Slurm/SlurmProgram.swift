@@ -46,7 +46,9 @@ struct SlurmProgram {
                 try context.output.send(text.map { $0 + "\n" }.joined())
                 return .success
             }
-            return try await context.keepingConnection { try await run(SlurmClient(name, in: $0)) }
+            return try await context.keepingConnection {
+                try await run(SlurmClient(name, in: $0).resolvingHostNames(in: commandArguments))
+            }
         } catch is OutputClosed {
             return .success
         } catch {
@@ -59,6 +61,7 @@ struct SlurmProgram {
         switch name {
         case "sbatch": try await client.sbatch(commandArguments)
         case "srun": try await client.srun(commandArguments)
+        case "salloc": try await client.salloc(commandArguments)
         case "squeue": try await client.squeue(commandArguments)
         case "sacct": try await client.sacct(commandArguments)
         case "seff": try await client.seff(commandArguments)
@@ -86,6 +89,8 @@ struct SlurmProgram {
                     " PROGRAM [ARGUMENT...]",
                     ["  the options of sbatch, and:"] + SbatchCall.stepOptions.map { "  --" + $0 }
                 )
+            case "salloc":
+                (" [PROGRAM [ARGUMENT...]]", ["  the options of sbatch, except those for scripts, files and arrays"])
             case "squeue": ("", Squeue.help)
             case "sacct": ("", Sacct.help)
             case "seff": (" JOB...", [])
