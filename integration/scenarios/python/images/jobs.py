@@ -68,4 +68,6 @@ class Resident(Job):
 def restart(cluster: Cluster, name: str, *settings: str, variables: tuple[str, ...] = ()) -> None:
     cluster.nodes[name].kill()
     cluster.nodes[name].start(*settings, within=["env", *variables])
-    eventually(f"an answer of {name}", lambda: cluster.godwit("job", "list", "--agent", cluster.nodes[name].address) or 1, 90)
+    eventually(
+        f"an answer of {name}", lambda: cluster.godwit("job", "list", "--agent", cluster.nodes[name].address) or 1, 90
+    )

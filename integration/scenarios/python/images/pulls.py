@@ -6,7 +6,6 @@ from pathlib import Path
 
 from cluster import Cluster, user_folder
 from expectations import eventually, expect, expect_equal, note
-
 from images.jobs import Job, Resident, restart
 from images.registry import FAR_HOST, HOST, LOGIN, digest, layer, noise, registry_of, serve
 
@@ -56,7 +55,9 @@ def many_layers(cluster: Cluster) -> None:
     portable.do("restore")
     portable.expect_continues()
     mounts = [{"source": str(user_folder(cluster.folder / "work")), "target": "/work"}]
-    expect_equal("a Unix user's view", Job(cluster, image, "id -u; ls /d/s", mounts=mounts).output(), "65534 doomed new")
+    expect_equal(
+        "a Unix user's view", Job(cluster, image, "id -u; ls /d/s", mounts=mounts).output(), "65534 doomed new"
+    )
     deeper = registry.push("deeper", *WHITEOUTS, *filling[:1] * 130)
     expect_equal("the files", Job(cluster, deeper, "ls /d/s").output(), "doomed new")
 

@@ -104,7 +104,9 @@ class Registry(http.server.ThreadingHTTPServer):
     """`faults` has, for a digest or tag, the fate of its next requests: a status, `cut`, `stall` or `slow`."""
 
     def __init__(self, cluster: Cluster, *, is_private: bool) -> None:
-        expect(shutil.which("docker-registry"), "docker-registry is missing; run agents/packaging/prerequisites registry")
+        expect(
+            shutil.which("docker-registry"), "docker-registry is missing; run agents/packaging/prerequisites registry"
+        )
         super().__init__(("", 0), Relay)
         self.address, self.inner = f"{HOST}:{self.server_port}", f"127.0.0.1:{5000 + is_private}"
         self.faults: dict[str, list[int | str]] = {}
@@ -135,7 +137,7 @@ class Registry(http.server.ThreadingHTTPServer):
         context.load_cert_chain(folder / "ca.crt", folder / "key")
         self.socket = context.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, daemon=True).start()
-        eventually("the registry", lambda: self.ask("GET", "/v2/", None, {}))
+        eventually("the registry", lambda: subprocess.check_output(["ss", "-Hltn", "src", self.inner]))
 
     def ask(self, method: str, path: str, body: bytes | None, headers: Any) -> tuple[http.client.HTTPResponse, bytes]:
         with contextlib.closing(http.client.HTTPConnection(self.inner, timeout=60)) as connection:

@@ -2,7 +2,6 @@
 
 from cluster import Cluster
 from expectations import expect_equal
-
 from images.jobs import Job, Resident, restart
 from images.pulls import WHITEOUTS
 from images.registry import digest, noise, registry_of
@@ -28,7 +27,11 @@ def upgrade(cluster: Cluster) -> None:
     fresh = registry.push("fresh", *WHITEOUTS)
     Job(cluster, fresh, constraints={"node": "north3"}).output()
     registry.faults["fresh"] = [503] * 100
-    expect_equal("the files from a new agent", Job(cluster, fresh, "ls /d/s", constraints={"node": "north1"}).output(), "doomed new")
+    expect_equal(
+        "the files from a new agent",
+        Job(cluster, fresh, "ls /d/s", constraints={"node": "north1"}).output(),
+        "doomed new",
+    )
 
     install("north1")
     running.expect_continues()
