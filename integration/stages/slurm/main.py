@@ -12,13 +12,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
+import sessions
+import site_sessions
 import site_software
 from cases import CASES, Case
 from expectations import Failure, eventually
 from namespaces import run_isolated
 from schedulers import HAS_CGROUP_V1, Godwit, Scheduler, Slurm, as_user, run_as_user
-import sessions
-import site_sessions
 from sessions import PRELUDE, Session
 
 SESSIONS = sessions.SESSIONS + site_sessions.SESSIONS + ([site_sessions.OUT_OF_MEMORY] if HAS_CGROUP_V1 else [])
