@@ -177,7 +177,7 @@ struct Shim {
             if ended > 0 || (ended < 0 && errno == EINTR) { continue }
             if ended < 0 { break }
             for child in children(of: getpid(), threads: [getpid()]) { kill(child, SIGKILL) }
-            if specification.processFile == nil { ProcessTable(runtime: nil).signal(SIGKILL) }
+            if specification.hasForegroundRuntime { ProcessTable(runtime: nil).signal(SIGKILL) }
             _ = copyOutput(orUntil: -1, timeout: 10)
         }
     }
@@ -217,7 +217,7 @@ struct Shim {
             // The child is not reaped yet, so its PID cannot have been reused.
             if let signal = alarm.takeDueSignal() {
                 // PRoot forwards no signals, so the init below a foreground runtime gets them directly.
-                let below = specification.processFile == nil ? children(of: child, threads: [child]).first : nil
+                let below = specification.hasForegroundRuntime ? children(of: child, threads: [child]).first : nil
                 kill(below ?? child, signal)
             }
             // Without a pidfd (out of descriptors), poll for the exit.

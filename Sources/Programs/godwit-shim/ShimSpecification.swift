@@ -6,6 +6,8 @@ struct ShimSpecification {
     var searchPath = "/usr/sbin:/usr/bin:/sbin:/bin"
     /// The file in which runc writes the init's PID; nil if the command stays in the foreground, as Apptainer does.
     var processFile: String?
+    /// Not written with `== nil`, which needs Unicode tables that Embedded Swift does not link.
+    var hasForegroundRuntime: Bool { if case .none = processFile { true } else { false } }
     /// The most one log file may hold, in bytes.
     var logFileBytes = 16 << 20
     /// How many log files are kept.
