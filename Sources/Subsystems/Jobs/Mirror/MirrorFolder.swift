@@ -103,6 +103,8 @@ struct MirrorFolder: Sendable {
         switch file.content {
         case .folder: try FileSystem.createFolder(target)
         case .copy(let source), .shared(let source): try Self.copy(source, to: target)
+        // Only a node's GPU driver adds links; a mirrored job uses the driver of the batch system's node.
+        case .link: break
         case .bytes(let bytes, let mode):
             try FileSystem.removeAll(target)
             try FileSystem.create(target, mode: mode).write(bytes, path: target)
