@@ -99,6 +99,29 @@ import Testing
         }
     }
 
+    @Test func `A blob is reused only with its registry and its login`() throws {
+        let folder = Site().folder
+        try FileSystem.createFolder(folder)
+        defer { try? FileSystem.removeAll(folder) }
+        func cache(_ registry: String, user: String?) throws -> BlobCache {
+            var access = ImageAccess()
+            access.user = user.map { UserID(rawValue: $0) }
+            if user != nil { access.login = ("login", { [] }) }
+            return try BlobCache(folder: folder, for: "docker://\(registry)/app", access: access)
+        }
+        func offered(by cache: BlobCache) throws -> [String] {
+            try FileSystem.removeAll(folder + "/layout")
+            _ = try cache.provide(in: folder + "/layout")
+            return try FileSystem.list(folder + "/layout")
+        }
+        for name in ["private", "public"] { try FileSystem.writePlain([1], to: "\(folder)/\(name)") }
+        try cache("a.org", user: "ada").keep(folder + "/private")
+        try cache("a.org", user: nil).keep(folder + "/public")
+        #expect(try offered(by: cache("a.org", user: "ada")) == ["private", "public"])
+        #expect(try offered(by: cache("a.org", user: "bob")) == ["public"])
+        #expect(try offered(by: cache("b.org", user: "ada")).isEmpty)
+    }
+
     @Test func `Eviction counts a shared part once`() {
         var eviction = ImageEviction()
         eviction.sizes = ["base": .bytes(10), "a": .bytes(1), "b": .bytes(1), "orphan": .bytes(5)]

@@ -1,3 +1,4 @@
+internal import AccessRules
 internal import Digests
 internal import Glibc
 internal import JobModel
@@ -8,7 +9,7 @@ internal import LinuxSystem
 /// skopeo skips a blob that is already in its destination, and reads only its size. A large blob whose layer is in the
 /// ``LayerStore`` is therefore replaced by an empty file `HEX.SIZE`, for which skopeo gets a sparse placeholder.
 ///
-/// Each registry login has its own folder. Otherwise a manifest could obtain a private layer by naming its digest.
+/// Each registry and login has its own folder, or a manifest could obtain a private layer by naming its digest.
 struct BlobCache: Sendable {
     /// Smaller blobs stay, because they often recur above other layers, where they must be unpacked again.
     private static let smallBlobSize = ByteCount.mebibytes(1)
@@ -16,12 +17,16 @@ struct BlobCache: Sendable {
     private let publicFolder: String
     private let ownFolder: String
 
-    init(folder: String, access: ImageAccess) throws {
-        publicFolder = folder + "/public"
-        ownFolder = try access.loginScope.map { "\(folder)/\(try RunningDigest.of(text: $0))" } ?? publicFolder
+    init(folder: String, for reference: String, access: ImageAccess) throws {
+        let registry = RegistryName(reference)?.domain ?? reference
+        func path(_ login: String?) throws -> String {
+            try folder + "/" + RunningDigest.of(text: "\(login ?? "")\n\(registry)")
+        }
+        publicFolder = try path(nil)
+        ownFolder = try path(access.loginScope)
     }
 
-    /// The files of all logins, by path, with the digest that each stands for.
+    /// The files of all folders, by path, with the digest that each stands for.
     static func files(in folder: String) -> [String: String] {
         var files: [String: String] = [:]
         for scope in (try? FileSystem.list(folder)) ?? [] {

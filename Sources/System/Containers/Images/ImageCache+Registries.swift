@@ -69,6 +69,7 @@ extension ImageCache {
         // skopeo's other transports read local files, whose blobs are not for other users.
         let blobs = try BlobCache(
             folder: reference.hasPrefix("docker://") ? blobFolder : temporary + "/unshared",
+            for: reference,
             access: access
         )
         var placeholders = try withErrorContext("linking downloaded layers") { () throws(SystemError) in

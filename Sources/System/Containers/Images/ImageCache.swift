@@ -191,9 +191,10 @@ package actor ImageCache {
             let parts = Set([path] + ownBlobs + (image.layers ?? []).map(layers.path))
             unusedBlobs.subtract(ownBlobs)
             eviction.sizes[path] = image.layers == nil ? image.size : .zero
-            eviction.entries.append(
-                .init(parts: parts, used: used, isKept: used > now - sparing || keeping.contains(image.key))
-            )
+            let isKept = used > now - sparing || keeping.contains(image.key)
+            eviction.entries.append(.init(parts: parts, used: used, isKept: isKept))
+            // Each open view holds a file descriptor.
+            if !isKept { stacks[image.key] = nil }
         }
         for path in unusedBlobs {
             guard let used = FileSystem.status(path)?.modified, used > now - Self.blobLifetime else { continue }
@@ -201,7 +202,6 @@ package actor ImageCache {
         }
         let unneeded = eviction.unneededParts(limit: limit)
         let removed = images.map(\.key).filter { unneeded.contains("\(folder)/\($0)") }
-        for key in removed { stacks[key] = nil }
         // Images go first, so that a crash leaves none without its layers.
         let imagePaths = removed.map { "\(folder)/\($0)" }
         for path in imagePaths + unneeded.subtracting(imagePaths) where FileSystem.exists(path) {
