@@ -29,7 +29,7 @@ extension JobSpecificationParser {
     /// The keys that assume one program for each attempt.
     private static let keysRefusedWithSteps = [
         "arguments", "array", "schedule", "nodes", "service", "function", "batchScript", "attended", "output", "mounts",
-        "volumes", "datasets", "progress",
+        "volumes", "datasets", "progress", "failOnOOM",
     ]
 
     fileprivate mutating func steps(_ root: DocumentMapping) {
@@ -40,6 +40,7 @@ extension JobSpecificationParser {
         var refused = Self.keysRefusedWithSteps.filter { root[$0] != nil }
         if job.kind == .iterative { refused.append("objective.iterations") }
         if job.container.stopsAtTimeLimit == true { refused.append("stop.atTimeLimit") }
+        if job.scheduling.warning != nil { refused.append("timeLimit.signal") }
         for key in refused {
             reader.report(node.place, "steps", "it cannot be combined with `\(key)`; remove that, or write a workflow")
         }

@@ -181,6 +181,10 @@ extension JobRecord {
         var count = 200 * (specification.after?.count ?? 0)
         for node in specification.constraints.excludedNodes ?? [] { count += node.rawValue.utf8.count }
         for key in specification.extraKeys.values { count += key.text.utf8.count }
+        for step in specification.steps ?? [] {
+            let texts = step.command + step.environment.map(\.name) + Array(step.streams.values)
+            count += texts.reduce(step.workingDirectory?.utf8.count ?? 0) { $0 + $1.utf8.count }
+        }
         for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }
         for output in specification.files.stageOut ?? [] {
             count += output.path.utf8.count + output.destination.text.utf8.count + (output.prefix?.utf8.count ?? 0)

@@ -40,6 +40,10 @@ extension JobRecord {
 
     /// Whether a submission has this job's specification; the leader compares the encrypted values itself.
     func isRepeated(by submission: Submission, in cluster: JobContext) -> Bool {
+        var submission = submission
+        if let step = submission.specification.steps?.dropFirst(stepIndex).first {
+            submission.specification.select(step)
+        }
         // Scheduling options, sites and the objective are not compared, because admission and updates change them.
         var specification = specification
         specification.scheduling = submission.specification.scheduling

@@ -13,7 +13,8 @@ struct TESPipelines: PythonScenario {
     static let promise = "executors share their files, also through a migration or a crash, and all outputs are stored"
     static let folder = "engines"
     static let module = "tes_pipelines"
-    static let nodes = ["north1", "north3"]
+    static let nodes = WebPage.nodes
+    static let settings = WebPage.settings
     static let isLong = true
 }
 

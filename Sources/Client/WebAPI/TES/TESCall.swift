@@ -203,15 +203,17 @@ struct TESCall {
     }
 
     /// The end of each executor's output, or nil if it cannot be read, so that the task's state is still returned.
-    private func tails(of job: TESJob, count: Int, isStandardError: Bool) async -> [String]? {
+    private func tails(of job: TESJob, count: Int, isStandardError: Bool) async -> [String?]? {
         var request = WireJobLogsRequest()
         var tails = [[UInt8]](repeating: [], count: count)
+        var lineCount = 0
         request.job.nameOrID = job.id
         request.tailLines = Self.outputTailLines * UInt32(count)
         request.noStdout = isStandardError
         request.noStderr = !isStandardError
         do {
             try await call.agent.forEach(.jobLogs, request) { reply in
+                lineCount += reply.lines.count
                 for line in reply.lines {
                     guard let index = job.executor(ofIncarnation: line.incarnation), index < count else { continue }
                     tails[index] += [UInt8](line.text) + (line.isPartial ? [] : [UInt8(ascii: "\n")])
@@ -219,7 +221,9 @@ struct TESCall {
                 tails = tails.map { Array($0.suffix(Self.outputTailBytes)) }
             }
         } catch { return nil }
-        return tails.map { String(decoding: $0, as: UTF8.self) }
+        // The output of executors whose lines were displaced by later ones is unknown, not empty.
+        let displaced = lineCount < request.tailLines ? 0 : tails.prefix(while: \.isEmpty).count
+        return tails.enumerated().map { $0 < displaced ? nil : String(decoding: $1, as: UTF8.self) }
     }
 
     /// Calls a method and retries transient failures, which is safe for every call that this API makes.

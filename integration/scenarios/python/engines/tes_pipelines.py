@@ -17,12 +17,12 @@ from triggers.peers import PROGRAMS, MinIO
 
 
 @functools.cache
-def other_image(cluster: Cluster) -> str:
-    """The same tools with the file /other, for a user who is not root."""
-    layout, marker = lab.shared(cluster) / "other", cluster.folder / "other"
+def other_image(cluster: Cluster, user: int) -> str:
+    """The same tools with the file /other, and with this user."""
+    layout, marker = lab.shared(cluster) / f"other{user}", cluster.folder / "other"
     marker.write_text("other\n")
-    script = 'cp -r "$1" "$0"; umoci insert --image "$0:1" "$2" /other; umoci config --image "$0:1" --config.user 7:7'
-    subprocess.run(["sh", "-ec", script + '; chmod -R a+rX "$0"', layout, lab.image(cluster), marker], check=True)
+    script = 'cp -r "$1" "$0"; umoci insert --image "$0:1" "$2" /other; umoci config --image "$0:1" --config.user $3'
+    subprocess.run(["sh", "-ec", script + '; chmod -R a+rX "$0"', layout, lab.image(cluster), marker, f"{user}:{user}"], check=True)
     return str(layout)
 
 
@@ -49,14 +49,14 @@ def init_process(job: dict[str, Any]) -> int:
 def shared_files(cluster: Cluster) -> None:
     """Executors with different images and users share volumes, inputs and outputs, and nothing else."""
     folder = lab.own_folder(lab.shared(cluster) / "steps")
-    first = "umask 77; mkdir /v/d; echo 1 >/v/d/a; echo 1 >>/in; rm /gone; touch /own /1.txt; ln -s /in /link; echo $A"
+    first = "umask 77; mkdir -p /v/d; echo 1 >/v/d/a; echo 1 >>/in; rm /gone; touch /own /1.txt; ln -s /in /link; echo $A"
     second = "test ! -e /own; test ! -e /gone; id -u >>/v/d/a; cat - /other /in; echo ${A-unset} >&2"
     outputs = [{"path": f"/{name}", "url": f"{folder}/{name}"} for name in ("v/d/a", "link")]
     with connected(cluster) as tasks:
         task = submit(
             tasks,
             shell(tasks.image, first, env={"A": "hunter2"}, stdout="/said"),
-            shell(other_image(cluster), second, stdin="/said"),
+            shell(other_image(cluster, 7), second, stdin="/said"),
             shell(tasks.image, "test ! -e /other; cat d/a; touch /3.txt", workdir="/v"),
             volumes=["/v"],
             inputs=[{"path": "/in", "content": "in"}, {"path": "/gone", "content": "gone"}],
@@ -66,9 +66,19 @@ def shared_files(cluster: Cluster) -> None:
     expect(streams == [("", ""), ("hunter2\nother\nin1\n", "unset\n"), ("1\n7\n", "")], str(streams))
     stored = {file.name: file.read_text() for file in folder.rglob("*") if file.is_file()}
     expect(stored == {"a": "1\n7\n", "link": "in1\n", "1.txt": "", "3.txt": ""}, str(stored))
+
+
+def repetitions(cluster: Cluster) -> None:
+    """A repeated submission is recognised after the first executor, and a restart begins with that executor."""
+    with connected(cluster) as tasks:
+        executors = [shell(tasks.image, "echo 1 >/v/a; echo early"), shell(tasks.image, "cat" + " /v/a" * 500)]
+        body = {"executors": executors, "volumes": ["/v"]}
+        task = tasks.client.ask("POST", TASKS, body, Idempotency_Key="steps")["id"]
+        log = tasks.end(task)
+        expect("stdout" not in log["logs"][0], "output that was not read is shown as empty")
+        expect(tasks.client.ask("POST", TASKS, body, Idempotency_Key="steps")["id"] == task, "there is a second task")
     cluster.godwit("job", "restart", task, user="ada")
-    name = cluster.ask("job", "show", task, user="ada")["job"]["name"]
-    cluster.godwit("job", "wait", name, user="ada")
+    cluster.godwit("job", "wait", log["metadata"]["job"], user="ada")
 
 
 def errors(cluster: Cluster) -> None:
@@ -100,7 +110,7 @@ def disturbances(cluster: Cluster) -> None:
         task = submit(
             tasks,
             shell(tasks.image, "echo 1 >>/v/a; echo first"),
-            shell(other_image(cluster), "echo 2 >>/v/a; echo second; until test -e /v/go; do sleep 1; done"),
+            shell(other_image(cluster, 0), "echo 2 >>/v/a; echo second; until test -e /v/go; do sleep 1; done"),
             shell(tasks.image, "test ! -e /other; cat /v/a"),
             volumes=["/v"],
         )
@@ -171,4 +181,4 @@ def storages(cluster: Cluster) -> None:
         expect(private.s3("GET", "/out") == "ACGTACGT", "the output is wrong")
 
 
-CHECKS = [shared_files, errors, nextflow, storages, disturbances]
+CHECKS = [shared_files, repetitions, errors, nextflow, storages, disturbances]

@@ -151,7 +151,7 @@ def dicomweb(cluster: Cluster) -> None:
 
     with orthanc.running(stable_age=3600, dicomweb=True):
         cluster.godwit("secret", "set", "pacs", text=f"{KEY}:wrong")
-        expect("401" in copier.apply(status=4), "a wrong password was accepted")
+        expect("401" in copier.apply(status=1), "a wrong password was accepted")
         cluster.godwit("secret", "set", "pacs", text=f"{KEY}:{SECRET}\n")
         said = Copier(cluster, "mistaken", dicomweb=orthanc.url, login="pacs").apply(status=4)
         expect("/dicom-web" in said, said)
