@@ -87,6 +87,7 @@ package struct SubmissionForecast: Sendable {
             let licences = LicenceAdmission(state: state, waiting: gangs.waitingAdmittedJobs, now: now)
             if let refusal = licences.refusal(of: JobRecord(submission), runSeconds: dryRun.runSeconds) {
                 replaceVerdict(refusal)
+                isLate = refusal.predictedEnd != nil
             }
         }
         submission.admission = admission
