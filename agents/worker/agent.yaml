@@ -232,6 +232,9 @@ gpus:
   # Folders with CDI specifications, also of other devices; a later one wins. (list such as
   # [/etc/cdi]; default [/etc/cdi, /var/run/cdi])
   cdiFolders: [/etc/cdi, /var/run/cdi]
+  # Programs of CDI hooks that may run as root, for jobs that are neither isolated nor bound to a
+  # Unix user. (list such as [/usr/bin/vendor-hook]; default [])
+  trustedHooks: []
   # Enables MPS. It has UUID/pipe and UUID/shm of each device's MPS daemon. (absolute path; or
   # nothing; default "")
   mpsFolder: ""
@@ -342,6 +345,9 @@ limits:
   # Whether isolated jobs may use this node's network with `hostNetwork`. They then reach all that
   # the node does. (true or false; default false)
   hostNetwork: false
+  # Whether jobs may run Apptainer. They then get user namespaces and FUSE, as on a login node.
+  # (true or false; default false)
+  nestedContainers: false
   # Whether jobs with `checkpoint.portable`, which have no seccomp filter, may run on this node.
   # (true or false; default true)
   portableJobs: true
