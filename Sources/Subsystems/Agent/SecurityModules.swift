@@ -46,7 +46,8 @@ enum SecurityModules {
             "apparmor",
             "kernel.\(restriction) is 1",
             cost: "Without an AppArmor profile, an agent without root cannot use runc.",
-            remedy: "Ask an administrator to run as root: printf '%s\\n' \(shellWord(profile)) >\(file) "
+            remedy: "An administrator can allow user namespaces to all who can run or replace this file. "
+                + "As root: printf '%s\\n' \(shellWord(profile)) >\(file) "
                 + "&& apparmor_parser -r \(file)"
         )
     }

@@ -136,7 +136,7 @@ package struct ProcessTree: ProcessGroup {
 
     package func killAll() throws {
         // List them beforehand, because under PRoot they outlive the first process, from which they are found.
-        let earlier = try processes()
+        let earlier = try folder.usesPRoot ? processes() : []
         // Kill the init process first, so that it cannot see the others die and exit normally.
         if let initProcess = folder.readProcess(), let process = try? Pidfd(of: initProcess.identity) {
             try? process.signal(SIGKILL)
