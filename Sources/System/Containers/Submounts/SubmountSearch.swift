@@ -251,8 +251,12 @@ package struct SubmountSearch: Sendable {
         isOptional: Bool,
         _ table: [MountEntry]
     ) throws -> JobSpecification.Mount? {
-        guard let file = try? user.withCredentials({ try HeldFile(point.text) }), let id = file.mount,
-            let entry = table.first(where: { $0.id == id }), entry.mountPoint == point.text
+        let file: HeldFile
+        do { file = try user.withCredentials { try HeldFile(point.text) } } catch let error as SystemError {
+            return error.isAbsent || isOptional ? nil : MountPlaceholder.mount(at: target)
+        }
+        // A later mount above this one may hide it.
+        guard let id = file.mount, let entry = table.first(where: { $0.id == id }), entry.mountPoint == point.text
         else { return nil }
         defer { withExtendedLifetime(file) {} }
         let status = try user.withCredentials { file.status }

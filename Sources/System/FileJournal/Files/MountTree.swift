@@ -19,6 +19,9 @@ struct MountTree: Sendable {
         (try? asUser { try OpenFolder(HeldFile("/proc/self/fd/\(top.descriptor)")).isShared }) ?? true
     }
 
+    /// Whether root may be refused here, also by a file system that is not known as a network file system.
+    var mayRefuseRoot: Bool { unsafe access("/proc/self/fd/\(top.descriptor)", R_OK) != 0 || isNetwork }
+
     /// Runs `body` with the job's credentials; calls must not be nested.
     func asUser<Result>(_ body: () throws -> Result) throws -> Result { try user.withCredentials(body) }
 

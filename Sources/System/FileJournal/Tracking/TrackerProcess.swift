@@ -67,8 +67,8 @@ package final class TrackerProcess {
             }
             mounts.append(tracked)
         }
-        // Switching credentials for each event is slow, and only network file systems need it.
-        events = try? FileEvents(user: mounts.filter(\.tree.isNetwork).compactMap(\.tree.user).first)
+        // Switching credentials for each event is slow, so it is done only where root may be refused.
+        events = try? FileEvents(user: mounts.filter(\.tree.mayRefuseRoot).compactMap(\.tree.user).first)
     }
 
     private var recorders: [SegmentRecorder] { mounts.compactMap(\.recorder) }

@@ -31,6 +31,7 @@ def site(cluster: Cluster) -> Path:
     with tarfile.open(cluster.folder / "busybox.tar", "w") as archive:
         archive.add("/bin/busybox", "bin/sh")
     cluster.folder.chmod(0o711)
+    (cluster.folder / ".godwit-no-rollback").unlink()
     folder = cluster.folder / "site"
     folder.mkdir()
     for user, number in ((USER, NOBODY), ("ada", NOBODY - 1)):
