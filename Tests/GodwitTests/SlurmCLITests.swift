@@ -172,7 +172,7 @@ struct SlurmCLITests {
         #expect(job.resources.gpus == 2 && job.resources.gpuKind?.model == "a100")
     }
 
-    @Test(arguments: ["-x a", "-L a", "-d afterok:1?afterok:2", "-d afterok:", "-C a|b", "--gres=fpga", "hetjob"])
+    @Test(arguments: ["-x a[", "-L a:b", "-d afterok:1?afterok:2", "-d afterok:", "-C a|b", "--gres=fpga", "hetjob"])
     func sbatchRefusesWhatItCannotCarryOut(line: String) {
         #expect(throws: DocumentProblems.self) { try convert("", script: "#!/bin/sh\n#SBATCH \(line)\n") }
     }

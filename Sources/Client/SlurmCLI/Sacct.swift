@@ -43,7 +43,7 @@ package struct Sacct {
     /// The fields that are always empty, as in a Slurm cluster that does not gather them, with their widths.
     private static let emptyFields = """
         AdminComment%15 AssocID%7 AveCPU%10 AveCPUFreq%10 AveDiskRead%14 AveDiskWrite%14 AvePages%10 AveRSS%10 \
-        AveVMSize%10 BlockID%16 Constraints%19 ConsumedEnergy%14 ConsumedEnergyRaw%17 Container%19 DBIndex%10 \
+        AveVMSize%10 BlockID%16 Constraints%19 ConsumedEnergy%14 ConsumedEnergyRaw%17 Container%19 DBIndex%-10 \
         DerivedExitCode%15 Flags%19 GID%6 Group%9 Layout%9 MaxDiskRead%12 MaxDiskReadNode%15 MaxDiskReadTask%15 \
         MaxDiskWrite%12 MaxDiskWriteNode%16 MaxDiskWriteTask%16 MaxPages%8 MaxPagesNode%12 MaxPagesTask%14 \
         MaxRSSNode%10 MaxRSSTask%10 MaxVMSize%10 MaxVMSizeNode%14 MaxVMSizeTask%14 McsLabel%12 MinCPU%10 \

@@ -78,8 +78,10 @@ SESSIONS = [
         "exclusions",
         "sbatch fails",
         r"""
-        status sbatch -Q --exclude=missing --wrap true; status sbatch -Q -x node --wrap true
-        status sbatch -WQ --exclude= --wrap true
+        status sbatch -Q --exclude=missing --wrap true
+        # Slurm refuses this job. Godwit lets it wait, because autoscaling may add a node.
+        j=$(submit -x node --wrap 'touch excluded') && waits $j ReqNodeNotAvail && scancel $j
+        status sbatch -WQ --exclude= -o allowed --wrap true; ls
         """,
     ),
     Session(

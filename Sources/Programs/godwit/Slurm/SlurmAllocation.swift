@@ -122,7 +122,7 @@ struct SlurmAllocation: Sendable {
         }
         if program.isEmpty { throw SlurmError("No command given to execute.") }
         if job.nodeCount > 1, options.contains(where: { [nil, "nodelist", "exclude"].contains($0.name) }) {
-            throw SlurmError("--pty runs on the job's first node; enter another with 'godwit job exec -it'")
+            throw SlurmError("--pty runs on the job's first node; enter another with 'godwit job exec -it MEMBER sh'")
         }
         return try await allocation.step(program, hasTerminal: true)
     }

@@ -10,8 +10,12 @@ struct MemoryKillHook: JobHook {
         lastSample: CgroupSample?,
         in context: HookContext
     ) async -> [Command] {
-        if case .signalled(_, isOutOfMemory: true) = exit { return [] }
-        guard let lastSample, let warning = context.memoryWarning(await context.newestState.job(key.job), lastSample)
+        let record = await context.newestState.job(key.job)
+        // A migration or a stopping checkpoint ends the container with SIGKILL, and its exit is not the job's.
+        let continues =
+            record?.migration != nil || record?.openCheckpoint != nil || record?.incarnation != key.incarnation
+        if case .signalled(_, isOutOfMemory: true) = exit, !continues { return [] }
+        guard let lastSample, let warning = context.memoryWarning(record, lastSample)
         else { return [] }
         return [.job(.note([warning]))]
     }

@@ -2,7 +2,6 @@
 
 import os
 import signal
-import urllib.request
 
 from cluster import Cluster, restorable_unix_user
 from engines import lab
@@ -49,12 +48,12 @@ def servers(cluster: Cluster) -> None:
     shell = Shell(cluster)
     said = shell("sbatch -v --test-only --wrap 'echo ssh -N -L 8888:$(hostname):8888 login' 2>&1")
     expect("godwit forward" in said, said)
-    job = shell.submit("--network=host", "hostname >name; busybox httpd -f -p $(hostname):8888")
+    job = shell.submit("--network=host", "hostname >name; python3 -m http.server --bind $(hostname) 8888")
     shell.await_state(job, "RUNNING")
     node = cluster.nodes[shell(f"squeue -h -j {job} -o %N")]
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    page = eventually("the server", lambda: opener.open(f"http://{node.address.split(':')[0]}:8888/name", timeout=5).read())
-    expect_equal("the host name", page.decode().strip(), node.name)
+    fetch = f"curl --silent --show-error --max-time 5 http://{node.address.split(':')[0]}:8888/name"
+    page = eventually("the server", lambda: shell(fetch))
+    expect_equal("the host name", page, node.name)
 
 
 def allocations(cluster: Cluster) -> None:
