@@ -6,6 +6,6 @@ struct Licences: PythonScenario {
     static let module = "licences"
     static let layout = ["north:public"]
     static let nodes = ["north1", "north2", "north3"]
-    static let settings = [AgentCluster.votesSoon]
+    static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true"]
     static let isLong = true
 }

@@ -6,8 +6,6 @@ from typing import Any
 from cluster import Cluster
 from expectations import eventually, expect
 
-ANY_NODE = {"role": ["worker", "gateway"]}
-
 
 def needs(count: int, name: str = "solver") -> dict[str, Any]:
     return {"cpus": 0.1, "licences": {name: count}}
@@ -63,7 +61,6 @@ def tasks(cluster: Cluster) -> None:
         command=["/bin/sh", "-c", "mkdir /seats/taken && sleep 0.5 && rmdir /seats/taken && echo >>/seats/done"],
         mounts=[{"source": "/usr", "target": "/usr", "readOnly": True}, {"source": str(seats), "target": "/seats"}],
         array="1-6",
-        constraints=ANY_NODE,
         resources=needs(1, "cfd_2@flex"),
     )
     cluster.godwit("job", "wait", "sweep")
@@ -74,7 +71,7 @@ def tasks(cluster: Cluster) -> None:
 def holding(cluster: Cluster) -> None:
     """A job keeps its licences through a migration, a pause and a change of leader, and no deadline relies on them."""
     cluster.admin("licence", "set", "solver", 2)
-    cluster.submit("first", "serve", resources=needs(2), constraints=ANY_NODE)
+    cluster.submit("first", "serve", resources=needs(2))
     await_running(cluster, "first")
     cluster.submit("second", "serve", resources=needs(1))
     expect_waiting(cluster, "second")
