@@ -24,7 +24,12 @@ struct GPUContainerTrial {
         let state = configuration.folders.state
         let folder = "\(FileSystem.exists(state) ? state : "/var/tmp")/\(name)"
         try FileSystem.createFolder(folder, mode: 0o700)
-        defer { bestEffort("remove the test folder") { try FileSystem.removeAll(folder) } }
+        defer {
+            bestEffort("remove the test folder") {
+                try Mounts.unmountAll(within: folder)
+                try FileSystem.removeAll(folder)
+            }
+        }
         var own = configuration
         own.folders.state = folder
         own.folders.runtime = folder + "/run"

@@ -130,7 +130,9 @@ package final class GPUInventory: Sendable {
                     "gpu",
                     "no NVIDIA or AMD device",
                     cost: cost,
-                    remedy: "Nothing to do on a machine without a GPU; otherwise install the NVIDIA or amdgpu driver."
+                    remedy: allocation == nil
+                        ? "Nothing to do on a machine without a GPU; otherwise install the NVIDIA or amdgpu driver."
+                        : "In a Slurm job, request GPUs with --gres, or name them in CUDA_VISIBLE_DEVICES."
                 )
             }
             let names = usable.map { "\($0.name) (\($0.memoryTotal))" }.joined(separator: ", ")

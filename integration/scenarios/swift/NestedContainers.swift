@@ -5,6 +5,6 @@ struct NestedContainers: PythonScenario {
     static let folder = "isolation"
     static let module = "nested"
     static let layout = ["north:public"]
-    static let nodes = ["north1"]
+    static let nodes = ["north3"]
     static let isLong = true
 }

@@ -29,9 +29,12 @@ struct GangHook: JobHook {
         if job.usesHostNetwork, !job.environment.contains(where: { $0.name.hasSuffix("_if_exclude") }) {
             plan.specification.environment.add(defaults: GangLaunch.interfaceVariables(for: listeners.map(\.address)))
         }
-        if job.usesHostNetwork {
+        // Without the variable, NCCL prefers IP over InfiniBand.
+        if job.usesHostNetwork,
+            (try? FileSystem.list("/sys/class/net"))?.contains(where: { $0.hasPrefix("ib") }) != true
+        {
             // NCCL's own exclusions lack Godwit's bridges and tunnels. The entries are prefixes of interface names.
-            plan.specification.environment.add(defaults: ["NCCL_SOCKET_IFNAME": "^docker,lo,virbr,godwit,gw"])
+            plan.specification.environment.add(defaults: ["NCCL_SOCKET_IFNAME": "^docker,lo,virbr,godwit,gwt,gwg"])
         }
         plan.files += GangLaunch.files(of: member.number, in: job, listeners: listeners, secret: secret).map {
             ContainerFile(.bytes(Array($0.text.utf8), mode: $0.mode), at: $0.path)

@@ -72,6 +72,7 @@ struct DeviceEdits {
             // The container already has the driver, in folders that are read-only.
             mounts.removeAll { NodeRootImage.contains($0.destination) }
             hooks = .init()
+            refusedHooks = []
             links = DriverLinks()
         }
         for device in devices {

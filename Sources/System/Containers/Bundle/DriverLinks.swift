@@ -8,6 +8,8 @@ struct DriverLinks {
     private static let hookPrograms = ["nvidia-cdi-hook", "nvidia-ctk"]
     /// The folder in which CUDA images keep a newer user-mode driver, for forward compatibility.
     private static let compatibilityFolder = "/usr/local/cuda/compat"
+    /// The folders that the loaders of Debian's and Red Hat's families always search.
+    private static let defaultFolders = ["/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu", "/usr/lib64"]
     private static let cudaPrefix = "libcuda.so."
     /// The bytes of an ELF header that end with its class, which is 32 or 64 bits (elf(5)).
     private static let elfClassEnd = 5
@@ -58,7 +60,19 @@ struct DriverLinks {
         }
         for name in newerLibraries(at: root) { searched[name] = "\(Self.compatibilityFolder)/\(name)" }
         for (name, target) in searched { links["\(Self.folder(in: image))/\(name)"] = target }
+        // A script may replace the search path. Only aliases are linked here, since this may be the mounts' own folder.
+        if let folder = Self.defaultFolder(at: root) {
+            for (name, target) in searched
+            where name != FileSystem.name(of: target) || target.hasPrefix(Self.compatibilityFolder) {
+                links["\(folder)/\(name)"] = target
+            }
+        }
         return links.sorted { $0.key < $1.key }.map { ContainerFile(.link(to: $0.value), at: $0.key) }
+    }
+
+    private static func defaultFolder(at root: String) -> String? {
+        let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
+        return defaultFolders.first { files.hostPath(of: $0).flatMap { FileSystem.status($0) }?.kind == .folder }
     }
 
     private static func isLibrary(_ path: String) -> Bool {

@@ -52,7 +52,7 @@ def mounts(cluster: Cluster) -> list[dict[str, str]]:
 @contextlib.contextmanager
 def hook_program(cluster: Cluster, name: str) -> Iterator[Path]:
     """Gives the hooks of the specification another program."""
-    file = cluster.folder / "gpu-driver/north1/cdi/nvidia.json"
+    file = cluster.folder / f"gpu-driver/{cluster.ingress.name}/cdi/nvidia.json"
     text = file.read_text()
     file.write_text(text.replace("nvidia-cdi-hook", name))
     try:
@@ -65,6 +65,18 @@ def isolated(cluster: Cluster) -> None:
     """A user's job in a user namespace loads the driver, and keeps its own search path."""
     said = load(cluster, make_root(cluster, "isolated"), env={"LD_LIBRARY_PATH": "/opt/app"})
     expect("path=/opt/app:" in said, said)
+
+
+def replaced_search_path(cluster: Cluster) -> None:
+    """A script that replaces the search path still finds the driver."""
+    root = make_root(cluster, "replaced")
+    (root / "usr").mkdir()
+    (root / "lib").rename(root / "usr/lib")
+    (root / "lib").symlink_to("usr/lib")
+    command = ["/bin/sh", "-c", f"export LD_LIBRARY_PATH=/mine; {LOAD}"]
+    job = GPUJob(cluster, root.name, 1, image=cluster.image(root), command=command)
+    job.await_state("completed")
+    expect(LOADED in (said := job.command("logs")), said)
 
 
 def with_mounts(cluster: Cluster) -> None:
@@ -116,4 +128,4 @@ def other_hooks(cluster: Cluster) -> None:
         expect("update-ldcache clean" in calls.read_text(), calls.read_text())
 
 
-CHECKS = [isolated, with_mounts, forward_compatibility, batch_script, other_hooks]
+CHECKS = [isolated, replaced_search_path, with_mounts, forward_compatibility, batch_script, other_hooks]
