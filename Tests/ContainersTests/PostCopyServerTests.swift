@@ -158,16 +158,36 @@ final class FilePages: PageSource {
         }
     }
 
+    private func pageDaemon(of running: RunningContainer, on node: TestNode) throws -> Int32 {
+        // CRIU's daemon is the shim's only other child.
+        let shim = try FileSystem.readText("\(node.folder)/state/containers/a-2/shim").split(separator: " ")[1]
+        let children = try FileSystem.readText("/proc/\(shim)/task/\(shim)/children").split(separator: " ")
+        return try #require(children.compactMap { Int32($0) }.first { $0 != running.process.pid })
+    }
+
+    @Test func `The page daemon sleeps while it waits for pages`() async throws {
+        try await TestNode.run { node in
+            let (request, pages) = try await dumped(node, megabytes: 48)
+            let running = try await node.runtime.restore(request)
+            let daemon = try pageDaemon(of: running, on: node)
+            var sleepingCount = 0
+            for _ in 0..<50 where sleepingCount < 10 {
+                try await Task.sleep(for: .milliseconds(20))  // polls: the state of another process
+                if try FileSystem.readText("/proc/\(daemon)/status").contains("State:\tS") { sleepingCount += 1 }
+            }
+            #expect(sleepingCount == 10, "run install-criu, which updates userfaultfd.so")
+            pages.release()
+            _ = await node.runtime.postCopyServer(of: running.id)?.end()
+        }
+    }
+
     @Test func `The container is killed before its page daemon exits`() async throws {
         try await TestNode.run { node in
             let (request, _) = try await dumped(node, megabytes: 48)
             let running = try await node.runtime.restore(request)
             try place(node, "verify")
             try place(node, "verify-child")
-            // CRIU's daemon is the shim's only other child.
-            let shim = try FileSystem.readText("\(node.folder)/state/containers/a-2/shim").split(separator: " ")[1]
-            let children = try FileSystem.readText("/proc/\(shim)/task/\(shim)/children").split(separator: " ")
-            let daemon = try #require(children.compactMap { Int32($0) }.first { $0 != running.process.pid })
+            let daemon = try pageDaemon(of: running, on: node)
             #expect(try FileSystem.readText("/proc/\(daemon)/cmdline").contains("lazy-pages"))
             #expect(kill(daemon, SIGKILL) == 0)
             let exit = try await node.runtime.exit(of: running.id)

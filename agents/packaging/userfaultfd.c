@@ -5,7 +5,9 @@
 
    CRIU cannot open the device, because it runs in the container's cgroup. It inherits a descriptor, whose number is in
    GODWIT_USERFAULTFD. The restored processes close all that they inherit, so each borrows it from CRIU's privileged helper
-   process for this one call. No code of the job runs meanwhile. */
+   process for this one call. No code of the job runs meanwhile.
+
+   The page daemon gets GODWIT_USERFAULTFD=-1. It needs no device, only the epoll_wait below. */
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -13,6 +15,7 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -24,10 +27,14 @@
 extern int __userns_call(const char *name, int (*call)(void *, int, pid_t), int flags, void *argument, size_t size, int descriptor);
 enum { RETURNS_DESCRIPTOR = 2 };
 
+enum { IDLE_WAIT_MILLISECONDS = 10 };
+
 static int device = -1;
+static int is_page_daemon;
 
 __attribute__((constructor)) static void find_device(void) {
     const char *number = getenv("GODWIT_USERFAULTFD");
+    is_page_daemon = number && atoi(number) < 0;
     /* The programs that CRIU executes must not inherit it. */
     if (number && fcntl(atoi(number), F_SETFD, FD_CLOEXEC) == 0) device = atoi(number);
 }
@@ -48,6 +55,18 @@ static int create_through_device(long flags) {
     close(borrowed);
     errno = error;
     return result;
+}
+
+/* `criu lazy-pages` polls in a busy loop. On a busy node that uses up its share of CPU, so each page fault waits for its next
+   time slice. It sends its next request after a poll without events, so the following poll can sleep until the reply or a fault. */
+int epoll_wait(int descriptor, struct epoll_event *events, int capacity, int timeout) {
+    static int was_idle;
+    if (is_page_daemon && was_idle && timeout == 0) timeout = IDLE_WAIT_MILLISECONDS;
+    int count;
+    do count = epoll_pwait(descriptor, events, capacity, timeout, NULL);
+    while (is_page_daemon && count < 0 && errno == EINTR);
+    was_idle = count == 0;
+    return count;
 }
 
 long syscall(long number, ...) {

@@ -105,7 +105,7 @@ extension ContainerRuntime {
         ]
         let hasUserNamespace = (try? folder.readSpecification())?.hasUserNamespace == true
         let fetch = PageFetch(
-            lines: command.map { "pages-command \($0)" },
+            lines: (UserfaultDevice.pageDaemonPrefix + command).map { "pages-command \($0)" },
             socket: daemonEnd.rawValue,
             commandPrefix: hasUserNamespace ? UserfaultDevice.commandPrefix : []
         )

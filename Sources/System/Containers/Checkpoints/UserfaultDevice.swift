@@ -15,6 +15,9 @@ package enum UserfaultDevice {
         BundledPrograms.shell, "-c", "export GODWIT_USERFAULTFD=5; exec \"$@\" 5<\(path)", "sh",
     ]
 
+    /// The prefix for the page daemon's command line, with which the same library keeps it from busy-waiting.
+    static let pageDaemonPrefix = [BundledPrograms.shell, "-c", "export GODWIT_USERFAULTFD=-1; exec \"$@\"", "sh"]
+
     /// Why the CRIU at this path cannot use the device; nil if it can.
     static func obstacle(criu: String, device: String = path) -> String? {
         guard FileSystem.exists(FileSystem.parent(of: criu) + "/../userfaultfd.so") else {
