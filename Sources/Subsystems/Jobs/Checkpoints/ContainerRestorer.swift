@@ -135,11 +135,12 @@ import Telemetry
         if plan.specification.type.isCoscheduled, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
             return (.failed(reason: "its attempt has ended", skippedCheckpoints: []), nil, nil, .restoreBlocked)
         }
-        // A gang member does not wait, because the other members are resuming now.
+        // A gang member does not wait, because the other members are resuming now. Nor does an instance that wakes,
+        // because a request is waiting for it.
         let (outcome, shell) = await controller.restores.run(
             for: runner,
             limit: settings.concurrentRestoreLimit,
-            mayWait: !plan.specification.type.isCoscheduled
+            mayWait: !plan.specification.type.isCoscheduled && !plan.specification.type.servesRequests
         ) {
             // There is only one candidate, because the replicated state chooses the fallback generation.
             RestoreShell(
