@@ -262,7 +262,7 @@ struct NodeControllerClaimTests {
         let bench = try await Bench.started { $0.startsContainers = false }
         let id = try await bench.submit()
         let waiting = try await bench.until(id, "it says why") { $0.message.hasPrefix("Waits for a node") }
-        #expect(waiting.message.contains("takes only jobs that name it"))
+        #expect(waiting.message.contains("starts no containers (limits.schedulesJobs)"))
         #expect(bench.host.running.isEmpty)
         await bench.stop()
     }

@@ -32,7 +32,7 @@ struct ChoiceTests {
                 "node3 is joining",
                 "node4 is cordoned",
                 "node5 is being drained",
-                "node6 takes only jobs that name it or its role",
+                "node6 starts no containers (limits.schedulesJobs)",
                 "node7 is suspect (it does not answer)",
             ]
         )
@@ -80,10 +80,16 @@ struct ChoiceTests {
             bench.choice { $0.constraints.labels = [.init(key: "disk", value: "ssd")] }.refusals.map(\.description)
                 == ["node1 has disk: hdd, the job wants disk: ssd", "node3 has no label disk, the job wants disk: ssd"]
         )
-        // A gateway takes a job that asks for gateways, or for it by name.
+        // The gateway would refuse the container, even of a job that names it.
+        #expect(bench.choice { $0.constraints.roles = [.gateway] }.node == nil)
+        #expect(bench.choice { $0.constraints.nodes = [Bench.node(3)] }.node == nil)
+        #expect(bench.choice { $0.resources.gpus = 1 }.node == nil)
+        bench.node(3) {
+            $0.role = .gateway
+            $0.deviceCount = 2
+        }
         #expect(bench.choice { $0.constraints.roles = [.gateway] }.node == Bench.node(3))
         #expect(bench.choice { $0.constraints.nodes = [Bench.node(3)] }.node == Bench.node(3))
-        #expect(bench.choice { $0.resources.gpus = 1 }.node == nil)
         let many = bench.choice {
             $0.constraints.nodes = [Bench.node(3)]
             $0.resources.gpus = 3

@@ -223,8 +223,7 @@ struct PlanTests {
             let jobs = state.liveJobs.filter { $0.assignedNode == node.node }.map { PlacementCandidate($0, now: now) }
             let memory = jobs.reduce(Int64(0)) { $0 + $1.memory.rawValue }
             let devices = jobs.reduce(0) { $0 + $1.specification.resources.gpus }
-            let named = !wishes.nodes.isEmpty || !wishes.roles.isEmpty
-            guard node.state == .active, !node.isCordoned, !node.isDraining, node.takesJobs || named,
+            guard node.state == .active, !node.isCordoned, !node.isDraining, node.takesJobs,
                 wishes.sites.isEmpty || wishes.sites.contains(node.site),
                 wishes.roles.isEmpty || wishes.roles.contains(node.role),
                 wishes.nodes.isEmpty || wishes.nodes.contains(node.node),

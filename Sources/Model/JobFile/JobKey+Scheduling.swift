@@ -145,7 +145,7 @@ extension JobKey {
         JobKey("constraints.site", "a site or a list of at most 64", default: "any").help("the sites it may run on")
             .field(\.constraints.sites, .names(example: "north")),
         JobKey("constraints.role", "`worker`, `gateway`, or both", default: "any that takes jobs")
-            .help("the roles it may run on; `gateway` also allows gateways that take no jobs otherwise")
+            .help("the roles it may run on; a gateway runs jobs only with `limits.schedulesJobs`")
             .field(\.constraints.roles, read: { $0.roles($1) }, write: { .oneOrSeveral($0.map(\.rawValue)) }),
         JobKey("constraints.node", "a node or a list of at most 64", default: "any").help("the nodes it may run on")
             .field(\.constraints.nodes, .names(example: "node1")),

@@ -20,7 +20,7 @@ extension JobSpecification {
         package var sites: [SiteID] = []
         /// The allowed node roles, sorted.
         ///
-        /// If the list is empty, a gateway node is allowed only if it sets `limits.schedulesJobs`.
+        /// A gateway runs jobs only if it sets `limits.schedulesJobs`.
         package var roles: [NodeRole] = []
         /// The allowed nodes, sorted.
         package var nodes: [NodeID] = []

@@ -33,7 +33,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     case mount(String)
     /// The node's agent lacks a feature that the job needs.
     case lacks(NodeFeature)
-    /// The node takes only jobs that name it or its role.
+    /// The node starts no containers, like a gateway by default.
     case takesNoJobs
     /// The job must run in a batch system such as Slurm, and the node cannot submit to one.
     case batchSystem
@@ -142,7 +142,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .volume(let name): "does not have the storage of volume '\(name)'"
         case .capability(let name): "does not allow the capability \(name)"
         case .lacks(let feature): "cannot \(feature.ability)"
-        case .takesNoJobs: "takes only jobs that name it or its role"
+        case .takesNoJobs: "starts no containers (limits.schedulesJobs)"
         case .batchSystem: "submits no mirrored jobs (`batch.mirror` on a login node)"
         case .mount(let name): "cannot reach \(name)"
         case .fullDisk: "has a full or missing disk"
@@ -186,7 +186,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .volume(let name): "without the storage of volume '\(name)'"
         case .capability(let name): "not allowing the capability \(name)"
         case .lacks(let feature): "unable to \(feature.ability)"
-        case .takesNoJobs: "taking only jobs that name them"
+        case .takesNoJobs: "starting no containers (limits.schedulesJobs)"
         case .batchSystem: "submitting no mirrored jobs (`batch.mirror` on a login node)"
         case .mount(let name): "unable to reach \(name)"
         case .fullDisk: "with a full or missing disk"
@@ -223,11 +223,13 @@ package enum UnschedulableReason: Sendable, Equatable {
 
     static func isDiskFull(_ record: NodeRecord) -> Bool { record.label(fullDiskLabel.key) == fullDiskLabel.value }
 
-    /// Whether a node takes only jobs that name it or its role, like a taint, and this job names neither.
+    /// Whether a node would refuse to start a job's container.
+    ///
+    /// A node with a full disk takes no jobs either, but a job that names it or its role may wait for it.
     package static func isRefused(_ specification: JobSpecification, by record: NodeRecord) -> Bool {
         let constraints = specification.constraints
-        return !record.takesJobs && constraints.roles.isEmpty && constraints.nodes.isEmpty
-            && specification.execution.usesClusterResources
+        guard !record.takesJobs, specification.execution.usesClusterResources else { return false }
+        return !isDiskFull(record) || constraints.roles.isEmpty && constraints.nodes.isEmpty
     }
 
     /// The first constraint that a node violates, or nil.

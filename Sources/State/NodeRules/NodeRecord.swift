@@ -50,7 +50,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     var queues: [QueueID]?
     /// The placement order among autoscaled machines, lowest first; nil for a permanent node.
     package internal(set) var machineRank: Int?
-    /// Whether the node also runs jobs that do not select it explicitly by name or role (`limits.schedulesJobs`).
+    /// Whether the node starts containers: it has `limits.schedulesJobs`, and its disk is not full.
     package internal(set) var takesJobs: Bool
     /// The network for containers with their own IP address, if the node has one.
     ///
