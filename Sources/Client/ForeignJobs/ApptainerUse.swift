@@ -21,7 +21,7 @@ enum ApptainerUse {
 
     /// The program may be anywhere in the command, because Nextflow starts it through `env`.
     private static func startsContainer(_ command: [String]) -> Bool {
-        guard !["echo", "printf"].contains(command[0]) else { return false }
+        guard let first = command.first, !["echo", "printf"].contains(first) else { return false }
         let words: [String] = command.map { word in word.filter { !"'\"".contains($0) } }
         if words.contains(where: snakemakeFlags.contains) { return true }
         if words.contains(where: snakemakeOptions.contains), words.contains(where: programs.contains) { return true }

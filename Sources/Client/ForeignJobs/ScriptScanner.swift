@@ -42,6 +42,8 @@ struct ScriptScanner {
         }
         let assigned = Set(code.flatMap { assignedNames(in: $0.text) })
         let argumentLines = draft.submitter.arguments.map { (line: 0, text: $0) }
+        // srun passes its command as arguments.
+        ApptainerUse.note(draft.submitter.arguments, line: 0, in: draft)
         for (line, text) in code {
             for name in variableNames(in: text)
             where draft.variable(name) == nil && !script.launchVariables.contains(name) {
