@@ -52,6 +52,10 @@ def node_programs(world: World) -> None:
     """A batch script runs the node's programs, with threads, processes and a step."""
     python = "import multiprocessing as m; print(m.Pool(2).map(abs, [-1, -2]))"
     script = world.write("batch/run.sh", f"#!/bin/bash\n#SBATCH -o out\nsrun python3 -c '{python}'\n")
+    NODE[0].run("access", "scripts", "--on-nodes")
+    NODE[0].run("access", "paths", "add", script.parent, "--user", "admin", "--writable")
+    owner = script.stat()
+    NODE[0].run("access", "unix-users", "set", "admin", f"{owner.st_uid}:{owner.st_gid}")
     NODE[0].run("slurm", "install", world.user_home / "slurm")
     said = NODE[0].host.run("env", "-C", script.parent, world.user_home / "slurm/sbatch", "--wait", script, status=None)
     output = script.parent / "out"
@@ -91,7 +95,7 @@ def killed(world: World) -> None:
         ("init", "/.godwit-init", "echo up; while kill -0 $PPID; do sleep 0.1; done"),
     ):
         eventually("the end of earlier jobs", lambda: not processes("/usr/bin/proot"))
-        job = NODE[0].start(name, script, retries=ONCE)
+        job = NODE[0].start(name, script, retries=ONCE, checkpoint={"recovery": "fail"})
         eventually("a line", job.lines)
         os.kill(int(processes(program)[0].name), signal.SIGKILL)
         job.ended("failed")
@@ -109,4 +113,4 @@ def throttled(_: World) -> None:
     eventually("the progress", lambda: re.search(r"\b30 ?%", job.do("show")))
 
 
-CHECKS = [ubuntu, containers, files, node_programs, refusals, control, stop_all, killed, throttled, reuse, datasets, limits]
+CHECKS = [ubuntu, containers, files, refusals, control, stop_all, killed, throttled, reuse, datasets, limits, node_programs]
