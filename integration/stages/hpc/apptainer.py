@@ -5,6 +5,7 @@ import re
 import signal
 
 from expectations import eventually, expect
+from gpu.stand_in import Driver
 from gpus import SHOW_GPUS, install_driver
 from machine import Machine, build_sif, expect_sif_runs, find_apptainer, start_alone
 from rootless_node import COUNTER, Client, expect_datasets, expect_reuse, make_image, processes
@@ -120,12 +121,16 @@ def control(world: World) -> None:
     expect("typed" in said, f"`run -i` gave {said!r}")
 
 
-def gpu(world: World) -> None:
-    """A job loads the GPU driver by its usual name, also in a SIF image."""
+def gpu_jobs(world: World) -> None:
+    """A job gets its device and loads the driver, also in a SIF image; a renamed device is refused."""
+    job = NODE[0].start("renamed", "true", resources={"gpus": 1}, retries={"limit": 0})
+    expect("hostPath" in json.dumps(job.ended("failed")), f"the failure is not explained: {job.summary()}")
+    driver = Driver(world.folder, "node")
+    file = driver.folder / "cdi/nvidia.json"
+    devices = [{"name": uuid, "containerEdits": {"deviceNodes": [{"path": "/dev/fuse"}]}} for uuid in driver.uuids]
+    file.write_text(json.dumps(json.loads(file.read_text()) | {"devices": devices}))
     for name, keys in (("gpu", {}), ("gpu-sif", {"image": str(world.folder / "image.sif")})):
-        job = NODE[0].start(name, SHOW_GPUS, resources={"gpus": 1}, **keys)
-        job.ended()
-        expect(job.lines() in (["/dev/nvidia0"], ["/dev/nvidia1"]), f"it printed {job.lines()}")
+        NODE[0].start(name, f"{SHOW_GPUS}; test -c /dev/fuse", resources={"gpus": 1}, **keys).ended()
 
 
 def reuse(_: World) -> None:
@@ -149,4 +154,4 @@ def limits(world: World) -> None:
     eventually("the removal of the containers' roots", lambda: not list(left.glob("*/layer")), 90)
 
 
-CHECKS = [containers, files, failed_start, control, gpu, reuse, datasets, limits]
+CHECKS = [containers, files, failed_start, control, gpu_jobs, reuse, datasets, limits]

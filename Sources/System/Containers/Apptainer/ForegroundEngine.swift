@@ -99,6 +99,16 @@ extension ContainerRuntime {
                 remedy: "Leave these keys out, or name other nodes in `constraints`."
             )
         }
+        // Apptainer would skip such a mount, and run the job without its device.
+        if case .apptainer = configuration.engine,
+            let renamed = specification.mounts.first(where: { $0.isDevice && $0.source != $0.destination })
+        {
+            throw ContainerError(
+                .deviceMissing,
+                "This node runs containers with Apptainer, which cannot show \(renamed.source) as \(renamed.destination).",
+                remedy: "Give the device the same `path` and `hostPath` in the node's CDI specification."
+            )
+        }
         try InitProcess.install(initProgram, in: folder.upper)
         // Copy shared files, because without an overlay the job's changes to them would affect other jobs.
         let files = request.files.map { file in
