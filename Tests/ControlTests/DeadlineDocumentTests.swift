@@ -56,7 +56,8 @@ struct DeadlineDocumentTests {
             for (fields, answer) in [
                 ("deadline: '10s'", "was not updated"), ("deadline: 'soon'", "a time of day"),
                 ("deadline: '2h' priority: -1", "second update"), ("cpu_seconds: -1", "from 1ms"),
-                ("run_seconds: 5", "Use --cpu-time"), ("deadline: '5m'", "can be kept"),
+                ("run_seconds: 5", "expected to end by"), ("cpu_seconds: 60", "can be kept"),
+                ("deadline: '5m'", "can be kept"),
                 ("deadline: '10s' allow_infeasible: true", "changed_count: 1"),
             ] {
                 try await control.say("ada", .jobSteer, "verb: 'update' jobs: 'a' \(fields)", answer)

@@ -34,10 +34,11 @@ struct DeadlineGuard: Sendable {
             let outcome = "'\(name)' was not updated"
             if let verdict = updateWithVerdict.verdict, verdict.verdict == .infeasible, !allowsInfeasible {
                 // A later deadline does not help a job whose start cannot be predicted.
-                let hadFixedCPUs = await replica.state.job(update.job)?.specification.hasFixedCPUs == true
-                let hasFixedCPUs = update.runTime != nil || hadFixedCPUs && update.cpuTime == nil
+                let job = await replica.state.job(update.job)?.specification
+                let hasFixedCPUs = update.runTime != nil || job?.hasFixedCPUs == true && update.cpuTime == nil
+                let mayWait = hasFixedCPUs || job?.resources.licences != nil
                 let hasPassed = verdict.deadline.map { $0 <= update.time } ?? false
-                let isLate = !hasFixedCPUs || verdict.predictedEnd != nil || hasPassed
+                let isLate = !mayWait || verdict.predictedEnd != nil || hasPassed
                 let remedy = isLate ? "Allow more time, or add" : "Add"
                 throw Refusal(
                     .conflict,
