@@ -79,11 +79,12 @@ struct FileServiceTests {
     }
 
     @Test func `An upload reaches a quorum, and a node that lacks it fetches it for its job`() async throws {
-        try await ClusterBench.withFiles(["a", "b"]) { first, agents in
-            let second = agents[1]
+        // Three nodes, because the leader of two soon demotes the other voter.
+        try await ClusterBench.withFiles(["a", "b", "c"]) { first, agents in
             try await upload(content, to: first)
+            let holders = agents.dropFirst().filter { FileSystem.exists(entry(on: $0).content) }
+            let second = try #require(holders.first)
             let copy = entry(on: second).content
-            #expect(FileSystem.exists(copy))
             try FileSystem.removeAll(copy)
             let job = try await second.runJob(
                 with: #""files": [{"from": "/sent", "to": "/in", "sha256": "\#(digest)"}]"#
