@@ -9,6 +9,7 @@ struct ImagePulls: PythonScenario {
     static let module = "pulls"
     static let layout = ["north:public"]
     static let nodes = ["north1", "north3"]
+    static let settings = ["limits.schedulesJobs=true"]
     static let timeLimit = Duration.seconds(1200)
 
     func prepareAgents(_ sites: ThreeSites) async throws {
@@ -26,6 +27,7 @@ struct ImagesAcrossUpgrade: PythonScenario {
     static let module = "upgrade"
     static let layout = ImagePulls.layout
     static let nodes = ImagePulls.nodes
+    static let settings = ImagePulls.settings
 
     func prepareAgents(_ sites: ThreeSites) async throws {
         if sites.run.options.programsBefore == nil {
