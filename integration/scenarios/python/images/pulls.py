@@ -71,7 +71,7 @@ def private_layers(cluster: Cluster) -> None:
         Job(cluster, image, user="ada", registryLogin="login").output()
     expect_equal("downloads", private.requests[digest(secret)], 1)
     Job(cluster, image).expect_failure("registryLogin")
-    Job(cluster, public.push("foreign", secret, foreign=secret)).expect_failure("incomplete")
+    Job(cluster, public.push("foreign", secret, foreign=secret)).expect_failure("could not be unpacked")
     public.faults[digest(secret)] = [404] * 10
     Job(cluster, public.push("named", secret)).expect_failure("could not be fetched")
 

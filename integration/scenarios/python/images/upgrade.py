@@ -21,7 +21,7 @@ def upgrade(cluster: Cluster) -> None:
         restart(cluster, name)
 
     install("north3")
-    cluster.admin("node", "uncordon", "north3")
+    cluster.admin("node", "undrain", "north3")
     running.migrate()
     running.migrate()
     fresh = registry.push("fresh", *WHITEOUTS)
@@ -40,7 +40,7 @@ def upgrade(cluster: Cluster) -> None:
         cluster.admin("node", "cordon", other)
         job.do("restore")
         job.expect_continues()
-        cluster.admin("node", "uncordon", other)
+        cluster.admin("node", "undrain", other)
     expect_equal("the nodes", [job.show()["node"] for job in (stopped, moved)], ["north1", "north3"])
     expect_equal("downloads by the two nodes", registry.requests[digest(large)], 2)
 
