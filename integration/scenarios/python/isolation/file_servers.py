@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster import NOBODY, restorable_unix_user, user_folder
+from cluster import NOBODY, user_folder
 from expectations import expect
 
 LIBC = ctypes.CDLL(None)
@@ -44,10 +44,8 @@ def packaged_criu(folder: Path) -> Path:
     run("install", "-D", PACKAGING / "deb/criu", folder / "bin/criu")
     installed = [Path("/opt/godwit/criu/current/lib"), Path("/usr/lib/godwit/criu/lib")]
     run("cp", "-R", next(filter(Path.exists, installed)), folder)
-    sources = [PACKAGING / "root-squash.c"]
-    if restorable_unix_user() != NOBODY:
-        sources.append(folder / "limits.c")
-        sources[-1].write_text(OWN_LIMITS)
+    (folder / "limits.c").write_text(OWN_LIMITS)
+    sources = [PACKAGING / "root-squash.c", folder / "limits.c"]
     run("cc", "-shared", "-fPIC", "-o", folder / "root-squash.so", *sources)
     return folder / "bin/criu"
 
