@@ -39,7 +39,7 @@ struct ChoiceTests {
         #expect(
             choice.reason
                 == "Waits for memory: it needs 4 GiB; the largest node that may run it, node1, has 2 GiB. Other nodes: 1 at other sites, "
-                + "1 not active, 1 cordoned, 1 being drained, 1 taking only jobs that name them, 1 not answering."
+                + "1 not active, 1 cordoned, 1 being drained, 1 starting no containers (limits.schedulesJobs), 1 not answering."
         )
     }
 
