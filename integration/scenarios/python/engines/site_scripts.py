@@ -64,6 +64,8 @@ def allocations(cluster: Cluster) -> None:
     expect_equal("the nodes behind the members' names", *nodes.splitlines())
     said = shell("salloc sh -c 'for i in 1 2; do kill -INT $PPID; sleep 1; done; srun --pty tty'")
     expect("/dev/pts/" in said, said)
+    said = shell("echo 'srun --pty expr 600 + 66; exit 3' | SHELL=/bin/bash script -qec salloc /dev/null", status=3)
+    expect("666" in said and "Relinquishing" in said, said)
     shell("salloc --hold -J waiting touch ran 2>log & until grep -q Pending log; do sleep 1; done; kill $!; wait")
     shell.expect("sacct -nXP -o state --name waiting; ls", "CANCELLED\nlog")
 
@@ -112,6 +114,7 @@ def kill_before_migration(cluster: Cluster) -> None:
         shell(f"{command} {job}")
         if state == "COMPLETED":
             shell("until [ $(wc -l <starts) = 2 ]; do sleep 1; done")
+        shell.expect(f"srun --jobid {job} sh -c 'echo $SLURM_JOB_ID'", job)
         shell.inside("kill -USR1 $PPID; mv partial answer")
         shell.await_state(job, state)
 
