@@ -195,7 +195,9 @@ struct SubmitHandler: Sendable {
         guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key),
             record.state.isFinal || record.specification.objective != nil
         else { return nil }
-        guard specification.isRetry(of: record.specification) else {
+        var submitted = record.specification
+        if let first = submitted.steps?.first { submitted.select(first) }
+        guard specification.isRetry(of: submitted) else {
             throw Refusal(
                 .conflict,
                 "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "

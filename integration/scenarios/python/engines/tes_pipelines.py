@@ -110,7 +110,7 @@ def disturbances(cluster: Cluster) -> None:
         task = submit(
             tasks,
             shell(tasks.image, "echo 1 >>/v/a; echo first"),
-            shell(other_image(cluster, 0), "echo 2 >>/v/a; echo second; until test -e /v/go; do sleep 1; done"),
+            shell(other_image(cluster, 0), "echo 2 >>/v/a; echo second; until test -e /v/go; do sleep 1; done; sleep 3"),
             shell(tasks.image, "test ! -e /other; cat /v/a"),
             volumes=["/v"],
         )
@@ -132,7 +132,7 @@ def disturbances(cluster: Cluster) -> None:
         os.kill(init_process(await_second_executor(5)), signal.SIGKILL)
         shown = await_second_executor(6)
         process, node = init_process(shown), cluster.nodes[shown["node"]]
-        job("exec", "--", "sh", "-c", "(sleep 3; touch /v/go) >/dev/null 2>&1 &")
+        job("exec", "--", "touch", "/v/go")
         node.kill()
         eventually("the executor's end", lambda: not os.path.exists(f"/proc/{process}/root/v"))
         node.start()

@@ -168,9 +168,9 @@ def dicomweb(cluster: Cluster) -> None:
             eventually("the late image", lambda: len(images()) == 3)
             originals = [file.read_bytes() for file in orthanc.folder.glob("data/*/*/*")]
             expect(all(image in originals for image in images()), "an image has changed")
+            orthanc.send(3, 1)
             cluster.nodes[WORKER].kill()
             cluster.nodes[WORKER].start()
-            orthanc.send(3, 1)
             copier.await_result("2.25.3")
             copier.expect_calls(3)
             filtered.expect_calls(0)
