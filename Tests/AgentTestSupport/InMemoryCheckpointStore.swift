@@ -383,11 +383,11 @@ final class InMemoryCheckpointStore: CheckpointStore {
     private final class Incoming: IncomingCopy {
         let store: InMemoryCheckpointStore
         let key: Key
-        let held: [CheckpointGeneration] = []
+        let localGenerations: [CheckpointGeneration] = []
         let reusedBytes: UInt64 = 0
         private let count = Mutex(UInt64(0))
         private let begun = Mutex<(seal: ImageSeal?, kept: UInt64)>((nil, 0))
-        var kept: UInt64 { begun.withLock(\.kept) }
+        var retainedBytes: UInt64 { begun.withLock(\.kept) }
 
         init(_ store: InMemoryCheckpointStore, _ key: Key) {
             (self.store, self.key) = (store, key)

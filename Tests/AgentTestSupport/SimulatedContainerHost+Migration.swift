@@ -44,7 +44,7 @@ extension SimulatedContainerHost {
         specification: JobSpecification,
         whenReady: @escaping DumpPause
     ) async throws -> any HeldMemory {
-        throw RestoreProblem.unavailable(reason: lazyRestoreObstacle ?? "it dumps all memory")
+        throw RestoreProblem.unavailable(reason: postCopyBlocker ?? "it dumps all memory")
     }
 
     /// All of it is there.

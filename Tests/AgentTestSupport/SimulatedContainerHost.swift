@@ -58,7 +58,7 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
         var journal: [String] = []
         var waiters: [ContainerKey: [UInt64: CheckedContinuation<ContainerExit, Never>]] = [:]
         var lastWaiter: UInt64 = 0
-        var isolatedLazyRestoreObstacle: String?
+        var isolatedPostCopyBlocker: String?
         var arriving: [ContainerKey: [CheckedContinuation<PostCopyResult?, Never>]] = [:]
         /// Kept for a caller that asks late, as the real host does.
         var arrived: [ContainerKey: PostCopyResult] = [:]
@@ -226,10 +226,10 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
         if pages != nil { state.withLock { $0.arriving[plan.key] = [] } }
     }
 
-    var lazyRestoreObstacle: String? { nil }
-    var isolatedLazyRestoreObstacle: String? {
-        get { state.withLock { $0.isolatedLazyRestoreObstacle } }
-        set { state.withLock { $0.isolatedLazyRestoreObstacle = newValue } }
+    var postCopyBlocker: String? { nil }
+    var isolatedPostCopyBlocker: String? {
+        get { state.withLock { $0.isolatedPostCopyBlocker } }
+        set { state.withLock { $0.isolatedPostCopyBlocker = newValue } }
     }
 
     func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult? {

@@ -13,7 +13,7 @@ struct JobSecretsTests {
         let seed: String? = isGang ? "seed" : nil
         let secrets = JobSecrets(values: stored, of: job)
         #expect(secrets.environment == ["value"])
-        #expect(secrets.privateParts == ["part"])
+        #expect(secrets.sensitiveFields == ["part"])
         #expect(secrets.gangSeed == seed)
         #expect(secrets.values == stored)
     }

@@ -140,7 +140,7 @@ struct JobKeyTests {
     @Test func everyPrivateKeyIsAmongThePrivateValues() throws {
         func count(in document: Sketch) -> Int {
             parse(document).map { job in
-                (job.environment.map(\.value) + job.privateParts).count { $0.contains("hunter2") }
+                (job.environment.map(\.value) + job.sensitiveFields).count { $0.contains("hunter2") }
             } ?? 0
         }
         for key in JobKey.all where key.isPrivate {
@@ -154,11 +154,11 @@ struct JobKeyTests {
         job.notify = .init(url: "https://example.org/token")
         job.extraKeys["hidden"] = ExtraKey("hunter2", version: 11, isPrivate: true)
         job.extraKeys["shown"] = ExtraKey("plain", version: 10, isPrivate: false)
-        #expect(job.privateParts == ["token", "hunter2"] && job.requiredVersion == 11)
+        #expect(job.sensitiveFields == ["token", "hunter2"] && job.requiredVersion == 11)
         var copy = job
-        copy.privateParts = ["", ""]
+        copy.sensitiveFields = ["", ""]
         #expect(copy.extraKeys.mapValues(\.text) == ["hidden": "", "shown": "plain"])
-        copy.privateParts = job.privateParts
+        copy.sensitiveFields = job.sensitiveFields
         #expect(copy == job)
     }
 

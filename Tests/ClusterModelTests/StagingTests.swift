@@ -19,10 +19,10 @@ struct StagingTests {
     @Test func pathsSecretsAndTokensAreKnownToTheCluster() throws {
         var job = try parse(Self.whole)
         #expect(job.files.stagedNodePaths.map { "\($0.path) \($0.isWritten)" } == ["/srv/in false", "/srv/a true"])
-        #expect(job.files.secretNames == ["reads", "writes"] && job.privateParts == ["hunter2"])
-        job.privateParts = [""]
+        #expect(job.files.secretNames == ["reads", "writes"] && job.sensitiveFields == ["hunter2"])
+        job.sensitiveFields = [""]
         #expect(!job.document.jsonText.contains("hunter2"))
-        job.privateParts = ["hunter2"]
+        job.sensitiveFields = ["hunter2"]
         #expect(try job == parse(Self.whole))
         #expect(
             try parse(["name": "a", "image": "/i", "files": ["from": "file:///a", "to": "/a"]]).requiredVersion == 10

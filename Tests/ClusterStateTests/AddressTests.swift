@@ -95,7 +95,7 @@ struct AddressTests {
         #expect(Self.address(bench, 2) == "10.42.9.9/16")
         let one = try Self.network("10.42.0.0/16", "10.42.9.9-10.42.9.9")
         #expect(bench.refusal(Self.begin(1, one))?.message.contains("all addresses") == true)
-        #expect(bench.state.job(Bench.id(1)).flatMap { bench.state.addressObstacle(to: $0, on: other) } == nil)
+        #expect(bench.state.job(Bench.id(1)).flatMap { bench.state.addressBlocker(to: $0, on: other) } == nil)
     }
 
     @Test func anAgentAloneRaisesItsVersionAndOlderOnesCannotJoinThen() throws {

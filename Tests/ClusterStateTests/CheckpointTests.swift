@@ -345,7 +345,7 @@ struct CheckpointTests {
             generation: resumption,
             reason: reason,
             isDamaged: false,
-            isOutside: true,
+            hasExternalCause: true,
             time: Bench.at(seconds)
         )
         bench.apply(.checkpoint(.restoreFailed(failure)))
@@ -387,7 +387,7 @@ struct CheckpointTests {
         bench.apply(
             .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(moment + 1)))
         )
-        #expect(bench.job.notBefore == nil && bench.job.restoreObstacle == nil, "who asks does not wait")
+        #expect(bench.job.notBefore == nil && bench.job.restoreRetry == nil, "who asks does not wait")
         #expect(bench.job.resumption?.origin == .recovery, "if this try fails, others follow as before")
         bench.begin(at: moment + 1)
         // A request during the restore is accepted and changes nothing.
@@ -398,7 +398,7 @@ struct CheckpointTests {
         #expect(bench.job.state == .running && bench.job.ledger.total == .seconds(8))
     }
 
-    @Test func obstaclesThatDifferOnlyInNumbersAreRecordedOnce() {
+    @Test func blockersThatDifferOnlyInNumbersAreRecordedOnce() {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         bench.exited(.lost, at: 100)
@@ -434,7 +434,7 @@ struct CheckpointTests {
         bench.begin(at: 102)
         obstructed(&bench, at: 103)
         bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(104))))
-        #expect(bench.job.state == .cancelled && bench.job.restoreObstacle == nil)
+        #expect(bench.job.state == .cancelled && bench.job.restoreRetry == nil)
     }
 
     @Test func aNewRestoreRequestRetriesAllCheckpoints() {

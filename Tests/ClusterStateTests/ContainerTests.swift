@@ -125,7 +125,7 @@ struct ContainerTests {
     @Test func aCrashLoopFailsTheJob() {
         var bench = Bench.running()
         var seconds = 10.0
-        for loss in 1...JobRecord.quickLossLimit + 1 {
+        for loss in 1...JobRecord.crashLoopLimit + 1 {
             #expect(!bench.job.state.isFinal, "failed after \(loss - 1) losses")
             if loss > 1 {
                 seconds = max(seconds, ((bench.job.notBefore ?? Bench.start) - Bench.start).inSeconds)
@@ -143,7 +143,7 @@ struct ContainerTests {
         var bench = Bench.running()
         bench.checkpoint(at: 5, consumed: .seconds(3))
         var seconds = 10.0
-        for _ in 1...2 * JobRecord.quickLossLimit {
+        for _ in 1...2 * JobRecord.crashLoopLimit {
             bench.exited(.lost, at: seconds)
             #expect(bench.job.state == .queued && bench.job.resumption != nil)
             seconds = max(seconds, ((bench.job.notBefore ?? Bench.start) - Bench.start).inSeconds)
@@ -194,7 +194,7 @@ struct ContainerTests {
         )
         bench.begin(at: 13)
         bench.started(at: 13)
-        #expect(bench.job.state == .running && bench.job.restoreObstacle == nil)
+        #expect(bench.job.state == .running && bench.job.restoreRetry == nil)
         // A job that has never run is probably misconfigured, so it does not wait.
         var new = Bench()
         new.submit(Bench.specification("job"))
@@ -207,7 +207,7 @@ struct ContainerTests {
         var bench = Bench.running()
         var seconds = 10.0
         var waits: [Double] = []
-        for fence in 1...3 * JobRecord.quickLossLimit {
+        for fence in 1...3 * JobRecord.crashLoopLimit {
             if fence > 1 {
                 bench.begin(at: seconds)
                 bench.started(at: seconds)
@@ -228,7 +228,7 @@ struct ContainerTests {
         bench.begin(at: 4)
         bench.started(at: 4)
         bench.exited(.lost, at: 100)
-        #expect(bench.job.quickLosses == 0)
+        #expect(bench.job.crashLoopCount == 0)
         #expect(bench.job.notBefore == nil)
     }
 

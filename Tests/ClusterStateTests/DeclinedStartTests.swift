@@ -30,7 +30,7 @@ struct DeclinedStartTests {
                 generation: job.lastGeneration,
                 reason: "Port 7 is taken.",
                 isDamaged: false,
-                isOutside: true,
+                hasExternalCause: true,
                 time: Bench.at(seconds)
             )
             bench.apply(.checkpoint(.restoreFailed(failure)))

@@ -161,7 +161,7 @@ struct GangCheckpointBench {
         )
     }
 
-    mutating func failRestore(_ number: Int, isOutside: Bool, code: Reason.Code? = nil) {
+    mutating func failRestore(_ number: Int, hasExternalCause: Bool, code: Reason.Code? = nil) {
         let member = members[number]
         guard let generation = member.resumption?.generation else { return }
         let failure = RestoreFailure(
@@ -170,7 +170,7 @@ struct GangCheckpointBench {
             generation: generation,
             reason: "It failed.",
             isDamaged: false,
-            isOutside: isOutside,
+            hasExternalCause: hasExternalCause,
             code: code,
             time: now
         )

@@ -72,16 +72,16 @@ struct GangCheckpointTests {
         #expect(bench.state.absentHolders(for: bench.gang).isEmpty && bench.resumptions == [1, 1, 1])
     }
 
-    @Test(arguments: [false, true]) func oneFailedRestoreDecidesForAll(isOutside: Bool) {
+    @Test(arguments: [false, true]) func oneFailedRestoreDecidesForAll(hasExternalCause: Bool) {
         var bench = GangCheckpointBench()
         for _ in 1...2 { bench.checkpoint() }
         bench.kill(0)
         bench.settle()
         bench.place()
         for number in [0, 1, 2, 0, 1, 2, 0] { bench.step(number) }
-        bench.failRestore(1, isOutside: isOutside)
+        bench.failRestore(1, hasExternalCause: hasExternalCause)
         bench.settle()
-        #expect(bench.resumptions == (isOutside ? [2, 2, 2] : [1, 1, 1]))
+        #expect(bench.resumptions == (hasExternalCause ? [2, 2, 2] : [1, 1, 1]))
         #expect(bench.gang.message.contains("Member 1 on node n2: It failed."))
     }
 
@@ -151,7 +151,7 @@ extension GangCheckpointBench {
         case 0: kill(number)
         case 1: lose(node)
         case 2: failDump(number, isInterrupted: flag)
-        case 3: failRestore(number, isOutside: flag)
+        case 3: failRestore(number, hasExternalCause: flag)
         case 4: damage(number)
         case 5: preempt()
         case 6: requestCheckpoint(stops: flag)

@@ -19,7 +19,7 @@ struct JobWarningTests {
             generation: bench.job.lastGeneration,
             reason: "Files have changed.",
             isDamaged: false,
-            isOutside: true,
+            hasExternalCause: true,
             code: .checkpointOutdated,
             time: Bench.at(23)
         )
@@ -60,7 +60,7 @@ struct JobWarningTests {
         bench.place()
         for number in [0, 1, 2, 0, 1, 2, 0] { bench.step(number) }
         bench.apply(warning("In doubt: /a.", for: bench.members[1].id))
-        bench.failRestore(1, isOutside: true, code: .checkpointOutdated)
+        bench.failRestore(1, hasExternalCause: true, code: .checkpointOutdated)
         bench.settle()
         #expect(bench.resumptions == [nil, nil, nil] && bench.generations.isEmpty)
         bench.run()

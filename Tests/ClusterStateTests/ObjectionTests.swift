@@ -36,7 +36,7 @@ struct ObjectionTests {
             generation: entry.generation,
             reason: "Busy.",
             isDamaged: false,
-            isOutside: true,
+            hasExternalCause: true,
             time: time
         )
         let imported = CheckpointImport(submission: withArguments, job: job, entry: entry, by: user, time: time)

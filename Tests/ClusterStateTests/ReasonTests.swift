@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 import Testing
 
-/// The codes that the state machine gives to audit entries, obstacles and decisions.
+/// The codes that the state machine gives to audit entries, blockers and decisions.
 struct ReasonTests {
     private static func cluster(version: Int) -> Bench {
         var bench = Bench()
@@ -24,7 +24,7 @@ struct ReasonTests {
         #expect(bench.state.audit.contains { $0.reason == Reason(.certificateRevoked, node: Bench.nodeID(2)) })
     }
 
-    @Test func `An obstacle to a restore is recorded once for each code, however it is worded`() {
+    @Test func `A blocker for a restore is recorded once for each code, however it is worded`() {
         var bench = Self.cluster(version: 10)
         let (job, node) = (Bench.id(1), Bench.nodeID(1))
         func begin(at seconds: Double) {
@@ -38,10 +38,10 @@ struct ReasonTests {
         bench.started()
         bench.checkpoint(on: 1, consumed: .seconds(3), at: 5)
         bench.exited(.lost, at: 100)
-        let obstacles: [(Reason.Code, String)] = [
+        let blockers: [(Reason.Code, String)] = [
             (.checkpointUnavailable, "No answer."), (.checkpointUnavailable, "Timed out."), (.restoreBlocked, "Busy."),
         ]
-        for (index, (code, text)) in obstacles.enumerated() {
+        for (index, (code, text)) in blockers.enumerated() {
             let seconds = Double(200 + 100 * index)
             begin(at: seconds)
             let failure = RestoreFailure(
@@ -50,7 +50,7 @@ struct ReasonTests {
                 generation: CheckpointGeneration(rawValue: 1),
                 reason: text,
                 isDamaged: false,
-                isOutside: true,
+                hasExternalCause: true,
                 code: code,
                 time: Bench.at(seconds)
             )

@@ -229,7 +229,7 @@ struct ServiceTests {
             generation: shop[1].lastGeneration,
             reason: "No room.",
             isDamaged: false,
-            isOutside: true,
+            hasExternalCause: true,
             time: shop.now
         )
         shop.run(.checkpoint(.restoreFailed(failure)))

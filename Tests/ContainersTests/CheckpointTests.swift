@@ -186,13 +186,13 @@ struct CheckpointTests {
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "tcp"]))
             _ = try await node.line(of: running.id) { $0 == "ready" }
             let folder = try node.memoryFolder()
-            let obstacles = try await node.runtime.checkpointObstacles(of: running.id, tcpEstablished: false)
-            #expect(obstacles.map(\.kind) == [.establishedTCP])
+            let blockers = try await node.runtime.checkpointBlockers(of: running.id, tcpEstablished: false)
+            #expect(blockers.map(\.kind) == [.establishedTCP])
             let refused = await #expect(throws: ContainerError.self) {
                 try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: folder))
             }
             #expect(refused?.code == .checkpointObstructed)
-            #expect(try await node.runtime.checkpointObstacles(of: running.id, tcpEstablished: true).isEmpty)
+            #expect(try await node.runtime.checkpointBlockers(of: running.id, tcpEstablished: true).isEmpty)
         }
     }
 
@@ -255,7 +255,7 @@ struct CheckpointTests {
             defer { command.end() }
             async let waiting: Void = node.runtime.waitForCommands(in: id)
             for _ in 1...100 {
-                #expect(try await node.runtime.checkpointObstacles(of: id, tcpEstablished: false).isEmpty)
+                #expect(try await node.runtime.checkpointBlockers(of: id, tcpEstablished: false).isEmpty)
             }
             try await waiting
             #expect(began.duration(to: .now) > .seconds(4))
@@ -272,7 +272,7 @@ struct CheckpointTests {
                     node.request("a-1", ["/probe", "pair"]) { $0.network = network }
                 )
                 _ = try await node.line(of: inner.id) { $0 == "ready" }
-                #expect(try await node.runtime.checkpointObstacles(of: inner.id, tcpEstablished: false).isEmpty)
+                #expect(try await node.runtime.checkpointBlockers(of: inner.id, tcpEstablished: false).isEmpty)
                 try await node.runtime.kill(inner.id)
                 try await node.runtime.remove(inner.id)
 
@@ -289,7 +289,7 @@ struct CheckpointTests {
                 let accepted = accept(listening, nil, nil)
                 defer { close(accepted) }
                 #expect(
-                    try await node.runtime.checkpointObstacles(of: outer.id, tcpEstablished: false).map(\.kind) == [
+                    try await node.runtime.checkpointBlockers(of: outer.id, tcpEstablished: false).map(\.kind) == [
                         .externalUnixSocket
                     ]
                 )
@@ -307,14 +307,14 @@ struct CheckpointTests {
             while try !FileSystem.readText("/proc/\(program)/status").contains("State:\tT") {
                 try await Task.sleep(for: .milliseconds(1))  // polls: what a signal does
             }
-            let found = try await node.runtime.checkpointObstacles(of: running.id, tcpEstablished: false)
+            let found = try await node.runtime.checkpointBlockers(of: running.id, tcpEstablished: false)
             #expect(found.map(\.kind) == (cgroup.freezerBlocksPtrace ? [.stopped] : []))
             kill(program, SIGCONT)
             _ = try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: try node.memoryFolder()))
         }
     }
 
-    /// The program is stopped between the search for obstacles and the dump.
+    /// The program is stopped between the search for blockers and the dump.
     @Test func `Cancelling a dump that the freezer blocks thaws the container`() async throws {
         try await TestNode.run { node in
             let script = """

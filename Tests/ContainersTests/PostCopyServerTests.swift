@@ -106,7 +106,7 @@ final class FilePages: PageSource {
 
     @Test func `A container runs before its memory is there, and all of it arrives`() async throws {
         try await TestNode.run { node in
-            #expect(node.runtime.lazyRestoreObstacle == nil)
+            #expect(node.runtime.postCopyBlocker == nil)
             let (request, pages) = try await dumped(node, megabytes: 24)
             #expect(pages.byteCount >= .mebibytes(48))
             let running = try await node.runtime.restore(request)

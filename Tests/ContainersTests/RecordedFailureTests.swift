@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func `An obstacle to a restore does not mark the checkpoint as damaged`() throws {
+    @Test func `A blocker for a restore does not mark the checkpoint as damaged`() throws {
         for log in try Self.logs("criu") where Self.dumps[log.name] == nil {
             let error = CRIULog.failure(.restoreFailed, "It failed", log: log.path, complaint: "")
             switch error.restoreProblem {

@@ -9,9 +9,9 @@ struct UserfaultDeviceTests {
         try FileSystem.createFolder(folder + "/bin")
         defer { try? FileSystem.removeAll(folder) }
         let criu = folder + "/bin/criu"
-        #expect(UserfaultDevice.obstacle(criu: criu, device: "/dev/null")?.hasPrefix("this node's CRIU") == true)
+        #expect(UserfaultDevice.blocker(criu: criu, device: "/dev/null")?.hasPrefix("this node's CRIU") == true)
         try FileSystem.writeAtomically("", to: folder + "/userfaultfd.so")
-        #expect(UserfaultDevice.obstacle(criu: criu, device: "/dev/null") == nil)
-        #expect(UserfaultDevice.obstacle(criu: criu, device: folder + "/absent") != nil)
+        #expect(UserfaultDevice.blocker(criu: criu, device: "/dev/null") == nil)
+        #expect(UserfaultDevice.blocker(criu: criu, device: folder + "/absent") != nil)
     }
 }

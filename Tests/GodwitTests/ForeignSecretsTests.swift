@@ -73,7 +73,7 @@ struct ForeignSecretsTests {
         let run = await convert(file)
         var job = try JobSpecificationParser.parse(YAMLDocument.read(Array(run.output.utf8)), folder: "/", now: .epoch)
         var visible = job
-        (visible.environment, visible.privateParts) = ([], job.privateParts.map { _ in "" })
+        (visible.environment, visible.sensitiveFields) = ([], job.sensitiveFields.map { _ in "" })
         #expect(job.document.jsonText.contains("hunter2") && !visible.document.jsonText.contains("hunter2"))
         #expect(!run.output.contains("differs"), "\(run.output)")
 

@@ -38,8 +38,8 @@ struct HostAbilityTests {
         try await bench.propose(
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
         )
-        let record = try await bench.until(id, "it waits") { $0.restoreObstacle != nil }
-        #expect(record.restoreObstacle?.reason.contains("does not support checkpoints") == true)
+        let record = try await bench.until(id, "it waits") { $0.restoreRetry != nil }
+        #expect(record.restoreRetry?.reason.contains("does not support checkpoints") == true)
         #expect(record.catalog.map(\.state) == [.complete])
         await bench.stop()
     }

@@ -212,7 +212,7 @@ extension NodeControllerAdoptionTests {
         try await recordCheckpoint(bench, id, generation: 1, consumed: .seconds(20))
         bench.images.beAbsent("/checkpoints is empty: mount its disk.")
         try await bench.start()
-        let waiting = try await bench.until(id, "its restore waits") { $0.restoreObstacle != nil }
+        let waiting = try await bench.until(id, "its restore waits") { $0.restoreRetry != nil }
         #expect(waiting.message.contains("/checkpoints is empty: mount its disk."))
         #expect(waiting.catalog.map(\.state) == [.complete])
         #expect(await bench.controller.storageProblem == "/checkpoints is empty: mount its disk.")

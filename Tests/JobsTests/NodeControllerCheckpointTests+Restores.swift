@@ -289,18 +289,18 @@ extension NodeControllerCheckpointTests {
         try await bench.propose(
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
         )
-        let waiting = try await bench.until(id, "it waits") { $0.restoreObstacle?.tries == 1 }
+        let waiting = try await bench.until(id, "it waits") { $0.restoreRetry?.tries == 1 }
         #expect(waiting.state == .queued)
         await bench.released(id)
         await bench.advance(2)
-        try await bench.until(id, "it was tried again") { $0.restoreObstacle?.tries == 2 }
+        try await bench.until(id, "it was tried again") { $0.restoreRetry?.tries == 2 }
         await bench.quiet()
         #expect(bench.host.running.isEmpty)
         await bench.advance(4)
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(record.ledger.total == .seconds(20), "the newest checkpoint was given up for a lack of room")
         #expect(record.catalog.map(\.state) == [.complete, .complete])
-        #expect(record.restoreObstacle == nil)
+        #expect(record.restoreRetry == nil)
         #expect(
             try await bench.sentences(id, .warned) == [
                 "Waits to resume from checkpoint 2. No room in memory. It is retried automatically, at least once a minute; "
@@ -327,7 +327,7 @@ extension NodeControllerCheckpointTests {
         try await bench.write([.node(.registerNode(knot))])
         try await bench.start()
         let id = try await suspended(bench)
-        #expect(await !bench.replica.state.keepsWaitingRestores)
+        #expect(await !bench.replica.state.retriesBlockedRestores)
         bench.images.failExtracting(
             .unavailable(reason: "no room in memory"),
             .unavailable(reason: "no room in memory")

@@ -14,16 +14,16 @@ struct PreCopyTests {
         let plain = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/"))
         var isolated = plain
         isolated.container.isIsolated = true
-        #expect(isolated.lazyRestoreObstacle(hasUnixUser: false, on: host) == nil)
-        host.isolatedLazyRestoreObstacle = "no device"
-        #expect(isolated.lazyRestoreObstacle(hasUnixUser: false, on: host) == "no device")
-        #expect(isolated.lazyRestoreObstacle(hasUnixUser: true, on: host) == nil)
-        #expect(plain.lazyRestoreObstacle(hasUnixUser: false, on: host) == nil)
+        #expect(isolated.postCopyBlocker(hasUnixUser: false, on: host) == nil)
+        host.isolatedPostCopyBlocker = "no device"
+        #expect(isolated.postCopyBlocker(hasUnixUser: false, on: host) == "no device")
+        #expect(isolated.postCopyBlocker(hasUnixUser: true, on: host) == nil)
+        #expect(plain.postCopyBlocker(hasUnixUser: false, on: host) == nil)
         var growing = plain
         growing.resources.memory = .gibibytes(1)
         growing.resources.maxMemory = .gibibytes(4)
-        #expect(growing.lazyRestoreObstacle(hasUnixUser: false, memoryLimit: .gibibytes(1), on: host) == nil)
-        #expect(growing.lazyRestoreObstacle(hasUnixUser: false, memoryLimit: .gibibytes(2), on: host) != nil)
+        #expect(growing.postCopyBlocker(hasUnixUser: false, memoryLimit: .gibibytes(1), on: host) == nil)
+        #expect(growing.postCopyBlocker(hasUnixUser: false, memoryLimit: .gibibytes(2), on: host) != nil)
     }
 
     @Test func `Pre-copy serves large, requested migrations without post-copy, and leaves space for the dump`() {

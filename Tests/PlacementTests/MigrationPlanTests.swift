@@ -55,7 +55,7 @@ struct MigrationPlanTests {
         #expect(unknown?.hasPrefix("There is no node and no site 'node4'. Did you mean 'node") == true)
     }
 
-    @Test func aRefusalNamesItsObstacle() {
+    @Test func aRefusalNamesItsBlocker() {
         var bench = Bench.threeNodes()
         bench.apply(.node(.cordon(node: Bench.node(2), by: Bench.user, time: Bench.at(3))))
         #expect(bench.move(1, to: "node2")?.reason == "Node node2 cannot take it: it is cordoned.")

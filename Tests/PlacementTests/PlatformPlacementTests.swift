@@ -63,7 +63,7 @@ struct PlatformPlacementTests {
         // The other way round it can.
         bench.runningJob(2, on: 2)
         #expect(bench.move(2).to == Bench.node(1))
-        // A drain reports the obstacle, and evicts no job that could not resume.
+        // A drain reports the blocker, and evicts no job that could not resume.
         bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(10))))
         #expect(MigrationPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
         #expect(DrainPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
@@ -74,7 +74,7 @@ struct PlatformPlacementTests {
     }
 
     @Test("each platform incompatibility is named", arguments: 0..<7)
-    func obstacles(_ number: Int) {
+    func blockers(_ number: Int) {
         var bench = Bench.with(kind: 2)
         var text = ""
         bench.node(2, kind: 2) { platform in

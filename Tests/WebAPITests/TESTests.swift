@@ -63,7 +63,7 @@ struct TESTests {
 
     @Test func `Private values are only where the cluster encrypts them`() throws {
         var job = try convert(Self.whole)
-        (job.environment, job.privateParts) = ([], job.privateParts.map { _ in "" })
+        (job.environment, job.sensitiveFields) = ([], job.sensitiveFields.map { _ in "" })
         #expect(!job.document.jsonText.contains("hunter2"))
     }
 
@@ -75,7 +75,7 @@ struct TESTests {
         var job = try convert(#""volumes": ["/v"]"#, executors: executors)
         #expect(job.steps?.map(\.ignoresError) == [true, false])
         #expect(try shown(job).task(.basic).executors?.map(\.env) == [nil, ["A": "hunter2"]])
-        job.privateParts = [""]
+        job.sensitiveFields = [""]
         #expect(!job.document.jsonText.contains("hunter2"))
     }
 

@@ -226,7 +226,7 @@ containerLogs:
 
 # The GPUs of this node.
 gpus:
-  # Whether jobs of different accounts may share one device of this node. (true or false; default
+  # Whether jobs of different accounts may share one device on this node. (true or false; default
   # false)
   shareAcrossAccounts: false
   # Folders with CDI specifications, also of other devices; a later one wins. (list such as
@@ -339,7 +339,7 @@ limits:
   # Linux capabilities that any user's job may add on this node. Many of them let a container gain
   # root on the node. (list of names such as IPC_LOCK; default [])
   capabilities: []
-  # The devices of this node that any user's job may name in `devices`. Jobs share them. (list of
+  # The devices on this node that any user's job may name in `devices`. Jobs share them. (list of
   # CDI names or kinds such as example.com/infiniband; default [])
   devices: []
   # Whether isolated jobs may use this node's network with `hostNetwork`. They then reach all that

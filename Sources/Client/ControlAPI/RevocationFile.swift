@@ -79,7 +79,8 @@ package struct RevocationFile: Sendable {
         }
         guard agent.revocationsDigest != 0 || reported.contains(where: \.mayConcernNode) else { return }
         let text = read()
-        // Stop at half the size limit, so that the longest possible list and lines that distrust agents still fit.
+        // Stop appending at half the size limit. The other half is reserved for one revocation list of maximum size,
+        // and for the lines that `distrust(_:)` adds.
         guard text.count < Self.limitBytes / 2 else { return }
         // The file is only a cache, and may be read-only. Without the digest, the next connection asks again.
         try? append(ReportedRevocations(text).lines(for: reported, digest: agent.revocationsDigest, from: node))

@@ -99,7 +99,7 @@ final class BatchScript {
 
     // MARK: Folders
 
-    /// Mounts a folder of the node at the same path in the container.
+    /// Mounts a folder on the node at the same path in the container.
     func mountFolder(_ path: String) {
         if !draft.isMounted(path), path != "/dev" { draft.mount(path, at: path) }
     }

@@ -4,7 +4,7 @@ import JobModel
 struct PlacedFile {
     /// The source of the content.
     enum Source: Equatable {
-        /// A URL, or a path of the submitting machine.
+        /// A URL, or a path on the submitting machine.
         case from(String)
         case text(String)
         case folder

@@ -56,7 +56,7 @@ enum Reason {
         "the original system restarts it whenever it ends; here it runs once, unless you use 'godwit service apply'"
     static let ports = "no port is mapped or chosen; the program listens on the node's network"
     static let pathNotMounted = "the container does not see this path; convert the file and add a mount"
-    static let volumes = "only folders of the node can be mounted; what is written there is lost with the container"
+    static let volumes = "only folders on the node can be mounted; what is written there is lost with the container"
     static let containers = "a job has one container; this one does not run"
     static let privileges = "only capabilities can be changed, not other privileges or devices"
     static let health = "nothing checks the program's health"

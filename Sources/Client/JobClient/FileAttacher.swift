@@ -98,7 +98,7 @@ final class FileAttacher {
         }
         guard let status = files.status(path), status.kind != .other else {
             throw RPCFailure.local(
-                "there is no file or folder \(path) on this machine; correct `from`, or mount one of the node"
+                "there is no file or folder \(path) on this machine; correct `from`, or mount a path on the node"
             )
         }
         attachment.isFolder = status.kind == .folder

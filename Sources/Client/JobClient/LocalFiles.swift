@@ -2,7 +2,7 @@ import Glibc
 package import LinuxSystem
 import Transport
 
-/// The files of this machine, read with the permissions of the process.
+/// The files on this machine, read with the permissions of the process.
 package struct LocalFiles: SubmitterFiles {
     /// The maximum size of a job document, as specified in proto/control.proto.
     package static let documentLimitBytes = 1 << 20

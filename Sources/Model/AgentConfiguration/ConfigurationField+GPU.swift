@@ -26,7 +26,7 @@ extension ConfigurationField {
             .gpus,
             "shareAcrossAccounts",
             \.gpus.shareAcrossAccounts,
-            "Whether jobs of different accounts may share one device of this node."
+            "Whether jobs of different accounts may share one device on this node."
         ),
         .texts(
             .gpus,

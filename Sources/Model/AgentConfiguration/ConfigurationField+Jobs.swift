@@ -339,7 +339,7 @@ extension ConfigurationField {
             key: "devices",
             unit: "list of CDI names or kinds such as example.com/infiniband",
             range: "",
-            helpText: "The devices of this node that any user's job may name in `devices`. Jobs share them."
+            helpText: "The devices on this node that any user's job may name in `devices`. Jobs share them."
         ) {
             "[" + $0.limits.devices.joined(separator: ", ") + "]"
         } read: { node, path, configuration, reader in

@@ -43,7 +43,7 @@ package struct GPUDevice: Sendable, Codable, Hashable {
             && texts.allSatisfy { ($0 ?? "").utf8.count <= 512 }
     }
 
-    /// The devices of a machine that is only planned or simulated.
+    /// The devices on a machine that is only planned or simulated.
     package static func planned(_ count: Int, of kind: GPUKind) -> [GPUDevice] {
         (0..<count).map { index in
             var device = GPUDevice(id: "gpu\(index)", index: index, kind: kind)

@@ -7,8 +7,8 @@ extension JobKey {
             .field(\.files.inputs, read: { $0.inputs($1) }, write: { $0.map { .list($0.map(\.document)) } }),
         JobKey("files[].from", "a path, an http, https or file URL, or `s3://BUCKET/KEY`").private()
             .help(
-                "a path is a file or folder of the submitting machine; a relative one starts at the folder of the job file. "
-                    + "`file:///PATH` is one of the node, and `s3://BUCKET/PREFIX/` a folder"
+                "a path is a file or folder on the submitting machine, relative to the job file's folder. "
+                    + "`file:///PATH` is a path on the node, and `s3://BUCKET/PREFIX/` is a folder in S3"
             ),
         JobKey("files[].text", "a text of at most 256 KiB").private().help("the file's content, instead of `from`"),
         JobKey("files[].folder", "`true`").help("creates an empty folder, instead of `from`"),
@@ -23,14 +23,14 @@ extension JobKey {
         ),
         JobKey("files[].unpack", "`true` or `false`", default: "`false`")
             .help("unpacks a tar or zip into the folder `to`"),
-        JobKey("files[].executable", "`true` or `false`", default: "as the uploaded file")
+        JobKey("files[].executable", "`true` or `false`", default: "the source file's mode")
             .help("whether the file is executable"),
         JobKey("files[].template", "`true` or `false`", default: "`false`")
             .help(
                 "replaces `${NAME}` with the job's environment variable, and `$${` with `${`, in files of at "
                     + "most 64 KiB"
             ),
-        JobKey("envFile", "a path of the submitting machine, or a list", default: "none").since(9)
+        JobKey("envFile", "a path on the submitting machine, or a list", default: "none").since(9)
             .help("files with one `NAME=value` per line, in Docker's format; `env` overrides them")
             .field(\.files.environmentFiles, read: { $0.environmentFiles($1) }, write: { $0.map(DocumentNode.texts) }),
         JobKey("expandCommand", "`true` or `false`", default: "`false`").since(10)
@@ -54,19 +54,20 @@ extension JobKey {
                     + "numbered folder"
             )
             .field(\.files.output, read: { $0.output($1) }, write: { $0?.document }),
-        JobKey("output.to", "a folder of the node, or `s3://BUCKET/PREFIX`").help(
+        JobKey("output.to", "a folder on the node, or `s3://BUCKET/PREFIX`").help(
             "the destination; existing files are overwritten"
         ),
         JobKey("output.dataset", "the name of a data set").since(10)
             .help("instead of `to`: the output becomes a new version of it; a missing data set is created"),
         JobKey("output.paths", "a list of paths, or of the keys below", default: "none")
             .help(
-                "files and folders of the container to store as well, each under its base name; a missing one "
+                "files and folders in the container to store as well, each under its base name; a missing one "
                     + "causes a warning"
             ),
         JobKey("output.paths[].path", "absolute path in the container")
             .help(
-                "may have the wildcards `*`, `?`, `[a-z]` and `**`; a match is stored under its path from the first wildcard on"
+                "may have the wildcards `*`, `?`, `[a-z]` and `**`; a match is stored relative to the last "
+                    + "folder before the first wildcard"
             ),
         JobKey("output.paths[].required", "`true` or `false`", default: "`false`").since(10)
             .help("the job fails if it is missing"),
@@ -85,7 +86,7 @@ extension JobKey {
             .extra(since: 10, .text { $0.standardInput($1, $2) }),
         JobKey("stdin.text", "a text of at most 64 KiB").private().help("the input itself; it is as private as `env`"),
         JobKey("stdin.from", "a path, or an http or https URL").private()
-            .help("a file of the submitting machine or of a server, as in `files`"),
+            .help("a file on the submitting machine or on a web server, as in `files`"),
         JobKey.check("checkFiles") { $0.checkFiles($1) },
     ]
 }
@@ -96,7 +97,7 @@ extension JobSpecificationParser {
     /// With `stdin.text` or `stdin.from`, an entry is added to `files` that creates the file at that path.
     fileprivate mutating func standardInput(_ node: DocumentNode, _ path: String) -> String? {
         if job.container.isAttended == true {
-            reader.report(node.place, path, "an attended job reads from its user; remove `stdin` or `attended`")
+            reader.report(node.place, path, "an interactive job reads from its client; remove `stdin` or `attended`")
         }
         let example = "write a path in the container, {text: TEXT} or {from: ./FILE}"
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: path) else {
@@ -120,7 +121,7 @@ extension JobSpecificationParser {
                 reader.report(
                     value.place,
                     "\(path).from",
-                    "it cannot come from storage directly; list the object in `files` and name its path"
+                    "it cannot come from S3 directly; list the object in `files` and name its path"
                 )
             }
         default: reader.report(node.place, path, "expected one of text and from; \(example)")
@@ -129,7 +130,7 @@ extension JobSpecificationParser {
         let target = "/.godwit-stdin"
         let others = (job.files.inputs ?? []).filter { $0.target != target }
         if others.count == JobFiles.fileLimit {
-            reader.report(node.place, path, "it counts among the \(JobFiles.fileLimit) `files`; remove one of those")
+            reader.report(node.place, path, "it exceeds the limit of \(JobFiles.fileLimit) `files`; remove one of them")
         }
         job.files.inputs = others + [InputFile(input, target: target)]
         return target

@@ -19,7 +19,7 @@ extension JobKey {
             .help("whether the results go into a folder below `output.to` with the input's name, or into `output.to`")
             .setting(\.results, .choice),
         JobKey("callers", "accounts, or `\"*\"` for all users", default: "only the owner")
-            .help("whose users may call the function")
+            .help("the accounts whose users may call the function")
             .setting(\.callers, ValueFormat(read: { $0.callers($1, $2) }, write: { .texts($0) })),
         JobKey("servicePath", "a path: `/predict`", default: "`/`")
             .help("the path that a warm function posts each file to; its `service` key names the service")
@@ -32,9 +32,9 @@ extension JobKey {
             "one of `folder`, `s3`, `dicom` and `dicomweb`, and the keys below",
             default: "only direct calls"
         )
-        .help("where new files start calls")
+        .help("the source to watch; new files there trigger calls")
         .functionKey(read: { $0.job.files.trigger = $0.trigger($1) }, write: { $0.files.trigger?.document }),
-        JobKey("trigger.folder", "a folder of the nodes").help("the files in it and below it"),
+        JobKey("trigger.folder", "a folder on the nodes").help("watches this folder and its subfolders"),
         JobKey("trigger.s3", "`s3://BUCKET/PREFIX`").help("the objects below the prefix"),
         JobKey("trigger.dicom", "an http or https URL").help("the finished studies of this Orthanc server"),
         JobKey("trigger.dicomweb", "an http or https URL").since(11)
@@ -42,15 +42,15 @@ extension JobKey {
         JobKey("trigger.login", "a secret", default: "none")
             .help("a secret with the credentials for S3, or with `USER:PASSWORD` for a DICOM server"),
         JobKey("trigger.suffix", "a text, or a list of at most 64", default: "all names")
-            .help("only names that end like this count"),
+            .help("only files with this suffix trigger calls"),
         JobKey("trigger.existing", "`process` or `skip`", default: "`process`")
             .help("what happens to the files that are there when the trigger is created"),
         JobKey("trigger.interval", "duration, `100ms` to `1d`", default: "`10s`")
-            .help("the time between two listings when no event arrives"),
+            .help("the polling interval when no event arrives"),
         JobKey("trigger.settle", "duration, at most `1d`", default: "`5s`; `1min` for `dicomweb`")
             .help("how long a file or study must be unchanged, unless its writer is known to have finished"),
         JobKey("trigger.marker", "a file name", default: "none")
-            .help("a file in a folder counts only once a file of this name is beside it or in a folder above it"),
+            .help("a file triggers a call only once this marker file exists in its folder or a parent folder"),
     ]
 
     private static let catalogue: [JobKey] = [
@@ -59,7 +59,7 @@ extension JobKey {
         JobKey("description", "a text of at most 4096 bytes", default: "none").help("tells callers what it does")
             .setting(\.description, .text { $0.shortText($1, $2, limit: 4096) }),
         JobKey("input", "`required`, `optional` or `none`", default: "`required`")
-            .help("whether a direct call brings a file; with `none` the function is a job template")
+            .help("whether a direct call has an input file; with `none` the function is a job template")
             .setting(\.input, .choice),
         JobKey("parameters", "a list of at most 64", default: "none")
             .help("values that callers choose; the trigger's calls get the defaults")
@@ -67,12 +67,14 @@ extension JobKey {
         JobKey("parameters[].name", "letters, digits and `_`").help("the environment variable that holds the value"),
         JobKey("parameters[].type", "`text`, `integer`, `number`, `boolean` or `choice`", default: "`text`")
             .help("which values are allowed"),
-        JobKey("parameters[].description", "a text of at most 200 bytes", default: "none").help("labels the value"),
+        JobKey("parameters[].description", "a text of at most 200 bytes", default: "none").help(
+            "the label that callers see"
+        ),
         JobKey("parameters[].default", "a value", default: "none: a call must give one").help("the default value"),
         JobKey("parameters[].min", "a number", default: "none").help("the smallest value"),
         JobKey("parameters[].max", "a number", default: "none").help("the largest value"),
-        JobKey("parameters[].choices", "a list of at most 64 texts").help("the values of a choice"),
-        JobKey("samples", "files of the submitting machine, at most 64", default: "none")
+        JobKey("parameters[].choices", "a list of at most 64 texts").help("the allowed values of a `choice` parameter"),
+        JobKey("samples", "files on the submitting machine, at most 64", default: "none")
             .help("inputs that callers can try")
             .functionKey(
                 read: { $0.job.files.samples = $0.samples($1) },

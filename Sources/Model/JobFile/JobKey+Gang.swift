@@ -6,7 +6,7 @@ extension JobKey {
             .help("how many members the job has; all start together, each with the job's `resources`")
             .field(\.gang, read: { $0.gang($1) }, write: { $0?.document }),
         JobKey("nodes.count", "1 to 1024").help("the number of members"),
-        JobKey("nodes.ranks", "1 to 4096", default: "by the member's resources")
+        JobKey("nodes.ranks", "1 to 4096", default: "derived from the member's resources")
             .help("how many processes `mpirun` or `torchrun` starts on each member"),
         JobKey("nodes.severalSites", "`true` or `false`", default: "`false`")
             .help("allows members in different sites when no single site has the capacity"),
@@ -25,7 +25,7 @@ extension JobKey {
             .help("members use their nodes' own network; the job then cannot be checkpointed")
             .optionalField(\.container.usesHostNetwork, .trueOrNil),
         JobKey("devices", "a list of at most 64 CDI names", default: "none").since(10)
-            .help("devices of the node that administrators allow; the job then cannot be checkpointed")
+            .help("devices on the node that administrators allow; the job then cannot be checkpointed")
             .field(\.container.devices, read: { $0.devices($1) }, write: { $0.map(DocumentNode.texts) }),
         JobKey("nestedContainers", "`true` or `false`", default: "`false`").since(11)
             .help("lets the job run Apptainer, where administrators allow it; rules out checkpoints and `job exec`")

@@ -63,7 +63,7 @@ extension JobKey {
         )
         .help("whether one replica must be at another site; with `false`, all stay at the job's site")
         .field(\.checkpoint.otherSite, read: { $0.otherSite($1) }, write: { $0.map(DocumentNode.flag) }),
-        JobKey("checkpoint.spaceLimit", "storage, at least `1MiB`", default: "none").since(6)
+        JobKey("checkpoint.spaceLimit", "disk size, at least `1MiB`", default: "none").since(6)
             .help(
                 "the disk space for the job's checkpoints on each node; the oldest are deleted first, but the "
                     + "newest good one is always kept"
@@ -93,8 +93,8 @@ extension JobKey {
             "the maximum number of tasks that run at once"
         ),
         JobKey("array.reuse", "`true` or `false`", default: "`false`").since(10)
-            .help("runs tasks one after another in containers that stay; a task finds the files of earlier ones"),
-        JobKey("schedule", "a text as for `when`, or the keys below", default: "none").since(9)
+            .help("runs tasks one after another in reused containers; a task sees the files of earlier tasks"),
+        JobKey("schedule", "the value of `when`, or the keys below", default: "none").since(9)
             .help("runs the job repeatedly, as `NAME[1]`, `NAME[2]` and so on")
             .field(\.schedule, read: { $0.schedule($1) }, write: { $0?.document }),
         JobKey("schedule.when", "a cron line, or ISO 8601 `R[count]/[start]/period`")
@@ -102,7 +102,7 @@ extension JobKey {
         JobKey("schedule.zone", "a time zone: `Europe/Berlin`", default: "`UTC`")
             .help("the schedule's time zone; a time that daylight saving skips or repeats gets one run"),
         JobKey("schedule.missed", "`skip`, `once` or `all`", default: "`once`")
-            .help("how many missed runs are made up"),
+            .help("how many missed runs are started late"),
         JobKey("schedule.missedAfter", "duration, `1s` to `365d`", default: "`1m`")
             .help("how late a run may be before it counts as missed"),
         JobKey("schedule.overlap", "`skip`, `wait`, `allow` or `replace`", default: "`skip`")

@@ -24,7 +24,7 @@ extension JobSpecificationParser {
         "objective": "the batch system decides when it runs",
         "checkpoint": "it cannot be checkpointed",
         "service": "a service needs containers",
-        "reservation": "name one of the site in an #SBATCH line",
+        "reservation": "name a Slurm reservation in an #SBATCH line",
         "workingDirectory": "it starts in a folder of its own",
         "stdin": "redirect the input in the script",
         "stdout": "use #SBATCH --output", "stderr": "use #SBATCH --error",
@@ -81,7 +81,7 @@ extension JobSpecificationParser {
         guard let source else { return }
         let others = inputs.filter { $0.target != target }
         if others.count == JobFiles.fileLimit {
-            reader.report(node.place, key, "it counts among the \(JobFiles.fileLimit) `files`; remove one of those")
+            reader.report(node.place, key, "it exceeds the limit of \(JobFiles.fileLimit) `files`; remove one of them")
         }
         job.files.inputs = others + [InputFile(source, target: target)]
     }

@@ -12,7 +12,8 @@ extension JobKey {
             .custom(read: { $0.job.kind = $0.kind($1) }, write: { .text($0.kind.rawValue) }),
         JobKey("image", "a text, or one of the keys below")
             .help(
-                "the image to run: `python:3.12-slim` from a registry, `./folder` or `./image.tar` of a node or of the submitting machine"
+                "the image to run: `python:3.12-slim` from a registry, `./folder` or `./image.tar` on a node or "
+                    + "on the submitting machine"
             )
             .custom(read: { $0.image($1) }, write: { $0.imageDocument }),
         JobKey("image.ociLayout", "path of a folder")
@@ -25,7 +26,7 @@ extension JobKey {
                     + "administrators allow that"
             ),
         JobKey("image.rootfsArchive", "path of a tar or SIF file")
-            .help("a tar archive of a root file system, or an image of Apptainer; short form: `./image.sif`"),
+            .help("a tar archive of a root file system, or an Apptainer image; short form: `./image.sif`"),
         JobKey("image.registry", "a reference")
             .help(
                 "a registry image, as Docker or skopeo name it; short form: `python:3.12-slim` or "
@@ -51,7 +52,7 @@ extension JobKey {
         JobKey("workingDirectory", "absolute path in the container", default: "the image's")
             .help("the command's working directory")
             .optionalField(\.workingDirectory, .text { $0.containerPath($1, $2) }),
-        JobKey("user", "`uid`, `uid:gid`, or a name that the image knows", default: "the image's")
+        JobKey("user", "`uid`, `uid:gid`, or a user name in the image", default: "the image's")
             .help("the user that runs the command")
             .optionalField(\.user, .text { $0.user($1, $2) }),
         JobKey("mounts", "a list", default: "none").help("bind mounts of folders or files on the node")
@@ -72,8 +73,8 @@ extension JobKey {
             .optionalField(\.container.hostname, .text { $0.hostname($1, $2) }),
         JobKey("attended", "`true` or `false`", default: "`false`").since(9)
             .help(
-                "set by `godwit run -it IMAGE`: the program starts when the client attaches, and the job fails "
-                    + "if none does within a minute"
+                "makes the job interactive, as `godwit run -it IMAGE` does: the program starts when a client "
+                    + "attaches, and the job fails if none does within a minute"
             )
             .optionalField(\.container.isAttended, .trueOrNil),
         JobKey("capabilities.add", "a list such as `[IPC_LOCK]`", default: "none").since(9)
@@ -105,7 +106,7 @@ extension JobKey {
         JobKey("failOnOOM", "`true` or `false`", default: "`false`")
             .help(
                 "fails the job as out of memory if the kernel killed any of its processes, even if the program "
-                    + "goes on and succeeds"
+                    + "continues and succeeds"
             )
             .extra(
                 since: 11,

@@ -6,7 +6,7 @@ extension JobKey {
             .help(#"finds the job's progress in its output, as `epoch (\d+)/(\d+)` or `(\d+)%` does"#)
             .extra(since: 11, .text { $0.progressPattern($1, $2) }),
         JobKey("progress.file", "absolute path", default: "none")
-            .help("is read instead of the output; without a pattern it has `3/10`, `30%` or `0.3`")
+            .help("a file to read instead of the output; without a pattern it contains `3/10`, `30%` or `0.3`")
             .extra(since: 11, .text { $0.containerPath($1, $2) }),
         JobKey("progress.total", "a number above 0", default: "100 with a pattern, else 1")
             .help("the value at the end, for a program that reports a single number")

@@ -28,7 +28,7 @@ extension JobKey {
         .since(9)
         .help("the size of `/dev/shm`; its contents count towards the job's memory")
         .optionalField(\.container.sharedMemory, .memory),
-        JobKey("resources.disk", "storage, at least `1MiB`", default: "none").since(9)
+        JobKey("resources.disk", "disk size, at least `1MiB`", default: "none").since(9)
             .help(
                 "disk space reserved on the node; a limit too if the job is isolated"
             )
@@ -37,7 +37,7 @@ extension JobKey {
             .field(\.resources, read: { $0.resourcesWithGPUs($1) }, write: { $0.gpusDocument }),
         JobKey("resources.gpus.count", "1 to 64", default: "1").help("the number of GPUs"),
         JobKey("resources.gpus.model", "a text", default: "any").since(9)
-            .help("whole words of the device's name: `A100`"),
+            .help("matches whole words in the GPU's model name: `A100`"),
         JobKey("resources.gpus.memory", "memory", default: "any").since(9)
             .help("the minimum memory of each device; with `shared`, the job's share"),
         JobKey("resources.gpus.shared", "`true` or `false`", default: "`false`").since(10)
@@ -90,11 +90,11 @@ extension JobKey {
             .help("how long the job runs on its `resources.cpus`, which it then holds; in place of a CPU time"),
         JobKey("objective.deadline", "duration from the submission, or a point in time: `07:00`, `2027-12-19 18:00`")
             .help(
-                "when the job must be done (alone: its work is estimated), at most 10 years ahead; a time without a "
-                    + "zone is in the user's time zone"
+                "when the job must be done (its work is estimated unless declared), at most 10 years ahead; "
+                    + "a time without a zone is in the user's time zone"
             ),
         JobKey("objective.latency", "duration, `1ms` to `10m`").since(10)
-            .help("for a service: the response time to keep, first with more CPU and then with more instances"),
+            .help("for a service: the target response time, met first with more CPU and then with more instances"),
         JobKey("objective.percentile", "50 to 99.9", default: "95").since(10)
             .help("the percentage of requests that must be answered within `latency`"),
         JobKey("objective.cpu", "fraction, 0.05 to 1").since(10)

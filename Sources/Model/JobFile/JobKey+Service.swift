@@ -7,7 +7,7 @@ extension JobKey {
         JobKey("service", "1 to 63 of `a-z`, `0-9` and `-`", default: "none: the file is a job").since(10)
             .help(
                 "the service's name, instead of `name`; inside the cluster `NAME.godwit` reaches its ready instances. "
-                    + "Beside `function`, it names your service that each file is posted to"
+                    + "With `function`, it names your service that each file is posted to"
             )
             .custom(
                 read: { $0.service($1) },

@@ -17,8 +17,8 @@ extension JobKey {
             ),
         JobKey("stageOut[].from", "absolute path in the container")
             .help("may have wildcards and `{a,b}` if `prefix` is set; a missing one causes a warning"),
-        JobKey("stageOut[].to", "a path of the node, an http or https URL, or `s3://BUCKET/KEY`").private()
-            .help("the name that the file or folder gets; existing files are overwritten"),
+        JobKey("stageOut[].to", "a path on the node, an http or https URL, or `s3://BUCKET/KEY`").private()
+            .help("the destination of the file or folder; existing files are overwritten"),
         JobKey("stageOut[].prefix", "the beginning of `from`", default: "none")
             .help("makes `to` a folder, in which each match is stored under the rest of its path"),
         JobKey("stageOut[].login", "a secret", default: "none").help("as in `files`"),
@@ -29,7 +29,7 @@ extension JobKey {
 extension JobSpecificationParser {
     fileprivate mutating func outputStream(_ node: DocumentNode, _ path: String) -> String? {
         if job.container.isAttended == true {
-            reader.report(node.place, path, "an attended job writes to its user; remove `\(path)` or `attended`")
+            reader.report(node.place, path, "an interactive job writes to its client; remove `\(path)` or `attended`")
         }
         return containerPath(node, path)
     }

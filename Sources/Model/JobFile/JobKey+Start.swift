@@ -16,7 +16,7 @@ extension JobKey {
             .extra(since: 10, .text { $0.startBound($1, $2) }),
         JobKey("notAfter", "a point in time with its offset", default: "none")
             .help(
-                "the job fails without a start once its time limit would reach beyond this; without a time limit it "
+                "the job fails without starting if its time limit would end after this; without a time limit it "
                     + "runs until then. Unlike a deadline, it does not start the job sooner"
             )
             .extra(since: 10, .text { $0.startBound($1, $2) }),

@@ -10,7 +10,7 @@ extension JobKey {
             .custom(read: { $0.steps($1) }, write: { $0.steps.map { .list($0.map(\.document)) } }),
         JobKey("steps[].image", "a short form of `image`").help("from a registry or the node; it is not uploaded"),
         JobKey("steps[].command", "a list of texts", default: "the image's").help("program and arguments"),
-        JobKey("steps[].env", "as `env`", default: "none").private().help("overrides the job's `env`"),
+        JobKey("steps[].env", "same format as `env`", default: "none").private().help("overrides the job's `env`"),
         JobKey("steps[].workingDirectory", "absolute path in the container", default: "the image's")
             .help("the command's working directory"),
         JobKey("steps[].stdin", "absolute path in the container", default: "none").help("the standard input"),

@@ -37,7 +37,7 @@ extension JobSpecificationParser {
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: path),
             let nameNode = mapping["name"], let targetNode = mapping["to"]
         else {
-            reader.report(node.place, path, "write {name: VOLUME, to: /PATH}; a folder of the node belongs in `mounts`")
+            reader.report(node.place, path, "write {name: VOLUME, to: /PATH}; a folder on the node belongs in `mounts`")
             return nil
         }
         let isReadOnly = mapping["readOnly"].flatMap { reader.flag($0, path: "\(path).readOnly") } ?? false

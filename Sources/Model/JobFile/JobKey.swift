@@ -62,8 +62,8 @@ package struct JobKey: Sendable {
                 "A file with `function: NAME` is a function, for `godwit function apply`. Each call is a job with the "
                     + "file's other keys; `retries.limit` defaults to 2, and a deadline counts from the file's arrival."
             case .mirrored:
-                "Slurm runs a mirrored job, without a container. The paths in `files[].to` and `output.paths` start at "
-                    + "its working folder, and #SBATCH lines take the place of `resources`."
+                "Slurm runs a mirrored job, without a container. The paths in `files[].to` and `output.paths` are "
+                    + "relative to its working folder, and #SBATCH lines take the place of `resources`."
             case .scheduling: "`godwit account list` and `godwit queue list` show what administrators have set."
             case .network: "Without `network`, a container shares its node's network."
             case .objective:

@@ -78,9 +78,9 @@ extension JobSpecificationParser {
                 "must be set with #SBATCH lines"
             )
         }
-        if job.needsHostAccess, let obstacle = job.checkpointObstacle {
+        if job.needsHostAccess, let blocker = job.checkpointBlocker {
             if job.checkpoint.interval != nil || job.isPortable {
-                refuse(root, keys: ["checkpoint"], "is impossible: \(obstacle)")
+                refuse(root, keys: ["checkpoint"], "is impossible: \(blocker)")
             }
             if job.checkpoint.recovery == .restore { job.checkpoint.recovery = .restart }
         }

@@ -93,7 +93,7 @@ package struct WorkspaceFile: Sendable {
         // migration would never close.
         job.service?.update.drainTimeout = .seconds(3)
         if document["sleep"]?["after"] == nil { job.service?.sleep.after = .seconds(1800) }
-        if document["checkpoint"]?["recovery"] == nil, job.checkpointObstacle == nil {
+        if document["checkpoint"]?["recovery"] == nil, job.checkpointBlocker == nil {
             job.checkpoint.recovery = .restore
         }
         return job

@@ -63,7 +63,7 @@ extension JobSpecification {
     package var needsHostAccess: Bool { usesHostNetwork || nestsContainers || givenContainer?.devices != nil }
 
     /// The reason why the job's settings rule out checkpoints and migration, or nil if they do not.
-    package var checkpointObstacle: String? {
+    package var checkpointBlocker: String? {
         if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
         if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }
         if nestsContainers { return "it starts containers of its own (`nestedContainers`)" }

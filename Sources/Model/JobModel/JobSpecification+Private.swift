@@ -7,12 +7,12 @@ extension JobSpecification {
     /// These are inline file contents, the query strings of file URLs, the webhook's URL after its host, private extra
     /// keys, the environments of steps, and the input file names of a function call. The setter expects the same number
     /// and order of strings that the getter returns.
-    package var privateParts: [String] {
+    package var sensitiveFields: [String] {
         get {
             // A fast path, because this getter runs whenever a job record is stored.
             guard hasFiles || notify != nil || givenExtraKeys != nil || steps != nil else { return [] }
             let fileParts =
-                (files.inputs ?? []).compactMap(\.privatePart) + (files.stageOut ?? []).compactMap(\.privatePart)
+                (files.inputs ?? []).compactMap(\.sensitiveField) + (files.stageOut ?? []).compactMap(\.sensitiveField)
             let stepParts: [String] = (steps ?? []).flatMap(\.environment).map(\.value)
             let parts = fileParts + stepParts
             return parts
@@ -23,11 +23,11 @@ extension JobSpecification {
             var remainingParts = newValue[...]
             // A copy, since each change through `files` would copy all entries.
             var updatedFiles = files
-            for (index, input) in (files.inputs ?? []).enumerated() where input.privatePart != nil {
-                updatedFiles.inputs?[index].privatePart = remainingParts.popFirst()
+            for (index, input) in (files.inputs ?? []).enumerated() where input.sensitiveField != nil {
+                updatedFiles.inputs?[index].sensitiveField = remainingParts.popFirst()
             }
-            for (index, output) in (files.stageOut ?? []).enumerated() where output.privatePart != nil {
-                updatedFiles.stageOut?[index].privatePart = remainingParts.popFirst()
+            for (index, output) in (files.stageOut ?? []).enumerated() where output.sensitiveField != nil {
+                updatedFiles.stageOut?[index].sensitiveField = remainingParts.popFirst()
             }
             files = updatedFiles
             for (index, step) in (steps ?? []).enumerated() {
@@ -55,14 +55,16 @@ extension JobSpecification {
     /// Copies the private parts from another specification.
     ///
     /// Returns false and changes nothing if the two have different files or private keys.
-    package mutating func takePrivateParts(of other: JobSpecification) -> Bool {
+    package mutating func copySensitiveFields(of other: JobSpecification) -> Bool {
         func targets(_ job: JobSpecification) -> [String] {
-            (job.files.inputs ?? []).filter { $0.privatePart != nil }.map(\.target) + job.privateExtraPaths
+            (job.files.inputs ?? []).filter { $0.sensitiveField != nil }.map(\.target) + job.privateExtraPaths
         }
-        guard targets(self) == targets(other), privateParts.count == other.privateParts.count else { return false }
+        guard targets(self) == targets(other), sensitiveFields.count == other.sensitiveFields.count else {
+            return false
+        }
         let stepVariables = [self, other].map { job in job.steps?.map { $0.environment.map(\.name) } }
         guard stepVariables[0] == stepVariables[1] else { return false }
-        privateParts = other.privateParts
+        sensitiveFields = other.sensitiveFields
         return true
     }
 
@@ -89,7 +91,7 @@ extension InputFile {
     /// The file's inline text, or the query of its URL.
     ///
     /// The setter does nothing if the file has neither.
-    package var privatePart: String? {
+    package var sensitiveField: String? {
         get {
             switch source {
             case .text(let text): text

@@ -7,7 +7,7 @@ package struct ExtraKey: Sendable, Codable, Equatable {
     package var text: String
     /// The state version that introduced the key.
     package var version: Int
-    /// Whether the text is encrypted as one of the job's `privateParts`.
+    /// Whether the text is encrypted as one of the job's `sensitiveFields`.
     package var isPrivate: Bool
 
     package init(_ text: String, version: Int, isPrivate: Bool) {

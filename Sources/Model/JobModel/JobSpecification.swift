@@ -156,7 +156,7 @@ extension JobSpecification {
         }
     }
 
-    /// A folder or file of the node, seen inside the container.
+    /// A folder or file on the node, seen inside the container.
     package struct Mount: Sendable, Codable, Equatable {
         /// Absolute path on the node.
         package var source: String

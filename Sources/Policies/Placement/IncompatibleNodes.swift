@@ -7,7 +7,7 @@ import ClusterState
 package struct IncompatibleNodes: Sendable {
     let generation: CheckpointGeneration
     private let jobName: String
-    private var nodes: [(node: NodeID, obstacle: PlatformMismatch)] = []
+    private var nodes: [(node: NodeID, blocker: PlatformMismatch)] = []
     /// The first compatible node that is lost.
     private var lost: NodeID?
 
@@ -17,8 +17,8 @@ package struct IncompatibleNodes: Sendable {
         generation = resumption.generation
         jobName = record.specification.name
         for view in views where view.record.state != .left {
-            if case .platform(let obstacle) = UnschedulableReason.first(to: job, on: view) {
-                nodes.append((view.record.node, obstacle))
+            if case .platform(let blocker) = UnschedulableReason.first(to: job, on: view) {
+                nodes.append((view.record.node, blocker))
             } else if job.platformMismatch(on: view.record) == nil {
                 guard view.record.state == .lost else { return nil }
                 lost = lost ?? view.record.node
@@ -32,12 +32,12 @@ package struct IncompatibleNodes: Sendable {
             .noCompatibleNode,
             node: lost,
             numbers: ["generation": Double(generation.rawValue), "nodeCount": Double(nodes.count)],
-            lists: ["nodes": nodes.prefix(3).map(\.node.rawValue), "obstacles": nodes.prefix(3).map(\.obstacle.code)]
+            lists: ["nodes": nodes.prefix(3).map(\.node.rawValue), "obstacles": nodes.prefix(3).map(\.blocker.code)]
         )
     }
 
     var explanation: String {
-        let list = nodes.prefix(3).map { "\($0.node) \($0.obstacle.text)" }.joined(separator: "; ")
+        let list = nodes.prefix(3).map { "\($0.node) \($0.blocker.text)" }.joined(separator: "; ")
         let others = nodes.count > 3 ? "; \(nodes.count - 3) more are incompatible" : ""
         return "\(list)\(others). Add a compatible node, \(lost.map { "bring \($0) back, " } ?? "")"
             + "or restart the job with `godwit job restore \(jobName) --from-beginning`."

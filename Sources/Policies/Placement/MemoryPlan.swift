@@ -112,7 +112,7 @@ package struct MemoryPlan {
     }
 
     private func canCheckpoint(_ job: JobRecord, on node: NodeRecord) -> Bool {
-        job.canEvictWithCheckpoint(at: now) && MigrationPlan.obstacle(to: job) == nil
+        job.canEvictWithCheckpoint(at: now) && MigrationPlan.blocker(to: job) == nil
             && node.canCheckpoint(job.specification) && node.mayHoldCheckpoints(of: job)
     }
 

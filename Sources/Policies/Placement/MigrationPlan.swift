@@ -22,7 +22,7 @@ package struct MigrationPlan: Sendable {
     /// Why a job cannot migrate to any node, or nil if it can.
     ///
     /// The text is one line without a full stop, and names the remedy if there is one.
-    package static func obstacle(to job: JobRecord) -> String? {
+    package static func blocker(to job: JobRecord) -> String? {
         let name = job.specification.name
         guard !job.state.isFinal else { return "it has ended" }
         if job.specification.isMirrored { return "it is a mirrored job, which its batch system runs" }
@@ -39,7 +39,7 @@ package struct MigrationPlan: Sendable {
             return
                 "it has `checkpoint.recovery: fail`, which forbids restoring it; submit it with `restore`"
         }
-        if let obstacle = job.specification.checkpointObstacle { return obstacle }
+        if let blocker = job.specification.checkpointBlocker { return blocker }
         if job.specification.resources.hasUnsavableGPUs {
             return "it uses GPUs without `resources.gpus.checkpoint`; cancel it and submit it again, or let it end here"
         }
@@ -57,7 +57,7 @@ package struct MigrationPlan: Sendable {
         sites: SiteRanking? = nil,
         now: Timestamp
     ) -> Choice {
-        if let obstacle = Self.obstacle(to: job) { return Choice(reason: "It cannot be migrated: \(obstacle).") }
+        if let blocker = Self.blocker(to: job) { return Choice(reason: "It cannot be migrated: \(blocker).") }
         guard let source = job.node else { return Choice(reason: "It cannot be migrated: its node is unknown.") }
         let origin = nodes.first { $0.record.node == source }?.record
         let site = job.specification.memberCount > 1 && job.specification.gang?.spansSites == false ? origin?.site : nil
@@ -82,13 +82,13 @@ package struct MigrationPlan: Sendable {
             return Choice(reason: "It runs on node \(source) already; choose another node.")
         }
         if let view = views.first(where: { $0.record.node.rawValue == requested }) {
-            guard let obstacle = UnschedulableReason.first(to: candidate, on: view) else {
+            guard let blocker = UnschedulableReason.first(to: candidate, on: view) else {
                 return Choice(
                     to: view.record.node,
                     reason: "Node \(requested) was asked for." + Self.warning(for: candidate, on: view)
                 )
             }
-            return Choice(reason: "Node \(requested) cannot take it: it \(obstacle.text).")
+            return Choice(reason: "Node \(requested) cannot take it: it \(blocker.text).")
         }
         guard requested.isEmpty || nodes.contains(where: { $0.record.site.rawValue == requested }) else {
             let known = nodes.flatMap { [$0.record.node.rawValue, $0.record.site.rawValue] }

@@ -18,8 +18,8 @@ package struct PlacementChoice: Sendable, Equatable {
     /// A node that cannot take the job, and the reason.
     package struct Refusal: Sendable, Equatable, CustomStringConvertible {
         package var node: NodeID
-        package var obstacle: UnschedulableReason
-        package var description: String { "\(node) \(obstacle.text)" }
+        package var blocker: UnschedulableReason
+        package var description: String { "\(node) \(blocker.text)" }
     }
 
     /// The chosen node, or nil if none can take the job now.
@@ -30,8 +30,8 @@ package struct PlacementChoice: Sendable, Equatable {
     package var reason: String
     /// The nodes that cannot take the job, sorted by name.
     package var refusals: [Refusal]
-    /// Whether some node's obstacle can clear without intervention.
-    package var isTransient: Bool { refusals.contains(where: \.obstacle.isTransient) }
+    /// Whether some node's blocker can clear without intervention.
+    package var isTransient: Bool { refusals.contains(where: \.blocker.isTransient) }
 }
 
 extension Placement {
@@ -43,14 +43,14 @@ extension Placement {
         let selection = select(job, among: nodes, exactBudget: &budget)
         let refusals = nodes.compactMap { node in
             UnschedulableReason.first(to: job, on: node).map {
-                PlacementChoice.Refusal(node: node.record.node, obstacle: $0)
+                PlacementChoice.Refusal(node: node.record.node, blocker: $0)
             }
         }
         return PlacementChoice(
             node: selection.map { nodes[$0.index].record.node },
             meetsDeadline: job.deadline == nil ? nil : selection?.meetsDeadline,
             reason: selection.map { message(job, $0, among: nodes) }
-                ?? WaitReason.obstacles(NodeObstacles(to: job, among: nodes)).message,
+                ?? WaitReason.rejections(NodeRejections(to: job, among: nodes)).message,
             refusals: refusals.sorted { $0.node < $1.node }
         )
     }

@@ -59,7 +59,7 @@ package enum PlatformMismatch: Sendable, Equatable {
         }
     }
 
-    /// Whether two obstacles have the same `summary`.
+    /// Whether two blockers have the same `summary`.
     func hasSameSummary(_ other: PlatformMismatch) -> Bool {
         switch (self, other) {
         case (.architecture, .architecture), (.pages, .pages), (.processor, .processor), (.state, .state),

@@ -439,7 +439,7 @@ package struct RescuePlan: Sendable {
     }
 
     private func mayMigrate(_ record: JobRecord, _ now: Timestamp) -> Bool {
-        hasRunLongEnough(record, now) && MigrationPlan.obstacle(to: record) == nil && record.mayMigrate(at: now)
+        hasRunLongEnough(record, now) && MigrationPlan.blocker(to: record) == nil && record.mayMigrate(at: now)
     }
 
     private func mayPreempt(_ record: JobRecord, _ now: Timestamp) -> Bool {

@@ -53,7 +53,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     case memory(free: ByteCount, total: ByteCount, wanted: ByteCount)
     case disk(free: ByteCount, total: ByteCount, wanted: ByteCount)
     case devices(free: Int, total: Int, wanted: Int)
-    case gpu(GPUObstacle)
+    case gpu(GPUMismatch)
     /// The job needs its own IP address, and the node has no suitable bridge.
     case bridge
     /// The job's current or requested address is outside the subnet of the node's bridge.
@@ -61,13 +61,13 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// All addresses in the node's range are in use.
     case addresses(IPv4Range)
 
-    /// Whether the obstacle can clear by itself, when another job ends or the node returns.
+    /// Whether the blocker can clear by itself, when another job ends or the node returns.
     package var isTransient: Bool {
         switch self {
         case .absent, .suspect, .fullDisk, .mount, .addresses, .reserved, .exclusive: true
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
-        case .gpu(let obstacle): obstacle.isTransient
+        case .gpu(let blocker): blocker.isTransient
         case .cordoned, .draining, .owned, .residency, .site, .role, .name, .excluded, .label, .takesNoJobs,
             .checkpoint,
             .platform, .vcpus,
@@ -104,12 +104,12 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .batchSystem: "batchSystem"
         case .fullDisk: "diskFull"
         case .checkpoint: "checkpoint"
-        case .platform(let obstacle): obstacle.code
+        case .platform(let blocker): blocker.code
         case .vcpus, .pinned, .tooSmall: "vcpus"
         case .memory: "memory"
         case .disk: "disk"
         case .devices: "gpus"
-        case .gpu(let obstacle): obstacle.code
+        case .gpu(let blocker): blocker.code
         case .allocationEnds: "allocation"
         case .bridge: "bridge"
         case .subnet: "subnet"
@@ -148,7 +148,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .fullDisk: "has a full or missing disk"
         case .checkpoint(let holders):
             "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
-        case .platform(let obstacle): obstacle.text
+        case .platform(let blocker): blocker.text
         case .allocationEnds:
             "is a pilot that may end before the job; set `checkpoint.portable: true`, or a `timeLimit` that fits"
         case .vcpus: "has no vCPUs for jobs"
@@ -157,7 +157,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .memory(let free, _, let wanted): "has \(free) of memory free, \(wanted) asked"
         case .disk(let free, _, let wanted): "has \(free) of its disk free, \(wanted) asked"
         case .devices(let free, _, let wanted): "has \(free) GPUs free, \(wanted) asked"
-        case .gpu(let obstacle): "lacks \(obstacle.missing)"
+        case .gpu(let blocker): "lacks \(blocker.missing)"
         case .bridge: "has no bridge for containers with an address of their own (network.bridge)"
         case .subnet(let subnet, let wanted): "has its bridge in \(subnet), which does not include \(wanted)"
         case .addresses(let range): "has no free address in its range \(range)"
@@ -191,21 +191,21 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .mount(let name): "unable to reach \(name)"
         case .fullDisk: "with a full or missing disk"
         case .checkpoint: "without its checkpoint"
-        case .platform(let obstacle): obstacle.summary
+        case .platform(let blocker): blocker.summary
         case .allocationEnds: "in an allocation that may end before the job"
         case .vcpus: "without vCPUs for jobs"
         case .pinned(_, let wanted), .tooSmall(_, let wanted): "without \(wanted) vCPUs"
         case .memory(_, _, let wanted): "without \(wanted) of free memory"
         case .disk(_, _, let wanted): "without \(wanted) free on their disk"
         case .devices(_, _, let wanted): "without \(wanted) free GPUs"
-        case .gpu(let obstacle): "without \(obstacle.missing)"
+        case .gpu(let blocker): "without \(blocker.missing)"
         case .bridge: "without a bridge for containers (network.bridge)"
         case .subnet(_, let wanted): "with a bridge whose network does not include \(wanted)"
         case .addresses: "without a free address"
         }
     }
 
-    /// Whether two obstacles to one job have the same summary.
+    /// Whether two blockers for one job have the same summary.
     func hasSameSummary(_ other: UnschedulableReason) -> Bool {
         switch (self, other) {
         case (.absent, .absent), (.memory, .memory), (.disk, .disk), (.devices, .devices), (.pinned, .pinned),
@@ -279,7 +279,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         ) ?? size(of: specification, among: record.vcpus)
     }
 
-    /// An obstacle if a node with `vcpus` is smaller than the job requires.
+    /// A blocker if a node with `vcpus` is smaller than the job requires.
     package static func size(of specification: JobSpecification, among vcpus: VCPUCount) -> UnschedulableReason? {
         specification.requiredCPUs.flatMap { $0 > vcpus ? .tooSmall(total: vcpus, wanted: $0) : nil }
     }
@@ -300,7 +300,7 @@ package enum UnschedulableReason: Sendable, Equatable {
 
     /// Runs the node filters, and returns the first failure or nil.
     ///
-    /// Settings and constraints are checked before free resources, so a permanent obstacle is usually reported first.
+    /// Settings and constraints are checked before free resources, so a permanent blocker is usually reported first.
     static func first(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         let record = node.record
         guard record.state == .active || record.state == .lost else { return .absent(record.state) }
@@ -308,7 +308,7 @@ package enum UnschedulableReason: Sendable, Equatable {
             let named = job.specification.constraints.nodes
             return named.isEmpty || named.contains(record.node) ? .owned : .name
         }
-        if let obstacle = constraint(of: job.specification, on: record) { return obstacle }
+        if let blocker = constraint(of: job.specification, on: record) { return blocker }
         // This applies even to a job that names the node.
         if isDiskFull(record) { return .fullDisk }
         if let mount = job.specification.mounts(among: MountKey.unavailable(by: record.labels), of: job.submitter).first
@@ -322,15 +322,15 @@ package enum UnschedulableReason: Sendable, Equatable {
         if job.checkpoint != nil || job.platform != nil, !record.hasCheckpointFeature(for: job.specification) {
             return .lacks(job.specification.checkpointFeature)
         }
-        if let obstacle = job.platformMismatch(on: record) { return .platform(obstacle) }
+        if let blocker = job.platformMismatch(on: record) { return .platform(blocker) }
         if let request = job.gpuRequest, request.count <= record.deviceCount,
-            let obstacle = GPUObstacle(to: request, among: record.gpuDevices)
+            let blocker = GPUMismatch(to: request, among: record.gpuDevices)
         {
-            return .gpu(obstacle)
+            return .gpu(blocker)
         }
-        if let obstacle = network(to: job, on: node) { return obstacle }
+        if let blocker = network(to: job, on: node) { return blocker }
         if record.isDraining { return .draining }
-        if node.capacity.isPilot, let obstacle = PilotAllocation.obstacle(to: job, on: record) { return obstacle }
+        if node.capacity.isPilot, let blocker = PilotAllocation.blocker(to: job, on: record) { return blocker }
         if record.isCordoned { return .cordoned }
         if record.vcpus <= .zero { return .vcpus }
         if let pinned = job.pinned, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
@@ -352,7 +352,7 @@ package enum UnschedulableReason: Sendable, Equatable {
             return .reserved
         }
         if node.capacity.isExclusive || job.specification.isExclusive && node.jobCount > 0 { return .exclusive }
-        // Liveness is checked last, because the other obstacles would remain when the node returns.
+        // Liveness is checked last, because the other blockers would remain when the node returns.
         if record.state == .lost { return .absent(.lost) }
         return node.isSuspect ? .suspect : nil
     }

@@ -34,7 +34,7 @@ package indirect enum WaitReason: Sendable {
     ///
     /// `problem` names the disk and the remedy.
     case fullDisk(NodeID, problem: String)
-    case obstacles(NodeObstacles)
+    case rejections(NodeRejections)
     case incompatibleNodes(IncompatibleNodes)
 
     /// The reason as a sentence, including the relevant amounts.
@@ -44,8 +44,8 @@ package indirect enum WaitReason: Sendable {
     package var refusal: String {
         switch self {
         case .vcpus, .guaranteedVCPUs: "No node has enough vCPUs for it\(explanation)"
-        case .obstacles(let nodes) where nodes.shortage != nil: "No node has enough \(subject) for it\(explanation)"
-        case .obstacles, .jobLimit: "No node can run it\(explanation)"
+        case .rejections(let nodes) where nodes.shortage != nil: "No node has enough \(subject) for it\(explanation)"
+        case .rejections, .jobLimit: "No node can run it\(explanation)"
         case .members(let shortage) where !shortage.isPossible: "There are too few nodes for it\(explanation)"
         case .machine: "No node can run it now\(explanation)"
         case .scalingBlocked(let shortage, let status): shortage.refusal + status.sentences
@@ -64,7 +64,7 @@ package indirect enum WaitReason: Sendable {
     var lacksCapacity: Bool {
         switch self {
         case .vcpus, .guaranteedVCPUs, .jobLimit, .members, .emptyNode, .exclusiveJob: true
-        case .obstacles(let nodes): nodes.shortage != nil
+        case .rejections(let nodes): nodes.shortage != nil
         case .services(let shortage, _): shortage.lacksCapacity
         default: false
         }
@@ -86,7 +86,7 @@ package indirect enum WaitReason: Sendable {
         case .machineForDeadline: "a machine to meet its deadline"
         case .scalingBlocked(let shortage, _), .services(let shortage, _): shortage.subject
         case .fullDisk: "disk space"
-        case .obstacles(let nodes): nodes.shortage?.resource.rawValue ?? "a node"
+        case .rejections(let nodes): nodes.shortage?.resource.rawValue ?? "a node"
         // `LegacyMessages` matches this wording.
         case .incompatibleNodes(let nodes): "a node that can go on from checkpoint \(nodes.generation)"
         }
@@ -120,7 +120,7 @@ package indirect enum WaitReason: Sendable {
         case .scalingBlocked(let shortage, let status): shortage.explanation + status.sentences
         case .services(let shortage, let services): "\(shortage.explanation) \(services.explanation)"
         case .fullDisk(_, let problem): ". \(problem)"
-        case .obstacles(let nodes): ": \(nodes.explanation)"
+        case .rejections(let nodes): ": \(nodes.explanation)"
         case .incompatibleNodes(let nodes): ": \(nodes.explanation)"
         }
     }
@@ -167,7 +167,7 @@ package indirect enum WaitReason: Sendable {
             if !services.names.isEmpty { reason.names["services"] = services.names.joined(separator: ",") }
             return reason
         case .fullDisk(let node, _): return Reason(.diskFull, node: node)
-        case .obstacles(let nodes): return nodes.reason
+        case .rejections(let nodes): return nodes.reason
         case .incompatibleNodes(let nodes): return nodes.reason
         }
     }

@@ -132,7 +132,7 @@ extension SchedulingQueue {
         return nil
     }
 
-    /// Skips the offered job and the rest of its subqueue, because of an obstacle that the queue does not track.
+    /// Skips the offered job and the rest of its subqueue, because of a blocker that the queue does not track.
     package mutating func decline(in pass: inout SchedulingPass) {
         guard pass.offered.take() == nil else { return }
         bookLicences(forDeadlineOf: admittedEntries[pass.admittedCount], now: pass.now)

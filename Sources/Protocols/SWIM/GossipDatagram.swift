@@ -55,7 +55,9 @@ package enum GossipMessage: Sendable, Hashable {
     case buckets([UInt32])
     /// A member of another pool, as that pool sees it.
     case poolEntry(PoolEntry)
-    /// The fingerprints of 1 to `GossipLimits.digestCount` other pools; `isWhole` if they cover all the sender knows.
+    /// The fingerprints of 1 to `GossipLimits.digestCount` other pools.
+    ///
+    /// `isWhole` is true if the list includes every pool that the sender knows, and false if it is only a subset.
     case poolDigest([PoolFingerprint], isWhole: Bool)
     /// The 256 bucket fingerprints of another pool's member table, each truncated to 32 bits.
     case poolBuckets(tag: UInt32, [UInt32])

@@ -149,7 +149,7 @@ extension ArchivedJob {
         submitted = job.submitted
         ended = job.ended ?? job.submitted
         jobNumber = job.indexedNumber
-        array = job.indexingParent
+        array = job.lookupParentID
         submission = job.idempotencyKey.map { Self.submission(by: job.submitter, key: $0) }
         self.summary = Data(summary(job))
         record = Data(bytes)

@@ -7,13 +7,13 @@ package import Raft
 extension Replica {
     /// Waits until every acknowledged write is applied here (ReadIndex); false if this member is not the leader.
     ///
-    /// With `isUnhurried`, a quiescent group waits for its next heartbeat instead of sending extra messages.
-    package func isUpToDate(isUnhurried: Bool = false) async -> Bool {
+    /// With `waitsForHeartbeat`, an idle Raft group confirms the read with its next heartbeat, to save messages.
+    package func isUpToDate(waitsForHeartbeat: Bool = false) async -> Bool {
         guard node.isLeader else { return false }
         if isAlone { return true }
         nextRead += 1
         let context = nextRead
-        let mode: ReadMode = isUnhurried ? .nextHeartbeat : .lease
+        let mode: ReadMode = waitsForHeartbeat ? .nextHeartbeat : .lease
         do throws(ReadError) { try node.requestRead(context, mode: mode, now: clock()) } catch { return false }
         return await withCheckedContinuation { continuation in
             reads[context] = continuation
@@ -21,7 +21,7 @@ extension Replica {
         }
     }
 
-    /// Waits until this member knows a leader and has applied all committed entries, and those `through` an index.
+    /// Waits until this member knows a leader and has applied all committed entries, at least up to `index`.
     ///
     /// It also waits for every entry that was in the log when the agent started, because an older state would not list
     /// the containers that run here. The commit index alone is not enough: a new leader reports it only after

@@ -208,7 +208,7 @@ package actor Replica {
             if wantsSnapshot
                 || snapshotSchedule.isDue(
                     at: applied,
-                    packedJobs: state.isLarge ? state.jobCount : 0,
+                    compressedJobCount: state.isLarge ? state.jobCount : 0,
                     member: member.rawValue
                 )
             {

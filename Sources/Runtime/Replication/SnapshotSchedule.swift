@@ -17,9 +17,9 @@ struct SnapshotSchedule {
     /// No snapshot is due before this entry.
     private var retryIndex: LogIndex = 0
 
-    /// The log growth beyond which fewer entries trigger a snapshot.
+    /// The log growth in bytes at which the minimum number of entries drops below `interval`.
     ///
-    /// This is roughly what the default `interval` of entries takes when each entry holds one command.
+    /// With the default `interval` and one command per entry, the log grows by about this much between snapshots.
     private static let largeLogBytes = 512 << 10
     private static let maximumLogBytes = 8 << 20
 
@@ -31,16 +31,17 @@ struct SnapshotSchedule {
 
     /// Whether a snapshot is due.
     ///
-    /// `packedJobs` is the number of jobs if the snapshot is compressed, in which case its size understates its cost.
+    /// A compressed snapshot costs more to write than its size suggests, so its cost is estimated from
+    /// `compressedJobCount`, the number of jobs in it. Pass 0 for an uncompressed snapshot.
     ///
     /// Members are staggered, because a quorum that writes snapshots at the same time cannot answer the leader.
-    func isDue(at applied: LogIndex, packedJobs: Int = 0, member: UInt64 = 0) -> Bool {
+    func isDue(at applied: LogIndex, compressedJobCount: Int = 0, member: UInt64 = 0) -> Bool {
         // Each job counts as 256 to 506 bytes of log, depending on the member ID.
-        let packedThreshold = packedJobs * (256 + Int(member % 251))
+        let jobCountThreshold = compressedJobCount * (256 + Int(member % 251))
         // Entries with many commands or tasks take long to replay, so fewer of them suffice.
         let entries = byteCount.since >= Self.largeLogBytes ? max(interval / 32, min(interval, 32)) : interval
         return applied >= max(index + entries, retryIndex)
-            && byteCount.since >= max(min(byteCount.last, Self.maximumLogBytes), packedThreshold)
+            && byteCount.since >= max(min(byteCount.last, Self.maximumLogBytes), jobCountThreshold)
     }
 
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }

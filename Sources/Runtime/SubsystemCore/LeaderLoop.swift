@@ -118,7 +118,7 @@ package actor LeaderLoop: Service {
         guard !isPassRunning else { return }
         isPassRunning = true
         defer { isPassRunning = false }
-        guard let term = await leadership.follow(), await replica.isUpToDate(isUnhurried: true) else { return }
+        guard let term = await leadership.follow(), await replica.isUpToDate(waitsForHeartbeat: true) else { return }
         if term != self.term { (self.term, slots) = (term, controllers.map { Slot(controller: $0) }) }
         var view = await leadership.view(in: term)
         for index in slots.indices where slots[index].isDue && !slots[index].isCoolingDown {

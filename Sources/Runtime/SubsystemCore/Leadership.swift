@@ -65,7 +65,7 @@ package actor Leadership {
             liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: requestTime)
             return end
         }
-        guard await replica.isUpToDate(isUnhurried: true), let term = await replica.leadingTerm,
+        guard await replica.isUpToDate(waitsForHeartbeat: true), let term = await replica.leadingTerm,
             await !replica.state.awaitsOldLeases
         else { return nil }
         beginLeadership(term)

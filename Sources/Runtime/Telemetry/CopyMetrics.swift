@@ -5,7 +5,8 @@ import Metrics
 package struct CopyMetrics: Sendable {
     package let sent: Counter
     package let received: Counter
-    package let spared: Counter
+    /// The bytes that needed no transfer, because earlier generations on this node contain them.
+    package let reused: Counter
     package let copied: Counter
     package let declined: Counter
     package let inFlight: Meter
@@ -21,7 +22,7 @@ package struct CopyMetrics: Sendable {
             "godwit_checkpoint_copy_received_bytes_total",
             "Bytes of checkpoints that came from other nodes."
         )
-        spared = counter(
+        reused = counter(
             "godwit_checkpoint_copy_spared_bytes_total",
             "Bytes of checkpoints that were not transferred, because earlier generations here hold the same data."
         )

@@ -22,7 +22,7 @@ extension ClusterState {
         if let instances = service(job.id)?.instances {
             return instances.first(where: \.isServing) ?? instances.first { $0.state == .running } ?? job
         }
-        return job.role.isGang && job.state.mayHaveContainer ? self.job(job.mainPartID) ?? job : job
+        return job.role.isGang && job.state.mayHaveContainer ? self.job(job.primaryJobID) ?? job : job
     }
 
     /// The leader's commands for the gangs whose start timeout has passed.

@@ -153,7 +153,7 @@ extension ClusterState {
     package func absentHolders(for job: JobRecord) -> [NodeID] { jobTable.absentHolders(for: job, in: context) }
 
     /// Why a job with its own IP address cannot start in a node's network; nil if it can, or has no address.
-    package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
-        jobTable.addressObstacle(to: record, on: network)
+    package func addressBlocker(to record: JobRecord, on network: NodeNetwork?) -> String? {
+        jobTable.addressBlocker(to: record, on: network)
     }
 }

@@ -33,7 +33,7 @@ extension ClusterState {
     }
 
     /// Why no machine of a class can be started now, with the remedy; nil when one can.
-    package func obstacle(to settings: ClassSettings) -> String? {
+    package func blocker(to settings: ClassSettings) -> String? {
         let why: String
         if agents(for: settings).isEmpty {
             let via = settings.via.map(\.rawValue).joined(separator: ", ")

@@ -17,7 +17,7 @@ package enum SealingCommand: SubsystemCommand {
     }
 
     package var requiredVersion: Int {
-        if case .sealEnvironment(_, let environment) = self, environment.hasParts {
+        if case .sealEnvironment(_, let environment) = self, environment.hasSensitiveFields {
             StateFeature.encryptedJobParts.version
         } else {
             StateFeature.encryptedSecrets.version
@@ -62,7 +62,7 @@ extension ClusterState {
     package var sealsSecrets: Bool { keys.areSealed }
 
     /// Whether the private parts of new jobs are encrypted too.
-    package var sealsParts: Bool { sealsSecrets && mayUse(.encryptedJobParts) }
+    package var encryptsSensitiveFields: Bool { sealsSecrets && mayUse(.encryptedJobParts) }
 
     /// The checkpoint key with a number; nil when there is none any more.
     package func checkpointKey(_ number: UInt64) -> CheckpointKey? { keys.all.first { $0.number == number } }

@@ -66,5 +66,5 @@ extension ClusterState {
     }
 
     /// Whether all nodes support keeping a job queued while an external problem blocks its restore.
-    package var keepsWaitingRestores: Bool { context.keepsWaitingRestores }
+    package var retriesBlockedRestores: Bool { context.retriesBlockedRestores }
 }

@@ -1,7 +1,7 @@
 package import JobModel
 import StateCore
 
-// Starts and restores that fail for a cause outside the program.
+// Starts and restores that fail for an external reason.
 extension JobChange {
     /// The delay after a declined start.
     ///
@@ -39,11 +39,11 @@ extension JobChange {
     ///
     /// The job is suspended and keeps its checkpoints. A run of a schedule fails instead, because a suspended run would
     /// block the later runs.
-    mutating func abandonRestore(after obstacle: RestoreObstacle) -> Bool {
+    mutating func abandonRestore(after retryState: RestoreRetry) -> Bool {
         guard has(.restoreAttemptLimit), record.resumption != nil, !record.role.isReplacedByParent,
-            obstacle.tries.isMultiple(of: Self.restoreAttemptLimit)
+            retryState.tries.isMultiple(of: Self.restoreAttemptLimit)
         else { return false }
-        let why = "Its restore has failed \(obstacle.tries) times: \(Self.clause(obstacle.reason))."
+        let why = "Its restore has failed \(retryState.tries) times: \(Self.clause(retryState.reason))."
         record.resumption = nil
         record.incarnationStarted = nil
         if (record.flow?.variables ?? []).contains(where: { $0.name == "GODWIT_TURN" }) {
@@ -59,8 +59,8 @@ extension JobChange {
     /// The cause may be temporary, such as a mount that is absent after a reboot.
     mutating func waitToStartAgain(_ reason: String) {
         // Only the backoff delays count towards the timeout, not the time in which the job was held or had no node.
-        let tries = record.restoreObstacle?.tries ?? 0
-        let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreObstacle(reason: "", tries: $1 + 1).pause }
+        let tries = record.restoreRetry?.tries ?? 0
+        let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreRetry(reason: "", tries: $1 + 1).backoff }
         let limit = record.startTimeout
         if has(.startTimeouts), waited >= limit {
             return finish(.startsGivenUp(tries + 1, in: waited, after: reason))
@@ -70,7 +70,7 @@ extension JobChange {
 }
 
 extension Reason.Code {
-    /// A file system of a node does not answer, or a volume storage is not mounted there.
+    /// A file system on a node does not answer, or a volume storage is not mounted there.
     package static let mountUnavailable = Self(rawValue: "mountUnavailable")
 }
 

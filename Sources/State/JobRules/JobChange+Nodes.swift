@@ -98,10 +98,10 @@ extension JobChange {
         if record.state == .queued, let resumption = record.resumption {
             let why = cause + " Checkpoint \(entry.generation) is there."
             // The checkpoint is only unreachable, so it is not added to the failed restores.
-            if keepsWaitingRestores, resumption.origin == .recovery, let other = newestRestorable(before: nil) {
+            if retriesBlockedRestores, resumption.origin == .recovery, let other = newestRestorable(before: nil) {
                 return requeueToRestore(from: other, because: why)
             }
-            if keepsWaitingRestores, newestRestorable(before: nil) == nil, mayReturn(entry) {
+            if retriesBlockedRestores, newestRestorable(before: nil) == nil, mayReturn(entry) {
                 return waitForNode(
                     with: resumption.origin == .recovery ? checkpointOnLostNode ?? entry : entry,
                     because: cause
@@ -118,7 +118,7 @@ extension JobChange {
 
     /// Lets a job that waits for a checkpoint on a lost node use a checkpoint on the node that has returned.
     mutating func nodeReturned(_ node: NodeID) {
-        guard keepsWaitingRestores, record.resumption?.origin == .recovery, let entry = newestRestorable(before: nil)
+        guard retriesBlockedRestores, record.resumption?.origin == .recovery, let entry = newestRestorable(before: nil)
         else {
             return
         }
@@ -243,11 +243,11 @@ extension JobChange {
     }
 
     mutating func requeueAfterEviction(by user: UserID, cause: String?) {
-        record.quickLosses = 0
+        record.crashLoopCount = 0
         let place = record.node.map { " on node \($0)" } ?? ""
         let why = cause ?? "\(user) stopped it\(place)."
         // The restore that a user requested has not happened yet, so the request still applies.
-        if keepsWaitingRestores, let resumption = record.resumption, resumption.origin != .recovery,
+        if retriesBlockedRestores, let resumption = record.resumption, resumption.origin != .recovery,
             record.checkpoint(resumption.generation)?.state == .complete
         {
             return requeue("\(why) It waits to resume from checkpoint \(resumption.generation) elsewhere.")

@@ -10,8 +10,8 @@ extension JobChange {
         try record.requireNotGangMember("checkpointed")
         try record.requireNotMirrored("checkpointed")
         try requireLive(else: "nothing is left to checkpoint.")
-        if let obstacle = record.specification.checkpointObstacle {
-            throw refuse("it cannot be checkpointed: \(obstacle)", "Let the program write its own checkpoints.")
+        if let blocker = record.specification.checkpointBlocker {
+            throw refuse("it cannot be checkpointed: \(blocker)", "Let the program write its own checkpoints.")
         }
         if stops { try record.requireNotService("stopped with a checkpoint") }
         guard record.state == .running || record.state == .checkpointing else {
@@ -55,10 +55,10 @@ extension JobChange {
         switch record.state {
         case .suspended, .queued:
             // An explicit request also retries the generations that have failed before.
-            if keepsWaitingRestores { record.failedRestores = [] }
+            if retriesBlockedRestores { record.failedRestores = [] }
             // If the job is in automatic recovery, it keeps that origin, so recovery continues if this attempt fails.
             let isRecovering =
-                keepsWaitingRestores && record.state == .queued && record.resumption?.origin == .recovery
+                retriesBlockedRestores && record.state == .queued && record.resumption?.origin == .recovery
             resume(from: generation, origin: generation != nil ? .named : isRecovering ? .recovery : .newest)
         case .running:
             guard record.request == nil else {
@@ -69,7 +69,7 @@ extension JobChange {
             let what = generation == .beginning ? "restart" : "resume from \(checkpointText)"
             enter(.stopping, "Is being stopped, to \(what) as \(user) asked.")
         case .restoring
-        where keepsWaitingRestores && (generation == nil || generation == record.resumption?.generation):
+        where retriesBlockedRestores && (generation == nil || generation == record.resumption?.generation):
             // The requested restore is already in progress.
             break
         case .starting, .restoring, .checkpointing, .migrating, .stopping, .completed, .failed, .cancelled:
@@ -116,7 +116,7 @@ extension JobChange {
 
     /// Requeues the job to restore a generation, or the newest complete one; suspends the job if none is available.
     mutating func resume(from generation: CheckpointGeneration?, origin: Resumption.Origin) {
-        record.restoreObstacle = nil
+        record.restoreRetry = nil
         guard generation != .beginning else { return restartFromBeginning(JobEvent.restartsOnRequest) }
         let entry = generation.flatMap { record.checkpoint($0) } ?? newestRestorable(before: nil)
         guard let entry, entry.state == .complete, nodes.holds(entry) else {

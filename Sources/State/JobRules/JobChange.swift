@@ -16,7 +16,7 @@ struct JobChange {
     let machines: MachineTable
     let shares: ShareTable
     /// Whether a job waits and retries when an external problem blocks its restore; false in old state formats.
-    let keepsWaitingRestores: Bool
+    let retriesBlockedRestores: Bool
     let countsUsage: Bool
     /// The state format that every node supports.
     ///
@@ -38,7 +38,7 @@ struct JobChange {
         stateVersion = cluster.stateVersion
         isPrivate = cluster.isPrivate
         recovered = cluster.recovered
-        keepsWaitingRestores = cluster.keepsWaitingRestores
+        retriesBlockedRestores = cluster.retriesBlockedRestores
     }
 
     /// Whether every node applies the rules of a feature.
@@ -199,7 +199,7 @@ extension JobChange {
         record.incarnationStarted = time
         record.firstStarted = record.firstStarted ?? time
         record.failedRestores = []
-        record.restoreObstacle = nil
+        record.restoreRetry = nil
         record.failedCheckpoints = nil
         enter(.running, record.mirror?.sentence ?? record.runningMessage)
         let isFirst = record.firstStarted == time
@@ -267,7 +267,7 @@ extension JobChange {
         if case .checkpoint = record.request { record.request = nil }
         // Drop a stale eviction request, which state formats before 7 left behind when a drain interrupted a restore.
         // If the request were current, the job would be in the state `stopping`.
-        if keepsWaitingRestores, record.state != .stopping, case .move = record.request { record.request = nil }
+        if retriesBlockedRestores, record.state != .stopping, case .move = record.request { record.request = nil }
         // Also drop an eviction request that was made after the container had exited. That can happen because an exit
         // is reported late if output is stored first, or if a batch of short tasks is reported together.
         let isReportedLate = record.specification.files.hasOutput || record.heldBlock != nil
@@ -315,7 +315,7 @@ extension JobChange {
 
     private mutating func succeeded(ran: Duration, consumed: Duration, vcpus: VCPUCount?) {
         let total = record.totalIterations
-        record.quickLosses = 0
+        record.crashLoopCount = 0
         guard record.specification.kind == .iterative else {
             // The duration counts from the first start, since a restored job began before its last container did.
             let totalDuration = record.firstStarted.map { time - $0 } ?? ran
@@ -356,7 +356,7 @@ extension JobChange {
         if let cause { diagnosis.sentence = cause }
         // A failed start is normally repeated for minutes without using a retry. A function call uses a retry instead,
         // so that it does not delay the calls for other input files. So does a step, since all earlier steps run again.
-        if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, !record.role.returnsResult,
+        if case .notStarted = exit, retriesBlockedRestores, record.firstStarted != nil, !record.role.returnsResult,
             !record.specification.execution.isExternallyManaged, record.stepIndex == 0
         {
             return waitToStartAgain(diagnosis.sentence)
@@ -385,27 +385,27 @@ extension JobChange {
             return retry(exit, ran: ran, because: "\(diagnosis) \(why)")
         }
         let began = ran.map { time - $0 }
-        record.quickLosses =
-            (ran ?? .zero) < JobRecord.quickLossWindow && exit != .shutdown ? record.quickLosses + 1 : 0
+        record.crashLoopCount =
+            (ran ?? .zero) < JobRecord.crashLoopWindow && exit != .shutdown ? record.crashLoopCount + 1 : 0
         let rule = record.specification.checkpoint.recovery
         let entry = rule == .restore ? newestRestorable(before: nil) : nil
-        let checkpointOnLostNode = rule == .restore && keepsWaitingRestores ? self.checkpointOnLostNode : nil
+        let checkpointOnLostNode = rule == .restore && retriesBlockedRestores ? self.checkpointOnLostNode : nil
         // Cap the count of losses, so that the job backs off but never fails, in two cases: its node fenced it, which
         // is not the job's fault, or it has a checkpoint, which failing the job would delete.
-        if exit == .fenced || keepsWaitingRestores && (entry ?? checkpointOnLostNode) != nil {
-            record.quickLosses = min(record.quickLosses, JobRecord.quickLossLimit)
+        if exit == .fenced || retriesBlockedRestores && (entry ?? checkpointOnLostNode) != nil {
+            record.crashLoopCount = min(record.crashLoopCount, JobRecord.crashLoopLimit)
         }
         guard rule != .fail else {
             return finish(.notRecovered(after: diagnosis))
         }
-        guard record.quickLosses <= JobRecord.quickLossLimit else {
-            return finish(.lostTooOften(record.quickLosses, after: diagnosis))
+        guard record.crashLoopCount <= JobRecord.crashLoopLimit else {
+            return finish(.lostTooOften(record.crashLoopCount, after: diagnosis))
         }
         // The first loss restarts the job at once. Repeated losses back off exponentially.
         let delay =
-            record.quickLosses < 2
+            record.crashLoopCount < 2
             ? Duration.zero
-            : Backoff(first: .seconds(1), maximum: .seconds(300)).delay(attempt: record.quickLosses - 1)
+            : Backoff(first: .seconds(1), maximum: .seconds(300)).delay(attempt: record.crashLoopCount - 1)
         let notBefore = delay > .zero ? time + delay : nil
         if let entry {
             requeueToRestore(from: entry, because: diagnosis, notBefore: notBefore, ranSince: began)
@@ -462,7 +462,7 @@ extension JobChange {
         record.request = nil
         record.openCheckpoint = nil
         record.resumption = nil
-        record.restoreObstacle = nil
+        record.restoreRetry = nil
         record.notBefore = nil
         record.incarnationStarted = nil
         record.address = nil
@@ -493,7 +493,7 @@ extension JobChange {
         let lost = record.ledger.total - consumed
         // Moving forward to a newer checkpoint makes `lost` negative. That reduces the total of lost work only if the
         // job has not run since it fell back to the older checkpoint.
-        let mayRegainWork = keepsWaitingRestores && record.incarnationStarted == nil
+        let mayRegainWork = retriesBlockedRestores && record.incarnationStarted == nil
         record.lost = mayRegainWork ? max(.zero, record.lost + lost) : record.lost + max(.zero, lost)
         record.ledger.rollBack(to: consumed)
         record.dropProgress(after: consumed)

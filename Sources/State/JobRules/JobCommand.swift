@@ -47,7 +47,7 @@ package enum JobCommand: SubsystemCommand {
         vcpus: VCPUCount? = nil,
         peak: PeakUsage? = nil
     )
-    /// A fault of the node keeps it from starting or restoring the job, so the job is placed again.
+    /// A fault keeps the node from starting or restoring the job, so the job is placed again.
     ///
     /// Needs state format 11.
     case startDeclined(job: JobID, incarnation: Incarnation, reason: String, code: Reason.Code, time: Timestamp)

@@ -38,7 +38,7 @@ package enum JobGroup: Sendable, Comparable {
     case checkpointOn(NodeID)
     /// Live jobs that have or request an address of their own.
     case addressed
-    /// Live jobs that name files by their digests, except children that use their parent's files.
+    /// Live jobs that refer to files by digest, except children that use their parent's files.
     case needingFiles
     /// Live jobs that read or write data sets.
     case usingDatasets
@@ -84,12 +84,12 @@ package enum JobGroup: Sendable, Comparable {
     case placedGangs
     /// Placed gangs that do not run yet.
     case startingGangs
-    /// Live parents of which a child has started.
+    /// Live parents with at least one started child.
     case startedParents
     /// Jobs whose environment is encrypted with this key; key 0 means unencrypted.
     case environment(key: UInt64)
-    /// Jobs whose sensitive fields (`privateParts`) are unencrypted, as they were stored before state format 10.
-    case plainParts
+    /// Jobs whose `sensitiveFields` are unencrypted, as they were stored before state format 10.
+    case unencryptedFields
     /// Jobs with a notification that is still to be sent.
     case withPendingNotifications
     /// Ended jobs, except tasks, whose records are no longer needed, ordered by their end.
@@ -138,7 +138,7 @@ extension JobRecord {
         if sealedEnvironment != nil || !specification.environment.isEmpty {
             groups.append(.environment(key: sealedEnvironment?.key ?? 0))
         }
-        if !hasSealedParts, !specification.privateParts.isEmpty { groups.append(.plainParts) }
+        if !hasEncryptedFields, !specification.sensitiveFields.isEmpty { groups.append(.unencryptedFields) }
         if !pendingNotifications.isEmpty { groups.append(.withPendingNotifications) }
         if isArchivable { groups.append(role.isSummarizedByParent ? .archivableTasks : .archivable) }
         guard !state.isFinal else { return groups + [.ended] + endedCallGroups }

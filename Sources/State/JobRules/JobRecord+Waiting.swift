@@ -19,7 +19,7 @@ extension JobRecord {
         if let reportedWait { return reportedWait }
         if LegacyMessages.awaitsCompatibleNode(message) { return Reason(.noCompatibleNode) }
         if let notBefore {
-            return Reason(restoreObstacle?.code ?? .backoff, numbers: ["retryUnixSeconds": notBefore.seconds])
+            return Reason(restoreRetry?.code ?? .backoff, numbers: ["retryUnixSeconds": notBefore.seconds])
         }
         return Reason(awaitsMachine ? .machineForDeadline : .queued, node: assignedNode)
     }
@@ -44,7 +44,7 @@ extension Reason.Code {
     package static let dependency = Self(rawValue: "dependency")
     /// A job that it depends on has ended in the wrong state.
     package static let dependencyFailed = Self(rawValue: "dependencyFailed")
-    /// Its array or schedule runs as many children as it may.
+    /// Its array or schedule has reached its concurrency limit.
     package static let throttled = Self(rawValue: "throttled")
     /// The agent that was queried knows no current leader, and only a leader starts jobs.
     package static let awaitingLeader = Self(rawValue: "awaitingLeader")
@@ -68,7 +68,7 @@ extension Reason.Code {
     package static let queueStopped = Self(rawValue: "queueStopped")
     /// Its account has reached a quota.
     package static let quotaReached = Self(rawValue: "quotaReached")
-    /// Too few of a software licence are free.
+    /// Too few software licences are free.
     package static let insufficientLicences = Self(rawValue: "insufficientLicences")
     /// The free capacity is kept for a job ahead of it.
     package static let priority = Self(rawValue: "priority")
@@ -98,7 +98,7 @@ extension Reason.Code {
     package static let noAddress = Self(rawValue: "noAddress")
     /// Admitted deadlines need the vCPUs that it would hold.
     package static let guaranteedVCPUs = Self(rawValue: "guaranteedVCPUs")
-    /// The node runs as many jobs as it may.
+    /// The node has reached its job limit.
     package static let nodeJobLimit = Self(rawValue: "nodeJobLimit")
     /// It asks for more than any eligible node has in total.
     package static let nodesTooSmall = Self(rawValue: "nodesTooSmall")

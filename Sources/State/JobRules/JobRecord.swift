@@ -27,7 +27,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var idempotencyKey: String?
     /// The result of admission control; nil if the job did not go through it.
     @BoxedOptional package internal(set) var admission: AdmissionSummary?
-    /// The Unix user as whom the job accesses paths of a node; nil if it uses none or is unrestricted.
+    /// The Unix user as whom the job accesses paths on a node; nil if it uses none or is unrestricted.
     @BoxedOptional package internal(set) var account: UnixUser?
     /// The key with which the job's containers act as its owner.
     ///
@@ -99,8 +99,13 @@ package struct JobRecord: Sendable, Codable, Equatable {
     ///
     /// This is at most `retries.limit`. Lost containers are not counted.
     package internal(set) var retriesUsed = 0
-    /// The number of consecutive containers that were lost soon after their start, which bounds a crash loop.
-    package internal(set) var quickLosses = 0
+    /// ``crashLoopCount`` under its stored name.
+    var quickLosses = 0
+    /// The number of consecutive containers that were lost soon after their start.
+    package internal(set) var crashLoopCount: Int {
+        get { quickLosses }
+        set { quickLosses = newValue }
+    }
     /// A queued job is not started before this.
     package internal(set) var notBefore: Timestamp?
 
@@ -140,8 +145,13 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var catalog: [CatalogEntry] = []
     /// The generations that failed to restore since the job last ran, which the search for a fallback skips.
     package internal(set) var failedRestores: [CheckpointGeneration] = []
-    /// The external problem that blocks the job's restore or restart, if any.
-    @BoxedOptional package internal(set) var restoreObstacle: RestoreObstacle?
+    /// ``restoreRetry`` under its stored name.
+    @BoxedOptional var restoreObstacle: RestoreRetry?
+    /// The retry state while an external problem blocks the job's restore or restart.
+    package internal(set) var restoreRetry: RestoreRetry? {
+        get { restoreObstacle }
+        set { restoreObstacle = newValue }
+    }
     /// When the last checkpoint succeeded or failed; the interval of periodic checkpoints counts from this time.
     package internal(set) var lastCheckpointAttempt: Timestamp?
     /// The number of consecutive failed checkpoints of the current container; nil means none.
@@ -209,10 +219,10 @@ package struct JobRecord: Sendable, Codable, Equatable {
 extension JobRecord {
     /// The number of recent iteration measurements that a record keeps.
     package static let measuredIterationLimit = 64
-    /// A container that is lost within this time of its start counts in ``quickLosses``.
-    package static let quickLossWindow: Duration = .seconds(60)
-    /// A job fails instead of restarting once ``quickLosses`` exceeds this limit.
-    package static let quickLossLimit = 10
+    /// A container that is lost within this time of its start counts in ``crashLoopCount``.
+    package static let crashLoopWindow: Duration = .seconds(60)
+    /// A job fails instead of restarting once ``crashLoopCount`` exceeds this limit.
+    package static let crashLoopLimit = 10
 
     /// When the job must be done; nil without an objective.
     package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? objectiveDeadline : nil }
@@ -256,7 +266,7 @@ extension JobRecord {
         }
     }
 
-    /// Complete checkpoints that a restore can take, oldest first.
+    /// Complete checkpoints that can be restored, oldest first.
     package var goodCheckpoints: [CatalogEntry] { catalog.filter { $0.state == .complete } }
 
     /// Whether a checkpoint must be kept even if disk space is short.
@@ -348,11 +358,11 @@ package enum JobTask: Sendable, Equatable {
     case none
     /// No container may exist; the job may begin once capacity is free and `until` has passed.
     case wait(until: Timestamp?)
-    /// Make the container of this incarnation from the image, unless it exists.
+    /// Create the container of this incarnation from the image, unless it exists.
     case start(Incarnation)
-    /// Make the container of this incarnation from a checkpoint, unless it exists.
+    /// Create the container of this incarnation from a checkpoint, unless it exists.
     case restore(Incarnation, from: CheckpointGeneration)
-    /// Make the container of this incarnation from a migration; see `JobRecord.migrationTask(on:)`.
+    /// Create the container of this incarnation from a migration; see `JobRecord.migrationTask(on:)`.
     case receive(Incarnation)
     /// The container of this incarnation should run.
     case run(Incarnation)

@@ -237,7 +237,7 @@ extension JobRole {
     }
 
     /// Whether it is indexed by its own job number, and not found through its parent.
-    package var hasOwnNumber: Bool {
+    package var isIndexedByNumber: Bool {
         switch self {
         case .task, .gangTask, .member: false
         case .job, .call, .instance, .gang, .array, .schedule, .workflow, .service, .function, .stepTemplate,
@@ -246,7 +246,7 @@ extension JobRole {
         }
     }
 
-    /// Whether archived children are looked up through this record, rather than by number; see ``hasOwnNumber``.
+    /// Whether archived children are looked up through this record, rather than by number; see ``isIndexedByNumber``.
     package var indexesChildren: Bool {
         switch self {
         case .array, .gang, .gangTask: true

@@ -12,7 +12,7 @@ extension JobTable {
     }
 
     /// Why a job cannot get its address on a node with this network; nil if it can, or needs no address.
-    package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
+    package func addressBlocker(to record: JobRecord, on network: NodeNetwork?) -> String? {
         guard let requested = record.specification.network else { return nil }
         guard let network else {
             return "the node has no bridge for containers with an address of their own (network.bridge)"
@@ -42,7 +42,7 @@ extension JobTable {
         guard let record = records[job], let requested = record.specification.network else {
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.begin(on: node) }
         }
-        let problem = addressObstacle(to: record, on: network)
+        let problem = addressBlocker(to: record, on: network)
         let address = record.address?.address ?? requested.address ?? network?.lowestFree(except: usedAddresses)
         let lease =
             cluster.has(.addressLeases) ? address.flatMap { addressLease(for: record, on: node, freeAddress: $0) } : nil

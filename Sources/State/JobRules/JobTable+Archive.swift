@@ -36,7 +36,7 @@ extension JobTable {
         // Archived records are not re-encrypted when keys are rotated, so remove all secrets, even encrypted ones.
         record.specification = record.specification.withoutValues(
             JobRecord.redactedValue,
-            andParts: record.hasSealedParts
+            includingSensitiveFields: record.hasEncryptedFields
         )
         record.sealedEnvironment = nil
         lastArchived += 1
@@ -66,6 +66,6 @@ extension JobRecord {
     /// Whether archiving has removed the job's environment values, so that it cannot be run again.
     package var hasRedactedEnvironment: Bool { specification.environment.first?.value == Self.redactedValue }
 
-    /// Whether archiving has removed the job's sensitive fields (`privateParts`).
-    package var hasRedactedFields: Bool { specification.privateParts.first == Self.redactedValue }
+    /// Whether archiving has removed the job's `sensitiveFields`.
+    package var hasRedactedFields: Bool { specification.sensitiveFields.first == Self.redactedValue }
 }

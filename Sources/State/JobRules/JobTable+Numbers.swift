@@ -24,7 +24,7 @@ extension JobTable {
 
 extension JobRecord {
     /// The number under which the state and the archive index the job; nil if it is looked up through its parent.
-    package var indexedNumber: Int? { role.hasOwnNumber ? number : nil }
+    package var indexedNumber: Int? { role.isIndexedByNumber ? number : nil }
 
     /// This job or its task with the given number; nil if the number refers to neither.
     package func itselfOrTask(_ wanted: JobNumber) -> JobRecord? {

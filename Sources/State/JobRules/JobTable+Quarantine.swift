@@ -18,7 +18,7 @@ extension JobTable {
         }
         let hold = JobHalt(by: UserID(rawValue: node.rawValue), isAdministrator: true, crashedNode: node)
         let cause = "The agent of node \(node) crashed repeatedly while it worked on this job."
-        let held = job.indexingParent ?? id
+        let held = job.lookupParentID ?? id
         var acceptance = try change(held, at: time, in: cluster) { (change) throws(Refusal) in
             change.record.hold = hold
             if change.record.state == .queued { change.record.assignment = nil }

@@ -14,7 +14,7 @@ package struct JobContext: Sendable {
     /// Whether every node counts run times and the usage of accounts.
     let countsUsage: Bool
     /// Whether every node lets a job wait and retry when an external problem blocks its restore.
-    package let keepsWaitingRestores: Bool
+    package let retriesBlockedRestores: Bool
     /// Whether every node supports moving ended jobs out of the replicated state into an archive.
     let archivesJobs: Bool
     /// The state format that every node supports.
@@ -40,7 +40,7 @@ package struct JobContext: Sendable {
         self.machines = machines
         self.shares = shares
         countsUsage = StateFeature.usageAccounting.exists(in: version)
-        keepsWaitingRestores = nodes.all.isEmpty || StateFeature.waitingRestores.exists(in: version)
+        retriesBlockedRestores = nodes.all.isEmpty || StateFeature.waitingRestores.exists(in: version)
         archivesJobs = StateFeature.jobArchive.exists(in: version)
         stateVersion = version
         self.isPrivate = isPrivate && StateFeature.privacy.exists(in: version)
@@ -206,7 +206,7 @@ extension JobTable {
     }
 }
 
-// MARK: Commands about no job, or several
+// MARK: Cluster-wide and multi-job commands
 
 extension JobTable {
     mutating func configure(_ new: StateLimits) throws(Refusal) -> Acceptance {

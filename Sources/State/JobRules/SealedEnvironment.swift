@@ -9,34 +9,35 @@ package struct SealedEnvironment: Sendable, Codable, Equatable {
     package var box: String
     /// The job for which the values were encrypted; set if this is a child's copy of its parent's values.
     package internal(set) var job: JobID?
-    /// Set if the ciphertext also contains the specification's sensitive fields (`privateParts`), after the values.
+    /// Set if the ciphertext also contains the specification's `sensitiveFields`, after the values.
     ///
     /// Stored since state format 10.
     private var withParts: Bool?
 
-    package init(key: UInt64, box: String, hasParts: Bool = false) {
+    package init(key: UInt64, box: String, hasSensitiveFields: Bool = false) {
         self.key = key
         self.box = box
-        withParts = hasParts ? true : nil
+        withParts = hasSensitiveFields ? true : nil
     }
 
-    /// Whether it also holds `JobSpecification.privateParts`.
-    package var hasParts: Bool { withParts == true }
+    /// Whether it also holds `JobSpecification.sensitiveFields`.
+    package var hasSensitiveFields: Bool { withParts == true }
 }
 
 extension JobSpecification {
-    /// A copy in which `text` replaces every environment value and, with `andParts`, every other sensitive field.
-    package func withoutValues(_ text: String = "", andParts: Bool = true) -> JobSpecification {
+    /// A copy in which `text` replaces every environment value and, with `includingSensitiveFields`, every other
+    /// sensitive field.
+    package func withoutValues(_ text: String = "", includingSensitiveFields: Bool = true) -> JobSpecification {
         var result = self
         for index in environment.indices { result.environment[index].value = text }
-        if andParts { result.privateParts = privateParts.map { _ in text } }
+        if includingSensitiveFields { result.sensitiveFields = sensitiveFields.map { _ in text } }
         return result
     }
 }
 
 extension JobRecord {
-    /// Whether the sensitive fields (`privateParts`) were moved from the specification into the encrypted environment.
-    package var hasSealedParts: Bool { sealedEnvironment?.hasParts == true }
+    /// Whether the `sensitiveFields` were moved from the specification into the encrypted environment.
+    package var hasEncryptedFields: Bool { sealedEnvironment?.hasSensitiveFields == true }
 
     /// Whether a submission has this job's specification; the leader compares the encrypted values itself.
     func isRepeated(by submission: Submission, in cluster: JobContext) -> Bool {
@@ -51,10 +52,11 @@ extension JobRecord {
         if cluster.has(.sharedDeadlines), specification.objective != nil {
             specification.copyDeadlineAndWork(from: submission.specification)
         }
-        let parts = hasSealedParts || submission.sealedEnvironment?.hasParts == true
+        let parts = hasEncryptedFields || submission.sealedEnvironment?.hasSensitiveFields == true
         return sealedEnvironment == nil && submission.sealedEnvironment == nil
             ? specification == submission.specification
-            : specification.withoutValues(andParts: parts) == submission.specification.withoutValues(andParts: parts)
+            : specification.withoutValues(includingSensitiveFields: parts)
+                == submission.specification.withoutValues(includingSensitiveFields: parts)
     }
 }
 
@@ -62,11 +64,13 @@ extension JobTable {
     /// Replaces a job's environment values by encrypted ones, and returns whether any were in plain text before.
     package mutating func seal(_ environment: SealedEnvironment, of job: JobID) throws(Refusal) -> Bool {
         guard var record = records[job] else { throw Refusal(.stale, "Job \(job) no longer exists.") }
-        guard environment.hasParts || !record.hasSealedParts else {
+        guard environment.hasSensitiveFields || !record.hasEncryptedFields else {
             throw Refusal(.stale, "The files of job \(job) were encrypted meanwhile.")
         }
-        let wasPlain = record.sealedEnvironment == nil || environment.hasParts && !record.hasSealedParts
-        record.specification = record.specification.withoutValues(andParts: environment.hasParts)
+        let wasPlain = record.sealedEnvironment == nil || environment.hasSensitiveFields && !record.hasEncryptedFields
+        record.specification = record.specification.withoutValues(
+            includingSensitiveFields: environment.hasSensitiveFields
+        )
         record.sealedEnvironment = environment
         records[job] = record
         return wasPlain

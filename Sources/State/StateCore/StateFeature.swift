@@ -53,7 +53,7 @@ package enum StateFeature: Sendable {
 
     /// Users' work can be hidden and isolated from other users.
     case privacy
-    /// A job's sensitive fields (`privateParts`) are encrypted together with its environment.
+    /// A job's sensitive fields (`sensitiveFields`) are encrypted together with its environment.
     case encryptedJobParts
     /// Job records and audit entries store a reason code beside their message.
     case storedReasons

@@ -10,7 +10,7 @@ struct RenewalPlan: Sendable, Equatable {
     enum Step: Sendable, Equatable {
         case wait(until: Timestamp)
         case ask(NodeID)
-        /// Renewal is due, but no agent has an issuer.
+        /// Renewal is due, but no agent has a CA key to sign the new certificate.
         case noIssuer
     }
 

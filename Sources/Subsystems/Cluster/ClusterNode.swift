@@ -40,7 +40,7 @@ package final class ClusterNode: CallRouting, Service {
     struct Cache {
         var cachedStatus: PeerRuntimeStatus?
         var isAlone = true
-        var obstacle: String?
+        var blocker: String?
         /// Whether a second member is being admitted; this node's lease must become finite before that happens.
         var isAdmittingSecondMember = false
         var isRegistering = false
@@ -129,8 +129,8 @@ package final class ClusterNode: CallRouting, Service {
         let isNewcomer = await replica.state.node(facts.node)?.member != replica.member.rawValue
         try await join()
         let reason = await addressProblem()?.message ?? Self.notCaughtUpMessage
-        cache.withLock { $0.obstacle = reason }
-        defer { cache.withLock { $0.obstacle = nil } }
+        cache.withLock { $0.blocker = reason }
+        defer { cache.withLock { $0.blocker = nil } }
         var deadline = replica.clock() + limit
         var end: LogIndex?
         while isNewcomer || replica.clock() < deadline {
@@ -150,7 +150,7 @@ package final class ClusterNode: CallRouting, Service {
             if isNewcomer, replica.clock() >= deadline {
                 logger.warning(
                     "cluster.catchup.waiting",
-                    metadata: ["reason": "\(obstacle ?? Self.notCaughtUpMessage)"]
+                    metadata: ["reason": "\(blocker ?? Self.notCaughtUpMessage)"]
                 )
                 deadline += .seconds(60)
             }
@@ -165,7 +165,7 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     /// Why this agent cannot join its cluster; nil if nothing prevents it.
-    package var obstacle: String? { follower?.problem ?? cache.withLock(\.obstacle) }
+    package var blocker: String? { follower?.problem ?? cache.withLock(\.blocker) }
 
     private static let notCaughtUpMessage =
         "It has not caught up with a leader: a quorum of the voters must answer, and the leader must reach it "
@@ -215,7 +215,7 @@ package final class ClusterNode: CallRouting, Service {
                     )
                     return
                 } catch {
-                    cache.withLock { $0.obstacle = "It could not join through \(seed.text()): \(error)" }
+                    cache.withLock { $0.blocker = "It could not join through \(seed.text()): \(error)" }
                     logger.warning("cluster.join.failed", metadata: ["seed": "\(seed.text())", "error": "\(error)"])
                 }
                 try Task.checkCancellation()

@@ -15,6 +15,7 @@ actor CopyFetch {
     private let limits: CopyTransferLimits
     private let job: JobID
     private let generation: CheckpointGeneration
+    /// The checkpoint's encryption key number and index digest, against which the copy is verified.
     private let seal: ImageSeal
     /// An upper bound for the size of a valid index.
     private let indexLimit: UInt64
@@ -142,7 +143,7 @@ actor CopyFetch {
         )
         currentTask = Task(name: "copy.fetch") {
             do {
-                request.held = try await openCopy().held
+                request.receiverGenerations = try await openCopy().localGenerations
                 try await link.fetchCopy(request, from: node) { piece in try await self.handlePiece(piece, number) }
                 receive(.ended(number: number))
             } catch let failure as RPCFailure where failure.code == .notFound {
@@ -175,8 +176,8 @@ actor CopyFetch {
             if UInt64(index.count) == indexLength {
                 let copy = try await openCopy()
                 let dataLength = try await copy.begin(index: index, seal: seal)
-                metrics?.spared.increment(by: Int64(clamping: copy.reusedBytes))
-                guard offset == 0 || earlyByteCount == 0 || copy.kept == earlyByteCount else {
+                metrics?.reused.increment(by: Int64(clamping: copy.reusedBytes))
+                guard offset == 0 || earlyByteCount == 0 || copy.retainedBytes == earlyByteCount else {
                     receive(.prefixUnusable(number: number))
                     throw CancellationError()
                 }
@@ -205,7 +206,7 @@ actor CopyFetch {
                 _ = try await incoming.finish()
                 receive(.stored)
             } catch CopyProblem.damaged(let reason) {
-                if reusesLocalData, incoming?.held.isEmpty == false {
+                if reusesLocalData, incoming?.localGenerations.isEmpty == false {
                     reusesLocalData = false
                     return receive(.reusedDataCorrupt)
                 }

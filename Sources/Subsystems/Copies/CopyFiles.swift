@@ -24,11 +24,11 @@ package protocol OutgoingCopy: CopyData {
 /// A copy that is being received; releasing it before `finish` has returned deletes its data.
 package protocol IncomingCopy: Sendable {
     /// The earlier generations whose data is on this node and need not be sent.
-    var held: [CheckpointGeneration] { get }
+    var localGenerations: [CheckpointGeneration] { get }
     /// The bytes that are reused from those generations; valid after `begin`.
     var reusedBytes: UInt64 { get }
     /// The bytes that arrived before the index and need not be sent again; valid after `begin`.
-    var kept: UInt64 { get }
+    var retainedBytes: UInt64 { get }
     /// Checks the index against the catalog's `seal`, and returns the length of the data.
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64
     /// Writes data, which for a growing checkpoint arrives before the index.
@@ -75,9 +75,9 @@ struct TranslatedIncomingCopy: IncomingCopy {
     let job: JobID
     let generation: CheckpointGeneration
     let keys: JobKeyProvider
-    var held: [CheckpointGeneration] { copy.held }
+    var localGenerations: [CheckpointGeneration] { copy.held }
     var reusedBytes: UInt64 { copy.reusedBytes }
-    var kept: UInt64 { copy.kept }
+    var retainedBytes: UInt64 { copy.kept }
 
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64 {
         try await translated {

@@ -84,7 +84,7 @@ extension CopyRequest {
             request.indexSha256 = digest
             request.offset = offset
             request.urgent = isUrgent
-            request.held = held.map(\.rawValue)
+            request.held = receiverGenerations.map(\.rawValue)
             request.growing = isGrowing
         }
     }
@@ -97,7 +97,7 @@ extension CopyRequest {
             digest: wire.indexSha256,
             offset: wire.offset,
             isUrgent: wire.urgent,
-            held: wire.held.prefix(1024).map(CheckpointGeneration.init(rawValue:)),
+            receiverGenerations: wire.held.prefix(1024).map(CheckpointGeneration.init(rawValue:)),
             isGrowing: wire.growing
         )
     }

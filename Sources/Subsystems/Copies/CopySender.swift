@@ -16,7 +16,7 @@ struct CopyRequest: Sendable, Equatable {
     /// Whether a restore waits for the copy.
     var isUrgent: Bool
     /// The job's generations that the receiver already has.
-    var held: [CheckpointGeneration] = []
+    var receiverGenerations: [CheckpointGeneration] = []
     /// Whether the checkpoint is still being written, and therefore has no digest yet.
     var isGrowing = false
 }
@@ -111,7 +111,11 @@ package final class CopySender: Sendable {
         if request.isGrowing { return try await sendGrowing(request, transfer, sink) }
         let copy: any OutgoingCopy
         do {
-            copy = try await images.outgoing(job: request.job, generation: request.generation, held: request.held)
+            copy = try await images.outgoing(
+                job: request.job,
+                generation: request.generation,
+                held: request.receiverGenerations
+            )
         } catch let problem
             as CopyProblem
         {

@@ -157,7 +157,7 @@ extension FileService {
                     from: try await ask(.prepare, of: source).description_p
                 )
                 guard offeredImage.key.origin == pinned?.key.origin ?? offeredImage.key.origin else { continue }
-                let image = try await images.take(offeredImage, from: source) {
+                let image = try await images.importImage(offeredImage, from: source) {
                     let digest = try await ask(.pack, of: source).sha256
                     guard JobFiles.isDigest(digest) else { throw FileProblem("its reply has no valid digest") }
                     return try await Progress.reporting({

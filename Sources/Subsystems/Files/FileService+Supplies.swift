@@ -161,9 +161,9 @@ extension FileService: JobSupplier {
     private func inputs(of job: JobRecord, where isWanted: (InputFile) -> Bool) async throws -> [InputFile] {
         let storedInputs = (job.specification.files.inputs ?? []).filter(isWanted)
         let hasUncachedInput = storedInputs.contains { input in
-            input.privatePart != nil && input.digest.map { store.entry($0, of: job.submitter).hasContent } != true
+            input.sensitiveField != nil && input.digest.map { store.entry($0, of: job.submitter).hasContent } != true
         }
-        guard job.hasSealedParts, hasUncachedInput else { return storedInputs }
+        guard job.hasEncryptedFields, hasUncachedInput else { return storedInputs }
         return (try await secrets.specification(of: job).files.inputs ?? []).filter(isWanted)
     }
 

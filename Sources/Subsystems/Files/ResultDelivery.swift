@@ -47,7 +47,7 @@ struct ResultDelivery {
         let existingFiles =
             name.isEmpty ? [:] : try? await Self.content(userFiles.content(of: name, in: path, under: context))
         let staleFiles = existingFiles?.filter { newFiles[$0.key] == nil }
-        let obstacle = await obstacle(toDeleting: staleFiles)
+        let blocker = await blocker(toDeleting: staleFiles)
         // A repeated delivery keeps the existing files, because replacing them would trigger a downstream function
         // again.
         let isRepeated = staleFiles?.isEmpty == true && existingFiles?.values.contains { $0 == modified } == true
@@ -57,10 +57,10 @@ struct ResultDelivery {
             below: name.unicodeScalars.split(separator: "/").map { String($0) },
             hidesNames: true,
             modified: modified,
-            replacesFolder: obstacle == nil && !isRepeated,
+            replacesFolder: blocker == nil && !isRepeated,
             under: context
         )
-        return warnings(obstacle, overwritten: overwritten, staleFiles: staleFiles)
+        return warnings(blocker, overwritten: overwritten, staleFiles: staleFiles)
     }
 
     private func store(_ newFiles: FileTimes, inBucket place: S3Location) async throws -> [String] {
@@ -86,12 +86,12 @@ struct ResultDelivery {
         }
         let links = try await files.upload(folder, to: place, in: storage, for: call)
         let staleFiles = existingFiles?.filter { newFiles[$0.key] == nil }
-        var obstacle = await obstacle(toDeleting: staleFiles)
-        for path in (staleFiles ?? [:]).keys where obstacle == nil {
-            if try await !send("DELETE", path, accepting: [403]) { obstacle = "its key may not delete objects" }
+        var blocker = await blocker(toDeleting: staleFiles)
+        for path in (staleFiles ?? [:]).keys where blocker == nil {
+            if try await !send("DELETE", path, accepting: [403]) { blocker = "its key may not delete objects" }
         }
         return warnings(
-            obstacle,
+            blocker,
             overwritten: newFiles.keys.count { existingFiles?[$0] != nil },
             staleFiles: staleFiles
         )
@@ -101,7 +101,7 @@ struct ResultDelivery {
     /// The reason that old files must not be deleted from the result's folder; nil if only this input uses the folder.
     ///
     /// `staleFiles` are the files in the folder that the new result lacks.
-    private func obstacle(toDeleting staleFiles: FileTimes?) async -> String? {
+    private func blocker(toDeleting staleFiles: FileTimes?) async -> String? {
         guard !name.isEmpty else { return "with `results: flat`, all inputs share one folder" }
         guard specification.function?.batchFiles == 1 else { return "batches with the same first file share a folder" }
         guard let staleFiles else { return "its folder cannot be listed" }
@@ -135,13 +135,13 @@ struct ResultDelivery {
         return try await listing.next(through: files.http(for: call))?.isEmpty == false
     }
 
-    private func warnings(_ obstacle: String?, overwritten: Int, staleFiles: FileTimes?) -> [String] {
-        guard let obstacle else { return [] }
-        guard let staleFiles else { return ["Files of an earlier result may remain: \(obstacle)."] }
+    private func warnings(_ blocker: String?, overwritten: Int, staleFiles: FileTimes?) -> [String] {
+        guard let blocker else { return [] }
+        guard let staleFiles else { return ["Files of an earlier result may remain: \(blocker)."] }
         let effects =
             (overwritten > 0 ? ["overwrote existing files (\(overwritten))"] : [])
             + (staleFiles.isEmpty ? [] : ["is stored beside other files (\(staleFiles.count))"])
-        return effects.isEmpty ? [] : ["Its result \(effects.joined(separator: " and ")): \(obstacle)."]
+        return effects.isEmpty ? [] : ["Its result \(effects.joined(separator: " and ")): \(blocker)."]
     }
 
     private static func content(_ entries: [FileSystem.TreeEntry]) -> FileTimes {

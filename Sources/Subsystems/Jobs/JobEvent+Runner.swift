@@ -65,11 +65,11 @@ extension JobEvent {
         )
     }
 
-    /// `awaited` is the memory that post-copy still has to load; `obstacle` says why post-copy was not possible.
-    static func resumed(after duration: Duration, awaited: ByteCount?, obstacle: String?) -> Self {
+    /// `awaited` is the memory that post-copy still has to load; `blocker` says why post-copy was not possible.
+    static func resumed(after duration: Duration, awaited: ByteCount?, blocker: String?) -> Self {
         let memory =
             awaited.map { "; \($0) of its memory are still being loaded" }
-            ?? ", with all of its memory in place\(obstacle.map { ", since \($0)" } ?? "")"
+            ?? ", with all of its memory in place\(blocker.map { ", since \($0)" } ?? "")"
         return Self(.restored, code: "resumed", "It ran again after \(duration.text)\(memory).")
     }
 

@@ -72,12 +72,12 @@ extension NodeController {
         guard mayBegin, !record.isOnHold, record.assignedNode == node else { return }
         let moment = now()
         if let notBefore = record.notBefore, moment < notBefore { return }
-        if let obstacle = obstacle(toBeginning: record, state) {
+        if let blocker = blocker(toBeginning: record, state) {
             // An ended container frees its resources in a moment, so that wait is not worth a write.
             let isFreeSoon = containers.contains {
                 $0.exit != nil && state.job($0.key.job)?.state.mayHaveContainer != true
             }
-            if !isFreeSoon { report(record, waitsFor: obstacle) }
+            if !isFreeSoon { report(record, waitsFor: blocker) }
             return
         }
         claim(record)
@@ -102,13 +102,13 @@ extension NodeController {
     }
 
     /// Why a queued job cannot begin now, or nil if it can.
-    func obstacle(toBeginning record: JobRecord, _ state: ClusterState) -> (reason: Reason, message: String)? {
-        if let obstacle = resourceShortage(
+    func blocker(toBeginning record: JobRecord, _ state: ClusterState) -> (reason: Reason, message: String)? {
+        if let blocker = resourceShortage(
             record.specification,
             memoryLimit: record.memoryLimit,
             gpus: record.gpus(on: node)
         ) {
-            return obstacle
+            return blocker
         }
         if record.specification.isMirrored, let settings = state.budgetedClass(ofMirrorNode: node),
             let spent = state.spendings(at: now())[settings.name],
@@ -121,7 +121,7 @@ extension NodeController {
         }
         // The replicated state machine assigns the job's IP address when the job begins. This check only supplies the
         // wait message.
-        return state.addressObstacle(to: record, on: settings.network ?? state.network.offer(of: node)).map {
+        return state.addressBlocker(to: record, on: settings.network ?? state.network.offer(of: node)).map {
             (Reason(.noAddress, node: node), "Waits for an address: \($0).")
         }
     }
@@ -137,8 +137,8 @@ extension NodeController {
         memoryLimit: ByteCount?,
         gpus: GPUAllocation? = nil
     ) -> String? {
-        if let obstacle = resourceShortage(specification, memoryLimit: memoryLimit, gpus: gpus) {
-            return obstacle.message
+        if let blocker = resourceShortage(specification, memoryLimit: memoryLimit, gpus: gpus) {
+            return blocker.message
         }
         claim(job, specification, memoryLimit: memoryLimit, gpus: gpus)
         return nil

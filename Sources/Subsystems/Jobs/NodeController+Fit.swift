@@ -7,7 +7,7 @@ extension NodeController {
     /// A warning if the job gets less than its owner may expect: fewer vCPUs, no network, or no checkpoints.
     package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         let network = job.hasOnlyLoopback ? "\(job.name) gets \(JobEvent.onlyLoopbackText)" : nil
-        let checkpoints = job.checkpointObstacle.map { "\(job.name) cannot be checkpointed or migrated: \($0)" }
+        let checkpoints = job.checkpointBlocker.map { "\(job.name) cannot be checkpointed or migrated: \($0)" }
         let savesSeveralGPUs = job.resources.gpus > 1 && !job.resources.hasUnsavableGPUs
         let gpus =
             savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; test a restore early" : nil

@@ -16,7 +16,7 @@ package struct NodeControllerSettings: Sendable {
     package var physicalMemory: ByteCount?
     /// The maximum sum of all containers' disk requests; nil is unlimited.
     package var disk: ByteCount?
-    /// Indexes of the GPU devices of this node.
+    /// Indexes of the GPU devices on this node.
     package var devices: [Int]
     /// The model and memory of each GPU, by index.
     package var deviceKinds: [Int: GPUKind] = [:]

@@ -96,7 +96,7 @@ package actor NotificationService: Service {
     }
 
     private func deliver(_ notification: JobNotification, of job: JobRecord) async -> Notifier.Outcome {
-        guard notification.channel == .url, job.hasSealedParts else {
+        guard notification.channel == .url, job.hasEncryptedFields else {
             return await notifier.deliver(notification, of: job)
         }
         do { return await notifier.deliver(notification, of: job, to: try await unsealed(job).notify) } catch {

@@ -149,7 +149,7 @@ struct ScaleService: Sendable {
         for settings in state.machines.classes where isShown(settings) {
             let name = settings.name
             let history = state.machines.histories[settings.name]
-            if settings.maximum > 0, let obstacle = state.obstacle(to: settings) { lines.append(obstacle) }
+            if settings.maximum > 0, let blocker = state.blocker(to: settings) { lines.append(blocker) }
             // Stop reporting a failure 15 minutes after its backoff ended. With no new attempt in that time, the class
             // is not needed.
             if let history, let complaint = history.complaint, now.seconds < history.pausedUntil + 900 {

@@ -25,10 +25,10 @@ struct DecryptedKey: Sendable {
     }
 
     /// Encrypts values and binds them to a job's ID.
-    func seal(_ values: [String], of job: JobID, hasParts: Bool = false) throws -> SealedEnvironment {
+    func seal(_ values: [String], of job: JobID, hasSensitiveFields: Bool = false) throws -> SealedEnvironment {
         let text = Array(values.map { Array($0.utf8) }.joined(separator: [Self.separator]))
         let box = try SealedMessage.seal(text, under: secret.bytes, purpose: "godwit environment \(job)")
-        return SealedEnvironment(key: number, box: box.base64, hasParts: hasParts)
+        return SealedEnvironment(key: number, box: box.base64, hasSensitiveFields: hasSensitiveFields)
     }
 
     func values(in sealed: SealedEnvironment, of job: JobID) -> [String]? {

@@ -6,12 +6,13 @@ import JobModel
 struct JobSecrets {
     /// The values of the environment variables, in the specification's order.
     var environment: [String]
-    var privateParts: [String]
+    /// The specification's other confidential values, such as inline files and the query strings of URLs.
+    var sensitiveFields: [String]
     /// The Base64 seed from which a gang's secret is derived for each attempt; nil for other jobs.
     var gangSeed: String?
 
     /// All values as one list, in the order in which they are stored.
-    var values: [String] { environment + privateParts + (gangSeed.map { [$0] } ?? []) }
+    var values: [String] { environment + sensitiveFields + (gangSeed.map { [$0] } ?? []) }
 
     /// Whether a job's secrets include a gang seed.
     static func hasGangSeed(_ job: JobSpecification) -> Bool { job.type.isCoscheduled }
@@ -23,7 +24,7 @@ extension JobSecrets {
         let seed = Self.hasGangSeed(job) ? values.last : nil
         let rest = values.dropLast(seed == nil ? 0 : 1)
         environment = Array(rest.prefix(job.environment.count))
-        privateParts = Array(rest.dropFirst(job.environment.count))
+        sensitiveFields = Array(rest.dropFirst(job.environment.count))
         gangSeed = seed
     }
 }

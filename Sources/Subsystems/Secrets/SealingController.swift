@@ -95,19 +95,24 @@ struct SealingPlan: Sendable {
     func environments(_ state: ClusterState) throws -> [SealingCommand] {
         guard let newest = state.checkpointKeys.last else { return [] }
         var jobs = state.jobs(notSealedUnder: newest.number)
-        if state.sealsParts {
+        if state.encryptsSensitiveFields {
             let known = Set(jobs.map(\.id))
-            jobs += state.jobs(in: .plainParts).prefix(1000).filter { !known.contains($0.id) }
+            jobs += state.jobs(in: .unencryptedFields).prefix(1000).filter { !known.contains($0.id) }
         }
         guard !jobs.isEmpty, let key = keys.open(newest) else { return [] }
         var commands: [SealingCommand] = []
         var byteCount = 0
         for job in jobs where byteCount < Self.byteLimit && commands.count < Self.jobsPerPass {
             guard let values = keys.values(of: job, in: state), !Self.isTooLong(values) else { continue }
-            var parts = state.sealsParts && !job.hasSealedParts ? job.specification.privateParts : []
+            var parts =
+                state.encryptsSensitiveFields && !job.hasEncryptedFields ? job.specification.sensitiveFields : []
             if Self.isTooLong(values + parts) { parts = [] }
             guard !parts.isEmpty || !values.isEmpty && job.sealedEnvironment?.key != key.number else { continue }
-            let sealed = try key.seal(values + parts, of: job.id, hasParts: job.hasSealedParts || !parts.isEmpty)
+            let sealed = try key.seal(
+                values + parts,
+                of: job.id,
+                hasSensitiveFields: job.hasEncryptedFields || !parts.isEmpty
+            )
             byteCount += sealed.box.utf8.count
             commands.append(.sealEnvironment(job: job.id, environment: sealed))
         }

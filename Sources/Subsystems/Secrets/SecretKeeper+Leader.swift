@@ -35,7 +35,7 @@ extension SecretKeeper {
         // The destination of a migration also gets the secrets, because it fetches the job's files itself.
         guard let record = state.job(JobID(rawValue: request.job)),
             record.runs(on: caller) || record.lease?.node == caller
-                || record.hasSealedParts && record.needsSecretsAndFiles(on: caller)
+                || record.hasEncryptedFields && record.needsSecretsAndFiles(on: caller)
         else {
             throw Self.refusal(of: caller)
         }

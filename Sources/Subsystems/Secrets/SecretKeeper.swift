@@ -42,16 +42,16 @@ package struct SecretKeeper: Sendable {
         self.directory = directory
     }
 
-    /// Encrypts a submission's environment values and other confidential fields (`privateParts`) for the Raft log.
+    /// Encrypts a submission's environment values and other confidential fields (`sensitiveFields`) for the Raft log.
     package func sealed(_ submission: Submission) async throws -> Submission {
         var secrets = JobSecrets(
             environment: submission.specification.environment.map(\.value),
-            privateParts: submission.specification.privateParts
+            sensitiveFields: submission.specification.sensitiveFields
         )
         if JobSecrets.hasGangSeed(submission.specification) { secrets.gangSeed = try SecureRandom.bytes(32).base64 }
         guard !secrets.values.isEmpty else { return submission }
         let state = await replica.state
-        if !state.sealsParts { secrets.privateParts = [] }
+        if !state.encryptsSensitiveFields { secrets.sensitiveFields = [] }
         let values = secrets.values
         guard !SealingPlan.isTooLong(values) else {
             throw RPCFailure(
@@ -65,8 +65,14 @@ package struct SecretKeeper: Sendable {
             throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", wasNotBegun: true)
         }
         var sealed = submission
-        sealed.sealedEnvironment = try key.seal(values, of: submission.id, hasParts: !secrets.privateParts.isEmpty)
-        sealed.specification = submission.specification.withoutValues(andParts: !secrets.privateParts.isEmpty)
+        sealed.sealedEnvironment = try key.seal(
+            values,
+            of: submission.id,
+            hasSensitiveFields: !secrets.sensitiveFields.isEmpty
+        )
+        sealed.specification = submission.specification.withoutValues(
+            includingSensitiveFields: !secrets.sensitiveFields.isEmpty
+        )
         return sealed
     }
 
@@ -81,7 +87,7 @@ package struct SecretKeeper: Sendable {
         var specification = record.specification
         let count = specification.environment.count
         guard secrets.environment.count == count,
-            secrets.privateParts.count == (sealed.hasParts ? specification.privateParts.count : 0)
+            secrets.sensitiveFields.count == (sealed.hasSensitiveFields ? specification.sensitiveFields.count : 0)
         else {
             throw RPCFailure(
                 .internal,
@@ -89,7 +95,7 @@ package struct SecretKeeper: Sendable {
             )
         }
         for index in 0..<count { specification.environment[index].value = secrets.environment[index] }
-        if sealed.hasParts { specification.privateParts = secrets.privateParts }
+        if sealed.hasSensitiveFields { specification.sensitiveFields = secrets.sensitiveFields }
         return specification
     }
 

@@ -15,7 +15,7 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
         case programInvalid
         /// The user, working directory, a mount or the environment is invalid for this image or node.
         case settingInvalid
-        /// Access to a path of the node is denied; a change of permissions can allow it.
+        /// Access to a path on the node is denied; a change of permissions can allow it.
         case pathRefused
         /// A requested device is not available on this node.
         case deviceMissing
@@ -70,7 +70,7 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
         }
     }
 
-    /// Classifies the error for a restore: a bad checkpoint, or a temporary obstacle.
+    /// Classifies the error for a restore: a bad checkpoint, or a temporary blocker.
     package var restoreProblem: RestoreProblem {
         code == .restoreFailed ? .refused(reason: description) : .unavailable(reason: description)
     }

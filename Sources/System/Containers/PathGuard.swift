@@ -24,7 +24,7 @@ struct PathGuard: Sendable {
 
         func overlaps(_ other: Location) -> Bool { mount.device == other.mount.device && path.overlaps(other.path) }
 
-        /// Whether the location exposes a `/proc/PID/root`, which leads to all files of the node.
+        /// Whether the location exposes a `/proc/PID/root`, which leads to all files on the node.
         var exposesProcesses: Bool {
             mount.fileSystem == "proc"
                 && path.names.first.map { Int(String(decoding: $0, as: UTF8.self)) != nil } ?? true

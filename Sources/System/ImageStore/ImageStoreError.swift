@@ -39,7 +39,7 @@ package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
 
     package var description: String { cause.map { "\(message) \($0)" } ?? message }
 
-    /// Classifies the error for a restore: a damaged checkpoint, or a temporary obstacle.
+    /// Classifies the error for a restore: a damaged checkpoint, or a temporary blocker.
     package var restoreProblem: RestoreProblem {
         switch code {
         case .damaged, .notFound: .damaged(reason: description)

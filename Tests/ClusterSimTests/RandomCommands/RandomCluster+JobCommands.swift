@@ -177,7 +177,7 @@ extension RandomCluster {
                 time: now
             )
             if !failure.isDamaged, dice.oneIn(2) {
-                failure.isOutside = true
+                failure.hasExternalCause = true
                 failure.code = dice.pick([nil, .checkpointOutdated])
             }
             return .restoreFailed(failure)

@@ -7,7 +7,7 @@ package enum FileAttachment: Sendable, Equatable {
 }
 
 extension JobSpecification {
-    /// The purpose for which a job refers to a file of the submitting machine.
+    /// The purpose for which a job refers to a file on the submitting machine.
     package enum Need: Sendable, Hashable {
         case input, image, variables
     }

@@ -302,6 +302,6 @@ extension JobSpecification {
     /// Whether the job runs on its node's root file system instead of an image.
     package var runsOnNodeFiles: Bool { image == .rootFolder(path: "/") }
 
-    /// The folder of the node that its output goes to.
+    /// The folder on the node that its output goes to.
     package var outputFolder: String? { if case .folder(let path) = files.output?.destination { path } else { nil } }
 }

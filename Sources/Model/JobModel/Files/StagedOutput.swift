@@ -49,7 +49,7 @@ package struct StagedOutput: Sendable, Codable, Equatable {
     }
 
     /// The query of its URL, if it has one.
-    var privatePart: String? {
+    var sensitiveField: String? {
         get { if case .url(_, let query) = destination { query } else { nil } }
         set { if case .url(let address, _?) = destination { destination = .url(address, query: newValue ?? "") } }
     }

@@ -91,7 +91,7 @@ extension MachineInventory {
         if settings.isPaused {
             return ClassStatus(kind: .paused, message: "Class \(name) is paused until `godwit scale resume \(name)`.")
         }
-        if let why = state.obstacle(to: settings) { return ClassStatus(kind: .unavailable, message: why, error: why) }
+        if let why = state.blocker(to: settings) { return ClassStatus(kind: .unavailable, message: why, error: why) }
         let absent = fleet.machines(of: classIndex).filter { records[$0].power != .on && !isSurplus($0) }
         if !absent.isEmpty, absent.allSatisfy({ records[$0].manualOverride == .stopped }) {
             let message =

@@ -197,7 +197,7 @@ extension MachineClass {
             boot: settings.boot.inSeconds
         )
         names = state.machines.machineNames(of: settings).map(\.rawValue)
-        isAvailable = state.obstacle(to: settings) == nil
+        isAvailable = state.blocker(to: settings) == nil
         isFrozen = settings.isPaused && mayFreeze
         minimum = settings.minimum
         spare = settings.spare

@@ -30,8 +30,8 @@ enum PilotAllocation {
             && node.canCheckpoint(specification)
     }
 
-    /// An obstacle if the job neither ends within the allocation nor can be checkpointed.
-    static func obstacle(to job: PlacementCandidate, on node: NodeRecord) -> UnschedulableReason? {
+    /// A blocker if the job neither ends within the allocation nor can be checkpointed.
+    static func blocker(to job: PlacementCandidate, on node: NodeRecord) -> UnschedulableReason? {
         guard let left = timeLeft(on: node, at: job.now), !canLeave(job.specification, node) else { return nil }
         return job.maximumRunTime.map { $0 <= left } == true ? nil : .allocationEnds
     }

@@ -227,7 +227,7 @@ struct ScalingPass {
         inventory.records[number] = record
     }
 
-    /// Whether a draining machine can stop without losing anything; records the obstacle if not.
+    /// Whether a draining machine can stop without losing anything; records the blocker if not.
     private mutating func mayStop(_ record: MachineRecord) -> Bool {
         func blocked(_ condition: String) -> Bool {
             blockedStops.append("Machine \(record.name) will be stopped when \(condition).")

@@ -157,7 +157,7 @@ package struct ScalingPlan: Sendable {
             overloadedSince[node] = before[node] ?? now
             guard now - (before[node] ?? now) >= Self.overloadDelay else { continue }
             for (record, job) in jobs.sorted(by: { $0.1.rate > $1.1.rate })
-            where MigrationPlan.obstacle(to: record) == nil && RescuePlan.excess(jobs.map(\.1), on: view) > 0 {
+            where MigrationPlan.blocker(to: record) == nil && RescuePlan.excess(jobs.map(\.1), on: view) > 0 {
                 guard let target = provisioner.place(job, except: node) else { continue }
                 provision(target, for: record, &pass)
                 jobs.removeAll { $0.0.id == record.id }

@@ -26,15 +26,15 @@ package struct DryRun: Sendable {
     /// The expected run time in seconds.
     var runSeconds = 0.0
 
-    /// Marks the job as waiting for an unknown time, because its node reported an obstacle that the scheduler cannot
+    /// Marks the job as waiting for an unknown time, because its node reported a blocker that the scheduler cannot
     /// see.
     ///
     /// If no node could ever take the job, its existing wait reason is kept.
-    package mutating func hold(because obstacle: WaitReason) {
+    package mutating func hold(because blocker: WaitReason) {
         guard let node = start?.node ?? laterNode else { return }
         start = nil
         laterNode = node
-        reason = obstacle
+        reason = blocker
         estimate = nil
         end = nil
     }
@@ -99,9 +99,9 @@ extension Scheduler {
     ///
     /// Stopped and booting machines do not count, because autoscaling decides whether and when they join.
     private func mayTakeLater(_ job: PlacementCandidate, _ view: NodeView) -> Bool {
-        guard let obstacle = UnschedulableReason.first(to: job, on: view) else { return true }
-        if case .absent = obstacle, let machine = state.machines[view.record.node] { return machine.power == .on }
-        return obstacle.isTransient
+        guard let blocker = UnschedulableReason.first(to: job, on: view) else { return true }
+        if case .absent = blocker, let machine = state.machines[view.record.node] { return machine.power == .on }
+        return blocker.isTransient
     }
 
     /// Schedules a job on a copy of the scheduler, and simulates its wait unless more than `limit` jobs are ahead.

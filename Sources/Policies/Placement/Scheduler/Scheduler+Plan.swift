@@ -197,11 +197,11 @@ extension Scheduler {
                 ? nil : .job(.waiting(job: record.id, reason: wait.message, time: now, cause: wait.reason))
         }
         // The job is assigned but cannot start. Keep the assignment if the node is merely suspect, or if the node
-        // itself reports a more precise obstacle. However, always unassign a job that holds vCPUs, GPUs or quota,
+        // itself reports a more precise blocker. However, always unassign a job that holds vCPUs, GPUs or quota,
         // because the queue may have given those to other jobs.
         if let nodeRecord = state.node(node), nodeRecord.acceptsAssignments, !takesCPUOrQuota(record),
             record.assignment?.gpus == nil,
-            !UnschedulableReason.isDiskFull(nodeRecord) || record.restoreObstacle != nil
+            !UnschedulableReason.isDiskFull(nodeRecord) || record.restoreRetry != nil
         {
             return nil
         }
@@ -291,10 +291,10 @@ extension Scheduler {
             if let nodes = IncompatibleNodes(for: job, of: representative(of: record), among: views) {
                 return .incompatibleNodes(nodes)
             }
-            guard ownReservation == nil else { return .obstacles(NodeObstacles(to: job, among: views)) }
+            guard ownReservation == nil else { return .rejections(NodeRejections(to: job, among: views)) }
             let absent = machines()
             return absent.reason(for: job, beside: views)
-                ?? .obstacles(NodeObstacles(to: job, among: views + absent.pilots(tooShortFor: job, beside: views)))
+                ?? .rejections(NodeRejections(to: job, among: views + absent.pilots(tooShortFor: job, beside: views)))
         }
         let fittingNodes = nodeCache.present.filter {
             UnschedulableReason.first(to: job, on: nodeCache.views[$0]) == nil

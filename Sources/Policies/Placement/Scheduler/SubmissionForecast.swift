@@ -8,9 +8,9 @@ package import QoS
 /// still be admitted with a new machine or with preemption. A deadline is refused if it would make an admitted gang
 /// (multi-node job) or array late.
 package struct SubmissionForecast: Sendable {
-    /// The admission verdict, which is infeasible if a permanent obstacle blocks the job.
+    /// The admission verdict, which is infeasible if a permanent blocker blocks the job.
     ///
-    /// If there is an obstacle, the verdict's message describes it first.
+    /// If there is a blocker, the verdict's message describes it first.
     package var admission: AdmissionSummary
     package var dryRun: DryRun
     /// Whether the verdict is infeasible for lack of time.
@@ -19,12 +19,12 @@ package struct SubmissionForecast: Sendable {
     package var node: NodeID?
 
     /// Why the job would wait; set only if the message in `admission.reason` begins with this wait reason.
-    package private(set) var obstacle: WaitReason?
-    /// The text after the obstacle in the admission's reason.
+    package private(set) var blocker: WaitReason?
+    /// The text after the blocker in the admission's reason.
     private var addendum = ""
 
     /// The admission's reason, worded for a job that is not submitted.
-    package var refusal: String { obstacle.map { $0.refusal + addendum } ?? admission.reason }
+    package var refusal: String { blocker.map { $0.refusal + addendum } ?? admission.reason }
 
     /// Whether the job would have to wait.
     package var isWaiting: Bool { dryRun.start == nil }
@@ -54,19 +54,19 @@ package struct SubmissionForecast: Sendable {
         if job.awaitsEstimate {
             let isKnown = state.runHistory.estimator(for: job, of: user).estimate != nil
             let message = isKnown ? WorkEstimate.fairShareMessage : WorkEstimate.pendingMessage
-            admission.reason = obstacle.map { "\($0.message) \(message)" } ?? message
+            admission.reason = blocker.map { "\($0.message) \(message)" } ?? message
             admission.deadline = job.objective.map { now + $0.frame }
             return
         }
         guard job.objective != nil else {
-            if job.type.requiresAllCPUs, obstacle == nil {
+            if job.type.requiresAllCPUs, blocker == nil {
                 admission.reason = "No deadline: each member has fixed vCPUs."
             }
             return
         }
         let gangs = GangAdmission(state: state, suspects: suspects, now: now)
         var submission = Submission(id: JobID(rawValue: "candidate"), specification: job, submitter: user, time: now)
-        if admission.verdict.isAdmitted, !job.hasFixedCPUs, obstacle?.reason.code == .insufficientGPUs,
+        if admission.verdict.isAdmitted, !job.hasFixedCPUs, blocker?.reason.code == .insufficientGPUs,
             admission.predictedEnd == nil, !preemptForGPUs(submission, gangs)
         {
             let reason = "No GPU is known to be free in time. `objective.runTime` plans by the time on the GPU."
@@ -82,8 +82,7 @@ package struct SubmissionForecast: Sendable {
             addMachine(for: job, of: user, in: state, suspects: suspects, now: now)
             if admission.verdict == .infeasible { preemptGangs(for: submission, in: state, suspects: suspects) }
         }
-        if isWaiting, !job.hasFixedCPUs, admission.verdict.isAdmitted || obstacle?.reason.code == .insufficientLicences
-        {
+        if isWaiting, !job.hasFixedCPUs, admission.verdict.isAdmitted || blocker?.reason.code == .insufficientLicences {
             let licences = LicenceAdmission(state: state, waiting: gangs.waitingAdmittedJobs, now: now)
             if let refusal = licences.refusal(of: JobRecord(submission), runSeconds: dryRun.runSeconds) {
                 replaceVerdict(refusal)
@@ -105,17 +104,17 @@ package struct SubmissionForecast: Sendable {
         admission.verdict = .infeasible
         admission.predictedEnd = nil
         isLate = true
-        obstacle = nil
+        blocker = nil
         let name = state.mayName(array, to: JobRecord(submission)) ? "'\(array.specification.name)'" : "another job"
         admission.reason = "The admitted deadline of \(name) needs the vCPUs that it would take."
     }
 
-    /// Replaces the node's verdict; the obstacle still comes first in the reason.
+    /// Replaces the node's verdict; the blocker still comes first in the reason.
     private mutating func replaceVerdict(_ verdict: AdmissionSummary) {
         admission = verdict
         isLate = verdict.verdict == .infeasible
         addendum = " \(verdict.reason)"
-        if let obstacle { admission.reason = obstacle.message + addendum }
+        if let blocker { admission.reason = blocker.message + addendum }
     }
 
     /// Admits a GPU job's deadline if preempting best-effort jobs frees enough capacity, and returns whether it did.
@@ -182,15 +181,15 @@ package struct SubmissionForecast: Sendable {
         admission.predictedEnd = admissionWithMachine.predictedEnd.map { $0 + (job.estimate?.idleTime ?? .zero) }
         isLate = false
         node = nil
-        obstacle = nil
+        blocker = nil
         dryRun.start = nil
         dryRun.estimate = nil
     }
 
-    /// Revises the verdict for a job that must wait; `isTransient` means that the obstacle clears by itself.
+    /// Revises the verdict for a job that must wait; `isTransient` means that the blocker clears by itself.
     private mutating func wait(because reason: WaitReason, isTransient: Bool) {
         dryRun.start = nil
-        obstacle = reason
+        blocker = reason
         addendum = isTransient && isLate ? " \(admission.reason)" : ""
         defer { admission.reason = reason.message + addendum }
         admission.predictedEnd = nil

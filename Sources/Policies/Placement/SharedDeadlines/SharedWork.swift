@@ -4,7 +4,7 @@ import JobModel
 /// The work that is left of an array or workflow with a deadline; times are in seconds.
 struct SharedWork {
     /// Why the end of the work cannot be predicted, as a clause for a user-facing message.
-    struct Obstacle: Error {
+    struct Blocker: Error {
         var text: String
     }
 
@@ -31,10 +31,10 @@ struct SharedWork {
     /// The stages in topological order.
     let stages: [Stage]
 
-    init(of owner: JobRecord, in state: ClusterState, now: Timestamp) throws(Obstacle) {
-        guard let deadline = owner.sharedDeadline, deadline > now else { throw Obstacle(text: "it has passed") }
+    init(of owner: JobRecord, in state: ClusterState, now: Timestamp) throws(Blocker) {
+        guard let deadline = owner.sharedDeadline, deadline > now else { throw Blocker(text: "it has passed") }
         guard owner.mayQueueChildren else {
-            throw Obstacle(text: "the \(owner.role.noun) is held or stopping, or waits for another job")
+            throw Blocker(text: "the \(owner.role.noun) is held or stopping, or waits for another job")
         }
         let records = owner.flow?.steps?.compactMap { state.job($0.job) } ?? [owner]
         var stages: [Stage] = []
@@ -48,7 +48,7 @@ struct SharedWork {
                 continue
             }
             guard unmet.allSatisfy({ positions[$0.job] != nil || leftOut.contains($0.job) }) else {
-                throw Obstacle(text: "'\(record.specification.name)' waits for a job whose end is not known")
+                throw Blocker(text: "'\(record.specification.name)' waits for a job whose end is not known")
             }
             positions[record.id] = stages.count
             stages.append(try Self.stage(record, after: unmet.compactMap { positions[$0.job] }, in: state, now: now))
@@ -63,20 +63,20 @@ struct SharedWork {
         after predecessors: [Int],
         in state: ClusterState,
         now: Timestamp
-    ) throws(Obstacle) -> Stage {
+    ) throws(Blocker) -> Stage {
         let name = record.specification.name
         guard let time = PlannedRunTime(of: record) else {
             guard state.estimator(for: record, at: now).estimate != nil else {
-                throw Obstacle(text: "'\(name)' has no estimate yet")
+                throw Blocker(text: "'\(name)' has no estimate yet")
             }
-            throw Obstacle(text: "'\(name)' is checked as soon as no waiting account is ahead in fair share")
+            throw Blocker(text: "'\(name)' is checked as soon as no waiting account is ahead in fair share")
         }
         guard !time.isExceeded(by: record, at: now) else {
-            throw Obstacle(text: "'\(name)' needs much longer than planned")
+            throw Blocker(text: "'\(name)' needs much longer than planned")
         }
         let jobs = record.role.isRunnable ? [record] : Array(state.jobs(in: .children(of: record.id)))
         guard !record.isOnHold, !jobs.contains(where: { $0.isOnHold || $0.state == .suspended }) else {
-            throw Obstacle(text: "'\(name)' or a part of it is held, paused or suspended")
+            throw Blocker(text: "'\(name)' or a part of it is held, paused or suspended")
         }
         let placed = jobs.filter { $0.state != .queued || $0.assignment != nil }
         return Stage(

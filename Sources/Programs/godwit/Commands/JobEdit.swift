@@ -181,7 +181,7 @@ struct JobEdit: GodwitCommand {
                 "the value of \(placeholder.name) is not available; fill it in, and submit the file"
             )
         }
-        if let placeholder = new?.privateParts.first(where: ["(sealed)", "(not kept)"].contains) {
+        if let placeholder = new?.sensitiveFields.first(where: ["(sealed)", "(not kept)"].contains) {
             throw CommandFailure(
                 .failure,
                 "a text or URL is not known here; replace '\(placeholder)', and submit the file"

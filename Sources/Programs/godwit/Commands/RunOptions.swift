@@ -12,7 +12,7 @@ struct RunOptions: ParsableArguments {
 
     @Option(
         name: .shortAndLong,
-        help: ArgumentHelp("Mount a volume, or a path of the node; may be repeated.", valueName: "source:target[:ro]")
+        help: ArgumentHelp("Mount a volume, or a path on the node; may be repeated.", valueName: "source:target[:ro]")
     )
     var volume: [String] = []
 

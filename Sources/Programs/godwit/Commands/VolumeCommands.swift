@@ -189,7 +189,7 @@ struct VolumeRelease: GodwitCommand {
 struct VolumeStorageGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "storage",
-        abstract: "Name the folders of the nodes that hold volumes.",
+        abstract: "Name the folders on the nodes that hold volumes.",
         subcommands: [VolumeStorageSet.self, VolumeStorageList.self, VolumeStorageRemove.self]
     )
 }

@@ -14,17 +14,17 @@ package struct OpenCheckpoint: Sendable, Codable, Equatable {
     package var exit: ContainerExit?
 }
 
-/// An external problem, such as a port in use, that blocks a job's restore or its next start until it is resolved.
-package struct RestoreObstacle: Sendable, Codable, Equatable {
+/// The retry state of a restore or start that an external problem blocks, such as a port in use.
+package struct RestoreRetry: Sendable, Codable, Equatable {
     /// A message with the problem and its remedy.
     package var reason: String
     /// The number of consecutive failed attempts, at least 1.
     package var tries: Int
-    /// The kind of obstacle; nil before state version 10.
+    /// The kind of problem; nil before state version 10.
     package var code: Reason.Code?
 
     /// The backoff before the next attempt, which doubles from 2 s to at most a minute.
-    package var pause: Duration { Backoff(first: .seconds(2), maximum: .seconds(60)).delay(attempt: tries) }
+    package var backoff: Duration { Backoff(first: .seconds(2), maximum: .seconds(60)).delay(attempt: tries) }
 }
 
 /// The checkpoint from which a job's next start is restored.

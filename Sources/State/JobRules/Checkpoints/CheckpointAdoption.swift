@@ -60,7 +60,7 @@ extension JobChange {
     ///
     /// A newer checkpoint, which the recovered state does not list, has probably replaced the missing checkpoint.
     /// Restarting the job would reset its files, which would then no longer match that newer checkpoint.
-    mutating func awaitAdoption(after failed: Resumption, because why: String) -> Bool {
+    mutating func suspendIfCatalogIsStale(after failed: Resumption, because why: String) -> Bool {
         guard let recovered, record.canAdoptCheckpoints, let entry = record.checkpoint(failed.generation),
             entry.state == .damaged, entry.taken < recovered
         else { return false }

@@ -75,7 +75,7 @@ package enum CheckpointCommand: SubsystemCommand {
         case .restoreFailed(let failure) where failure.code == .checkpointOutdated: 11
         case .barrierReached, .stopForShutdown: 10
         case .requestRestore(_, .some(.beginning), _, _): 7
-        case .restoreFailed(let failure) where failure.isOutside == true: 7
+        case .restoreFailed(let failure) where failure.hasExternalCause == true: 7
         case .importCheckpoint, .removeCheckpoint, .releaseCheckpoint, .passOver: 6
         case .requestCheckpoint, .requestRestore, .restoreFailed, .beginCheckpoint, .checkpointRecorded,
             .checkpointFailed, .checkpointDamaged, .checkpointRetired:
@@ -152,7 +152,7 @@ extension JobTable {
             }
         case .passOver(let job, let generation, let reason, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.passOver(generation, because: reason)
+                try change.skipCheckpoint(generation, because: reason)
             }
         case .barrierReached(let job, let incarnation, let generation, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
@@ -178,7 +178,7 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     /// Whether the cause is external and may be temporary, so that the job waits and retries.
     ///
     /// Nil means false. Stored since state format 7.
-    package var isOutside: Bool?
+    package var hasExternalCause: Bool?
     /// The reason code of the external cause; agents up to release 0.4.0 send no code.
     ///
     /// With `checkpointOutdated`, which requires state format 11, the job restarts from the beginning instead of
@@ -186,13 +186,20 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     package var code: Reason.Code?
     package var time: Timestamp
 
+    // A field that is missing here is not stored.
+    private enum CodingKeys: String, CodingKey {
+        case job, incarnation, generation, reason, isDamaged
+        case hasExternalCause = "isOutside"
+        case code, time
+    }
+
     package init(
         job: JobID,
         incarnation: Incarnation,
         generation: CheckpointGeneration,
         reason: String,
         isDamaged: Bool,
-        isOutside: Bool? = nil,
+        hasExternalCause: Bool? = nil,
         code: Reason.Code? = nil,
         time: Timestamp
     ) {
@@ -201,7 +208,7 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
         self.generation = generation
         self.reason = reason
         self.isDamaged = isDamaged
-        self.isOutside = isOutside
+        self.hasExternalCause = hasExternalCause
         self.code = code
         self.time = time
     }

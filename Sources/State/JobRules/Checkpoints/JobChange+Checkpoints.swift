@@ -5,7 +5,7 @@ import StateCore
 // Taking, restoring and retaining a job's checkpoints.
 //
 // A checkpoint gets a new generation number when it begins, and enters the catalog once it is durable. An entry leaves
-// the catalog only after its files are deleted, so no files are forgotten on a disk.
+// the catalog only after its files are deleted, so no files are forgotten on a disk. Until then it is *retiring*.
 extension JobChange {
     mutating func beginCheckpoint(_ incarnation: Incarnation) throws(Refusal) {
         try require(incarnation)
@@ -31,7 +31,7 @@ extension JobChange {
             throw Refusal(.invalid, "Checkpoint \(entry.generation) of job \(record.id) was never begun.")
         }
         guard record.checkpoint(entry.generation) == nil else {
-            throw Refusal(.stale, "Checkpoint \(entry.generation) of job \(record.id) is known.")
+            throw Refusal(.stale, "Checkpoint \(entry.generation) of job \(record.id) is already in the catalog.")
         }
         var entry = entry
         entry.state = record.role.hasOwnLifecycle ? .complete : .partial
@@ -48,7 +48,7 @@ extension JobChange {
         // have stored their parts.
         guard record.role.hasOwnLifecycle else { return }
         let open = record.openCheckpoint?.generation == entry.generation ? record.openCheckpoint : nil
-        retireSurplus()
+        applyCheckpointRetention()
         record.lastCheckpointAttempt = time
         record.failedCheckpoints = nil
         emit(.checkpointed(entry))
@@ -74,7 +74,7 @@ extension JobChange {
         fallBack(to: entry)
         record.incarnationStarted = nil
         record.resumption = nil
-        record.quickLosses = 0
+        record.crashLoopCount = 0
         if requeues, record.memoryShortage?.nextLimit != nil {
             let why = "It was stopped with checkpoint \(entry.generation), to wait for more memory."
             return requeueToRestore(from: entry, because: why)
@@ -132,7 +132,7 @@ extension JobChange {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not in the catalog.")
         }
         guard record.catalog[index].state == .retiring else {
-            throw refuse("checkpoint \(generation) is still wanted", "Delete only retiring checkpoints.")
+            throw refuse("checkpoint \(generation) is not marked for deletion", "Delete only retiring checkpoints.")
         }
         guard record.catalog[index].copies == nil else {
             throw refuse("checkpoint \(generation) has copies", "Report the deletion of each copy separately.")
@@ -159,9 +159,9 @@ extension JobChange {
         }
         // A drain interrupted the restore, so the checkpoint is not at fault and is tried again. In earlier state
         // formats, this case counts as an ordinary failed restore.
-        if keepsWaitingRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
+        if retriesBlockedRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
         if failure.code == .checkpointOutdated { return dropOutdatedCheckpoints(because: failure.reason) }
-        guard failure.isOutside == true, !record.isReplaceable else {
+        guard failure.hasExternalCause == true, !record.isReplaceable else {
             return chooseFallback(after: resumption, because: event.sentence)
         }
         // The job stays assigned to the node that has the checkpoint's files.
@@ -173,39 +173,39 @@ extension JobChange {
         if record.state == .queued { record.assignment = assignment }
     }
 
-    /// Starts the job from the beginning, without using a retry, because its files no longer fit its checkpoints.
+    /// Starts the job from the beginning, without using a retry, because its files no longer match its checkpoints.
     mutating func dropOutdatedCheckpoints(because why: String) {
         trigger = Reason(.checkpointOutdated, node: record.node)
-        record.restoreObstacle = nil
+        record.restoreRetry = nil
         if record.instance != nil { return startCold(because: why) }
         restartFromBeginning { .restartsForChangedFiles(because: why, $0) }
     }
 
     /// Requeues the job with exponential backoff, because of an external problem.
     ///
-    /// The history gets one event for each kind of obstacle, while the job's message always shows the latest failure.
+    /// The history gets one event for each kind of problem, while the job's message always shows the latest failure.
     mutating func requeueWithBackoff(_ reason: String, _ event: JobEvent) {
-        let known = record.restoreObstacle
+        let previous = record.restoreRetry
         let code = event.reason?.code
-        // Before state format 10 an obstacle has no reason code, so compare the messages, as release 0.4.0 does.
+        // Before state format 10 a retry has no reason code, so compare the messages, as release 0.4.0 does.
         // Replicas of all releases must record the same events.
-        let isNewObstacle =
-            known.map { known in
-                known.code.map { $0 != code } ?? !LegacyMessages.differOnlyInNumbers(known.reason, reason)
+        let isNewCause =
+            previous.map { previous in
+                previous.code.map { $0 != code } ?? !LegacyMessages.differOnlyInNumbers(previous.reason, reason)
             } ?? true
-        let obstacle = RestoreObstacle(
+        let retryState = RestoreRetry(
             reason: reason,
-            tries: (known?.tries ?? 0) + 1,
+            tries: (previous?.tries ?? 0) + 1,
             code: has(.storedReasons) ? code : nil
         )
-        record.restoreObstacle = obstacle
-        if abandonRestore(after: obstacle) { return }
-        requeue(event.sentence, notBefore: time + obstacle.pause)
-        if isNewObstacle { emit(event) }
+        record.restoreRetry = retryState
+        if abandonRestore(after: retryState) { return }
+        requeue(event.sentence, notBefore: time + retryState.backoff)
+        if isNewCause { emit(event) }
     }
 
     /// Skips a checkpoint that no node can restore.
-    mutating func passOver(_ generation: CheckpointGeneration, because reason: String) throws(Refusal) {
+    mutating func skipCheckpoint(_ generation: CheckpointGeneration, because reason: String) throws(Refusal) {
         guard record.state == .queued, let resumption = record.resumption, resumption.generation == generation else {
             throw Refusal(.stale, "Job \(record.id) does not wait to resume from checkpoint \(generation).")
         }
@@ -224,17 +224,17 @@ extension JobChange {
         // The gang chooses one generation for all its members.
         guard record.role.hasOwnLifecycle else { return }
         record.failedRestores.append(failed.generation)
-        let retriesAllCheckpoints = keepsWaitingRestores && failed.origin == .recovery
-        // While all checkpoints are being retried, the obstacle is kept, because it counts the attempts for the
+        let retriesAllCheckpoints = retriesBlockedRestores && failed.origin == .recovery
+        // While all checkpoints are being retried, the retry state is kept, because it counts the attempts for the
         // backoff.
-        if !retriesAllCheckpoints { record.restoreObstacle = nil }
+        if !retriesAllCheckpoints { record.restoreRetry = nil }
         record.incarnationStarted = nil
         if failed.origin != .named, let entry = newestRestorable(before: failed.generation) {
             fallBack(to: entry)
             record.resumption = Resumption(generation: entry.generation, origin: failed.origin)
             let event = JobEvent.olderCheckpointNext(entry.generation, because: why)
             // Only the first round of attempts is recorded in the history.
-            if record.restoreObstacle == nil { emit(event) }
+            if record.restoreRetry == nil { emit(event) }
             return requeue(event.sentence)
         }
         record.resumption = nil
@@ -243,10 +243,10 @@ extension JobChange {
         }
         // Each attempt to restore a GPU job occupies a GPU and briefly runs some of the job's threads. So give up after
         // three rounds through the checkpoints.
-        if record.specification.resources.checkpointsGPUs, let obstacle = record.restoreObstacle,
-            obstacle.code == .restoreFailed, obstacle.tries >= 2
+        if record.specification.resources.checkpointsGPUs, let retryState = record.restoreRetry,
+            retryState.code == .restoreFailed, retryState.tries >= 2
         {
-            record.restoreObstacle = nil
+            record.restoreRetry = nil
             return enter(.suspended, .restoreAbandoned(record, because: why))
         }
         if retriesAllCheckpoints {
@@ -258,9 +258,9 @@ extension JobChange {
                 record.resumption = resumption
                 return requeueWithBackoff(why, .restorePostponed(record, resumption, .restoreFailed, why))
             }
-            record.restoreObstacle = nil
+            record.restoreRetry = nil
         }
-        if awaitAdoption(after: failed, because: why) { return }
+        if suspendIfCatalogIsStale(after: failed, because: why) { return }
         if failed.origin == .recovery {
             let lost = lostWork(since: record.iterationBase, isAlwaysReported: true)
             fallBack(to: record.iterationBase)
@@ -284,7 +284,7 @@ extension JobChange {
     /// The newest generation that would survive the loss of its node is always kept, and so is a newer one that is
     /// being copied. Otherwise checkpoints that come faster than they are copied would keep retiring each other, and
     /// none would ever be replicated.
-    mutating func retireSurplus() {
+    mutating func applyCheckpointRetention() {
         let rules = record.specification.checkpoint
         let complete = record.catalog.filter { $0.state == .complete }
         let surplus = complete.count - rules.generations

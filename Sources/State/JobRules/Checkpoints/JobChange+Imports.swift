@@ -98,7 +98,7 @@ extension JobChange {
         }
         append(entry)
         emit(.checkpointImported(entry, by: user))
-        retireSurplus()
+        applyCheckpointRetention()
     }
 
     private mutating func append(_ entry: CatalogEntry) {

@@ -36,7 +36,7 @@ extension JobChange {
             copies.wanted.removeAll { $0 == node }
             copies.forgetDecline(of: node)
         }
-        if entry.state == .complete { retireSurplus() }
+        if entry.state == .complete { applyCheckpointRetention() }
     }
 
     /// Records that a node cannot store the copy that it was asked to fetch.

@@ -30,7 +30,7 @@ package struct RunHistory: Sendable, Codable, Equatable {
 
     package init() {}
 
-    /// Adds a completed run; `parent` is the array of a task, or the function of a call.
+    /// Adds a completed run; `parent` is the array or function that the run belongs to.
     package mutating func add(_ run: RunSample, of job: JobSpecification, by user: UserID, parent: JobID? = nil) {
         let key = Self.key(of: job)
         var entries = users.removeValue(forKey: user.rawValue) ?? []

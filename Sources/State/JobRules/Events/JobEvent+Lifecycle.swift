@@ -142,7 +142,8 @@ extension JobEvent {
     static func lostTooOften(_ count: Int, after diagnosis: String) -> Self {
         Self(
             .failed,
-            "\(diagnosis) That happened \(count) times in a row, each time within \(JobRecord.quickLossWindow.text) of a start, "
+            "\(diagnosis) That happened \(count) times in a row, each time within "
+                + "\(JobRecord.crashLoopWindow.text) of a start, "
                 + "so it is not started again."
         )
     }

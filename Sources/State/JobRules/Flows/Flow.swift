@@ -100,7 +100,7 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     /// The target as users write it, such as `sweep[17]`.
     package var reference: String { index.map { "\(name)[\($0)]" } ?? name }
 
-    /// Copies the target's current status, or refuses a condition or task index that does not fit the target.
+    /// Copies the target's current status, or refuses a condition or task index that does not apply to the target.
     package mutating func update(from record: JobRecord) throws(Refusal) {
         guard record.service == nil ? on != .ready : on == .ready || on == .end else {
             let remedy = on == .ready ? "is not a service. Remove `on: ready`" : "is a service. Write `on: ready`"

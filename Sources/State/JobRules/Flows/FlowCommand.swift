@@ -25,7 +25,7 @@ package enum FlowCommand: SubsystemCommand {
     ///
     /// Only the leader evaluates calendars, so the command carries the time of the `next` run.
     case processDueRun(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
-    /// A notification was sent, or has failed for good.
+    /// A notification was sent, or has failed permanently.
     case finishNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
     /// The output of a container that has ended could not be stored or lacks a required path, so the job fails.
     case keepOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
@@ -92,7 +92,7 @@ package enum FlowCommand: SubsystemCommand {
 extension Submission {
     /// The oldest state format that can store this submission.
     var requiredVersion: Int {
-        let encryptionVersion = sealedEnvironment.map { $0.hasParts ? 10 : 8 } ?? StateVersion.oldest
+        let encryptionVersion = sealedEnvironment.map { $0.hasSensitiveFields ? 10 : 8 } ?? StateVersion.oldest
         let flowVersion = flow.map { $0.sharedVerdict == nil ? 9 : 11 } ?? 0
         return max(specification.requiredVersion, encryptionVersion, flowVersion, token == nil ? 0 : 10)
     }

@@ -30,7 +30,7 @@ package struct ScheduleStatus: Sendable, Codable, Equatable {
         self.zone = zone
     }
 
-    /// Gives up the missed runs that have not begun.
+    /// Discards the missed runs that have not begun.
     mutating func dropBacklog() {
         let count = backlog.take()?.count ?? 0
         counts.left -= count

@@ -2,7 +2,7 @@ import ShareRules
 package import JobModel
 package import StateCore
 
-// The tasks of arrays.
+// Job array tasks.
 //
 // An array may have 100,000 tasks, so most of them are *implicit*: they have only an entry in the array's task table. A
 // task gets a record when it is among the next few to start, or when a command names it.

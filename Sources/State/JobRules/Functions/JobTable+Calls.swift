@@ -1,7 +1,7 @@
 package import JobModel
 import StateCore
 
-// The calls of functions: how they are made, counted, listed as failed and run again.
+// Creating, counting and retrying function calls.
 extension JobTable {
     /// The idempotency key to store for a call that a user made directly.
     ///

@@ -44,7 +44,7 @@ extension JobTable {
         }
     }
 
-    /// Takes back the assignments and migrations that wait for a device which has failed or is gone.
+    /// Cancels the assignments and migrations that wait for a device which has failed or is gone.
     ///
     /// Running jobs on a failed device are stopped too, because storing their records calls `stopIfGPUFailed()`.
     package mutating func gpusChanged(

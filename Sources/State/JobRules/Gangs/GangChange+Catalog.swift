@@ -15,7 +15,7 @@ extension GangChange {
     /// Updates the gang's entries from their parts, applies retention, and marks parts without an entry for deletion.
     mutating func reconcileCatalog() {
         for index in gang.record.catalog.indices where gang.record.catalog[index].state != .retiring { update(index) }
-        gang.retireSurplus()
+        gang.applyCheckpointRetention()
         gang.record.catalog.removeAll { $0.state == .retiring }
         let openGeneration = gang.record.state == .checkpointing ? gang.record.openCheckpoint?.generation : nil
         for number in members.indices {

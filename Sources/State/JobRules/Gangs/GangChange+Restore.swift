@@ -16,13 +16,13 @@ extension GangChange {
     /// Requeues the gang if a member's failed restore ended the attempt; returns false otherwise.
     mutating func concludeFailedRestore() -> Bool {
         guard let resumption = gang.record.resumption,
-            let member = members.first(where: { $0.record.restoreObstacle != nil })?.record,
-            let obstacle = member.restoreObstacle
+            let member = members.first(where: { $0.record.restoreRetry != nil })?.record,
+            let retryState = member.restoreRetry
         else { return false }
-        let reason = "\(member.memberTitle): \(obstacle.reason)"
-        if obstacle.code == .checkpointOutdated {
+        let reason = "\(member.memberTitle): \(retryState.reason)"
+        if retryState.code == .checkpointOutdated {
             gang.dropOutdatedCheckpoints(because: reason)
-        } else if let code = obstacle.code {
+        } else if let code = retryState.code {
             gang.requeueWithBackoff(reason, .restorePostponed(gang.record, resumption, code, reason))
         } else {
             gang.chooseFallback(
@@ -37,7 +37,7 @@ extension GangChange {
 extension JobChange {
     /// Ends a member's attempt after a failed restore.
     ///
-    /// The recorded obstacle has a reason code only if the checkpoint itself is not at fault.
+    /// The retry state has a reason code only if the checkpoint itself is not at fault.
     mutating func memberRestoreFailed(_ failure: RestoreFailure) {
         let exit = ContainerExit.notStarted(reason: failure.reason)
         let hasEndedAttempt = record.state == .restoring
@@ -45,8 +45,8 @@ extension JobChange {
         record.flow?.member?.end = end
         ended(exit)
         guard hasEndedAttempt else { return }
-        let code = failure.isOutside == true ? failure.code ?? .restoreBlocked : nil
-        record.restoreObstacle = RestoreObstacle(reason: failure.reason, tries: 1, code: code)
+        let code = failure.hasExternalCause == true ? failure.code ?? .restoreBlocked : nil
+        record.restoreRetry = RestoreRetry(reason: failure.reason, tries: 1, code: code)
         enter(.suspended, .restoreFailed(failure.generation, failure.reason))
     }
 
@@ -92,7 +92,7 @@ extension JobChange {
     /// Prepares a member for the next attempt, from its part of the gang's checkpoint or from the beginning.
     fileprivate mutating func awaitAttempt(of gang: JobRecord) {
         record.resumption = gang.resumption
-        record.restoreObstacle = nil
+        record.restoreRetry = nil
         record.keptOutput = nil
         record.outputWarning = nil
         guard gang.state == .queued else { return enter(.suspended, "Stopped with the other members.") }

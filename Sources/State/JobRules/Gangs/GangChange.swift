@@ -86,7 +86,7 @@ struct GangChange {
         guard gang.record.state == .restoring else { return }
         // Count the timeout as a blocked restore rather than a failed start, because repeated failed starts would end
         // the job and delete its checkpoints.
-        members[lateIndex].record.restoreObstacle = RestoreObstacle(reason: reason, tries: 1, code: .restoreBlocked)
+        members[lateIndex].record.restoreRetry = RestoreRetry(reason: reason, tries: 1, code: .restoreBlocked)
     }
 
     /// Aggregates the members' CPU time, nodes, warnings, allocations and run time in the gang's record.

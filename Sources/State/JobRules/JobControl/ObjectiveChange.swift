@@ -24,7 +24,7 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
     }
 
     /// Why the change does not apply to a job, as the rest of a sentence that begins with its name.
-    fileprivate func obstacle(for record: JobRecord) -> String? {
+    fileprivate func blocker(for record: JobRecord) -> String? {
         let specification = record.specification
         if record.state.isFinal { return "has ended, so nothing is left to update." }
         if specification.type.isApplied { return "belongs to a service or function. Apply its file again." }
@@ -111,8 +111,8 @@ extension JobTable {
             )
         }
         var acceptance = try change(update.job, at: update.time, in: cluster) { (change) throws(Refusal) in
-            if let obstacle = update.obstacle(for: change.record) {
-                throw Refusal(.conflict, "'\(change.record.specification.name)' \(obstacle)")
+            if let blocker = update.blocker(for: change.record) {
+                throw Refusal(.conflict, "'\(change.record.specification.name)' \(blocker)")
             }
             update.apply(to: &change.record.specification)
             change.record.forgetVerdict()

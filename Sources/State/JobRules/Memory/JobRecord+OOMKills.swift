@@ -1,6 +1,6 @@
 import JobModel
 
-// Remembers an OOM kill of a job with `failOnOOM` for as long as the run that suffered it continues.
+// Remembers an OOM kill of a job with `failOnOOM` until the affected run ends.
 extension JobRecord {
     /// The time that is allowed for a node to notice a kill.
     private static let oomReportDelay = Duration.seconds(30)

@@ -60,8 +60,9 @@ extension JobChange {
             record.flow?.instance?.restarts += 1
             record.flow?.instance?.lastFailure = why
         }
-        record.quickLosses = (ran ?? .zero) >= Self.backoffResetTime || exit == .shutdown ? 1 : record.quickLosses + 1
-        let delay = Backoff(first: .seconds(1), maximum: Self.maximumBackoff).delay(attempt: record.quickLosses - 1)
+        record.crashLoopCount =
+            (ran ?? .zero) >= Self.backoffResetTime || exit == .shutdown ? 1 : record.crashLoopCount + 1
+        let delay = Backoff(first: .seconds(1), maximum: Self.maximumBackoff).delay(attempt: record.crashLoopCount - 1)
         let notBefore = delay > .zero ? time + delay : nil
         record.resumption = nil
         let restores = record.specification.checkpoint.recovery == .restore
@@ -85,7 +86,7 @@ extension JobChange {
             if record.instance?.retirement?.purpose == .stop { return finish(.instanceStopped) }
         }
         record.resumption = nil
-        record.restoreObstacle = nil
+        record.restoreRetry = nil
         record.failedRestores = []
         retireAll()
         requeueCold(.startsCold(because: why))

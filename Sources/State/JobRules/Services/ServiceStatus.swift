@@ -24,7 +24,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
 
     /// A rollout, which replaces the instances of other versions with instances of ``ServiceStatus/target``.
     package struct Update: Sendable, Codable, Equatable {
-        /// How far an update has come.
+        /// The phase of an update.
         package enum Phase: String, Sendable, Codable {
             /// Canaries serve beside the old instances until the version is promoted.
             case canary
@@ -76,7 +76,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
 package enum UpdateFailure: Sendable, Codable, Equatable {
     /// No further instance became ready in time; `cause` is the message of an instance that is not ready.
     case noProgress(after: Duration, cause: String)
-    /// An instance was restarted again and again.
+    /// An instance is in a crash loop.
     case restarts(Int, cause: String)
     /// The new version fails too many requests; the values are the error rates of the new and old versions.
     case errors(new: Double, old: Double)

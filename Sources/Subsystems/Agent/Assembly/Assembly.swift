@@ -206,7 +206,7 @@ struct Assembly: Sendable {
         )
         gate = AgentReadiness(
             problems: { [cluster] in
-                [cluster.obstacle].compactMap(\.self) + base.refusals.problems.map(\.message)
+                [cluster.blocker].compactMap(\.self) + base.refusals.problems.map(\.message)
                     + (dependencies.relay?.seedProblems ?? [])
             },
             refuses: { [trust] in trust?.refuses($0) ?? false }

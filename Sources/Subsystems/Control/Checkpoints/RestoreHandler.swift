@@ -84,7 +84,7 @@ struct RestoreHandler: Sendable {
         case .completed, .failed, .cancelled, .suspended: true
         case .running: job.incarnation >= next
         case .queued:
-            job.restoreObstacle != nil && job.incarnation >= next || job.waitReason?.code == .noCompatibleNode
+            job.restoreRetry != nil && job.incarnation >= next || job.waitReason?.code == .noCompatibleNode
                 || job.waitReason?.names["obstacles"]?.split(separator: ",").contains("mount") == true
         case .starting, .restoring, .checkpointing, .migrating, .stopping: false
         }

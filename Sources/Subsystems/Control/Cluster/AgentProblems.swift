@@ -55,8 +55,8 @@ package struct AgentProblems: Sendable {
         for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
             // Report a blocked restore only after several attempts, because the first retries often succeed.
-            if let obstacle = record.restoreObstacle, obstacle.tries > 2 {
-                let names = ["jobName": name, "detail": obstacle.reason]
+            if let retryState = record.restoreRetry, retryState.tries > 2 {
+                let names = ["jobName": name, "detail": retryState.reason]
                 problems.append(Problem(Reason(.restoreStuck, job: record.id, names: names)))
             }
             if statuses[record.id]?.condition == "atrisk" {

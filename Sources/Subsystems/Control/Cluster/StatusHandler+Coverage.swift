@@ -8,7 +8,7 @@ extension StatusHandler {
     static func surveyWarnings(liveNodes: Int) -> [String] {
         guard liveNodes > OtherNodes.limit + 1 else { return [] }
         return [
-            "This status has the local problems of only \(OtherNodes.limit + 1) of \(liveNodes) nodes. Monitor the "
+            "Only \(OtherNodes.limit + 1) of \(liveNodes) nodes were checked for local problems. Monitor the "
                 + "health endpoint of each agent."
         ]
     }
@@ -20,8 +20,9 @@ extension StatusHandler {
         let sitesWithoutVoter = Set(restrictions.filter { voterSites.isDisjoint(with: $0) }.joined()).sorted()
         guard !sitesWithoutVoter.isEmpty else { return [] }
         return [
-            "Jobs are restricted to \(sitesWithoutVoter.siteNames), where no node votes. Their logs and results are lost when "
-                + "an autoscaled machine stops. An administrator can name a voter there with `godwit access voters`."
+            "Jobs are restricted to \(sitesWithoutVoter.siteNames), where no node is a voter. Their logs and results "
+                + "are lost when an autoscaled machine stops. An administrator can name a voter there with "
+                + "`godwit access voters`."
         ]
     }
 }

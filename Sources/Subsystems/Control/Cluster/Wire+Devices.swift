@@ -4,7 +4,7 @@ import JobModel
 import ResourceSamples
 
 extension ClusterState {
-    /// The registered devices of a node, with its newest samples.
+    /// The registered devices on a node, with its newest samples.
     func wireDevices(of name: NodeID, samples: [DeviceSample]) -> [WireDevice] {
         guard let devices = node(name)?.gpuDevices else { return samples.map(\.wire) }
         let claims = gpuClaims(on: name)

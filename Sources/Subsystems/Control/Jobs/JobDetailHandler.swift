@@ -34,7 +34,7 @@ struct JobDetailHandler: Sendable {
         var route = Route(.jobShow, show)
         route.review = { bytes, request in
             let state = await replica.state
-            guard !state.sealsParts else { return bytes }
+            guard !state.encryptsSensitiveFields else { return bytes }
             var reply = try WireJobShowReply(serializedBytes: bytes.readableBytesSpan)
             guard [#""env""#, #""files""#, #""notify""#].contains(where: { reply.specificationJson.contains($0) }),
                 !JobSecrets.showsSecrets(of: state.job(JobID(rawValue: reply.job.id)), to: request.peer)

@@ -106,8 +106,8 @@ struct MigrateHandler: Sendable {
     ) async throws -> (Command, StartedMigration) {
         let name = record.specification.name
         let state = await replica.state
-        if let obstacle = MigrationPlan.obstacle(to: record) {
-            throw RPCFailure(.conflict, "'\(name)' was not migrated: \(obstacle)")
+        if let blocker = MigrationPlan.blocker(to: record) {
+            throw RPCFailure(.conflict, "'\(name)' was not migrated: \(blocker)")
         }
         guard let from = record.node, state.nodes.count(where: { $0.state != .left }) > 1 else {
             throw RPCFailure(

@@ -43,7 +43,7 @@ package struct JobSecrets: Sendable {
             return record.specification.withoutValues(Self.hiddenValue)
         }
         return (try? await unsealed(record))
-            ?? record.specification.withoutValues(Self.sealedValue, andParts: record.hasSealedParts)
+            ?? record.specification.withoutValues(Self.sealedValue, includingSensitiveFields: record.hasEncryptedFields)
     }
 
     /// Refuses a repeated submission whose private values differ.
@@ -53,7 +53,7 @@ package struct JobSecrets: Sendable {
         guard let record = await replica.state.job(job) else { return }
         let storedSpecification = try await unsealed(record)
         if storedSpecification.environment == specification.environment,
-            storedSpecification.privateParts == specification.privateParts
+            storedSpecification.sensitiveFields == specification.sensitiveFields
         {
             return
         }

@@ -247,8 +247,8 @@ struct RestartHandler: Sendable {
         let name = job.name.prefix { $0 != "[" }
         if let fromFile = restart.fromFile.first(where: { $0.name == name }) {
             let known =
-                record.hasRedactedFields ? nil : record.hasSealedParts ? try? await secrets.unsealed(record) : job
-            guard job.takePrivateParts(of: known ?? fromFile) else {
+                record.hasRedactedFields ? nil : record.hasEncryptedFields ? try? await secrets.unsealed(record) : job
+            guard job.copySensitiveFields(of: known ?? fromFile) else {
                 throw RPCFailure(
                     .conflict,
                     "'\(name)' was not restarted: the job file has other `files` or `notify`; submit it as a new job"

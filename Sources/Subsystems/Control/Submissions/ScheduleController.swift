@@ -17,7 +17,7 @@ struct ScheduleController: LeaderController {
         if let formatUpgrade = view.state.versionRaise(for: .extendedSchedules),
             view.state.count(of: .scheduled) > 0
                 || view.state.jobs(in: .interrupted).contains(where: {
-                    $0.restoreObstacle != nil && $0.resumption == nil
+                    $0.restoreRetry != nil && $0.resumption == nil
                 })
         {
             return [.propose(formatUpgrade)]

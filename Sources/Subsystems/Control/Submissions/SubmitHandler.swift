@@ -81,7 +81,7 @@ struct SubmitHandler: Sendable {
             let pathProblem =
                 isInfeasible || !checksPaths ? nil : await missingPathMessage(specification, on: forecast.node)
             if let reason = isInfeasible ? forecast.refusal + estimateNote : pathProblem {
-                let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
+                let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.blocker?.reason
                 let missing = Reason(.missingPath, node: forecast.node)
                 throw RPCFailure.infeasible(specification.name, cause: isInfeasible ? cause : missing, reason)
             }
@@ -96,7 +96,7 @@ struct SubmitHandler: Sendable {
             admission: admission,
             account: account
         )
-        submission.waitReason = forecast.obstacle?.reason
+        submission.waitReason = forecast.blocker?.reason
         submission.token = token
         // If capacity is free, the submission and the start share one write to the disk.
         var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
@@ -120,7 +120,7 @@ struct SubmitHandler: Sendable {
         reply.sizeWarning = controller.sizeWarning(specification, await replica.state) ?? ""
         if let record = await replica.state.job(id) {
             // A node with a full disk is assigned the job but does not start it, so report the job as waiting.
-            let assigned = forecast.obstacle?.reason.code == .diskFull ? nil : record.assignedNode
+            let assigned = forecast.blocker?.reason.code == .diskFull ? nil : record.assignedNode
             reply.node = (assigned ?? record.node)?.rawValue ?? ""
             // The admission message of a waiting job begins with its wait reason.
             if reply.node.isEmpty, forecast.isWaiting || !forecast.dryRun.needsPass {

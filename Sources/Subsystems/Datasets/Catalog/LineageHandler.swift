@@ -59,7 +59,7 @@ struct LineageHandler: Sendable {
         let resolvedJob = try? await replica.resolve(reference)
         if let resolvedJob {
             try resolvedJob.requireRunnable()
-            id = resolvedJob.mainPartID
+            id = resolvedJob.primaryJobID
         }
         var found = try await page.record(of: id)
         if found == nil, resolvedJob == nil {

@@ -33,7 +33,7 @@ import Telemetry
             var copyTriesLeft = Self.copyTries
             var isReported = false
             while true {
-                let (outcome, awaited, obstacle, code) = await restoreOnce(candidate, plan, of: record)
+                let (outcome, awaited, blocker, code) = await restoreOnce(candidate, plan, of: record)
                 switch outcome {
                 case .failed(let reason, _) where code == .checkpointOutdated:
                     return await restartFromBeginning(key, insteadOf: generation, because: reason)
@@ -52,7 +52,7 @@ import Telemetry
                     if let awaited { trackPostCopy(key, candidate, awaited) }
                     let duration = began.duration(to: .now)
                     await ContainerDriver(runner: runner).reportStart(plan, of: record, isRestored: true)
-                    return await reportRestore(key, candidate, awaited, obstacle, after: duration)
+                    return await reportRestore(key, candidate, awaited, blocker, after: duration)
                 case .startOver(let skippedCheckpoints):
                     return await restoreFailed(key, generation, skippedCheckpoints.last?.reason ?? "it failed")
                 case .failed(let reason, let skippedCheckpoints):
@@ -62,7 +62,7 @@ import Telemetry
                     guard skippedCheckpoints.isEmpty, await isStillWanted(key), !Task.isCancelled else {
                         return await restoreFailed(key, generation, skippedCheckpoints.last?.reason ?? reason)
                     }
-                    if await newestState.keepsWaitingRestores {
+                    if await newestState.retriesBlockedRestores {
                         return await restoreFailed(key, generation, Self.sentence(reason), outside: code)
                     }
                     // During an upgrade the state cannot record a waiting restore, so this node retries by itself.
@@ -103,7 +103,7 @@ import Telemetry
         _ candidate: CheckpointRecord,
         _ plan: ContainerPlan,
         of record: JobRecord
-    ) async -> (outcome: RestoreOutcome, awaited: ByteCount?, obstacle: String?, code: Reason.Code) {
+    ) async -> (outcome: RestoreOutcome, awaited: ByteCount?, blocker: String?, code: Reason.Code) {
         // Nothing is wrong with the checkpoint, so the job keeps it and waits.
         guard let host = host.checkpoints, plan.network == nil || host.network != nil else {
             let missing: UnsupportedHostFeature = self.host.checkpoints == nil ? .checkpoints : .network
@@ -150,13 +150,13 @@ import Telemetry
                 host: host,
                 images: images,
                 logger: logger,
-                lazyObstacle: plan.specification.type.servesRequests
+                postCopyBlocker: plan.specification.type.servesRequests
                     && candidate.rawBytes < Self.instancePostCopyMinimum
                     ? "page faults would delay its first request" : nil,
                 onDamage: { generation, reason in await self.noteDamage(generation, reason) }
             )
         }
-        return (outcome, await shell?.awaitedMemory, await shell?.lazyObstacle, .restoreBlocked)
+        return (outcome, await shell?.awaitedMemory, await shell?.postCopyBlocker, .restoreBlocked)
     }
 
     /// Rolls back the job's mounted files; returns the outcome of the restore if it may not proceed.
@@ -257,7 +257,7 @@ import Telemetry
                         generation: generation,
                         reason: reason,
                         isDamaged: false,
-                        isOutside: code == nil ? nil : true,
+                        hasExternalCause: code == nil ? nil : true,
                         code: code,
                         time: now()
                     )
@@ -278,14 +278,14 @@ import Telemetry
             generation: generation,
             reason: why,
             isDamaged: false,
-            isOutside: true,
+            hasExternalCause: true,
             code: .checkpointOutdated,
             time: now()
         )
         if await newestState.versionRefusal(to: .checkpoint(.restoreFailed(failure))) != nil {
             // Older agents drop a checkpoint only if it is damaged. The earlier checkpoints are then tried in turn.
             failure.isDamaged = true
-            failure.isOutside = nil
+            failure.hasExternalCause = nil
             failure.code = nil
         }
         await report([.checkpoint(.restoreFailed(failure))])
@@ -340,17 +340,17 @@ import Telemetry
         _ key: ContainerKey,
         _ checkpoint: CheckpointRecord,
         _ awaited: ByteCount?,
-        _ obstacle: String?,
+        _ blocker: String?,
         after duration: Duration
     ) async {
         logger.info(
             "restore.running",
             metadata: [
                 "container": "\(key)", "generation": "\(checkpoint.generation)", "duration": "\(duration.text)",
-                "awaited": "\(awaited ?? .zero)", "obstacle": "\(obstacle ?? "")",
+                "awaited": "\(awaited ?? .zero)", "obstacle": "\(blocker ?? "")",
             ]
         )
-        await note(.resumed(after: duration, awaited: awaited, obstacle: obstacle))
+        await note(.resumed(after: duration, awaited: awaited, blocker: blocker))
     }
 
     // MARK: Clones
@@ -375,7 +375,7 @@ import Telemetry
                     images: images,
                     logger: logger,
                     // With post-copy, the running clone would depend on another job's checkpoint, which may be deleted.
-                    lazyObstacle: "it is a clone",
+                    postCopyBlocker: "it is a clone",
                     onDamage: { [copies] in _ = await copies.reportDamagedCopy(source, $0, reason: $1) }
                 )
             }

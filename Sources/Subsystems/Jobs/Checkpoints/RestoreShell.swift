@@ -23,7 +23,7 @@ actor RestoreShell {
     private var folders: CheckpointFolders?
     private var extracted = ExtractedImages(hasLayer: false)
     /// Why post-copy (resuming before the memory is loaded) cannot be used; nil if it can.
-    private(set) var lazyObstacle: String?
+    private(set) var postCopyBlocker: String?
     private var currentTask: Task<Void, Never>?
     private var outcome: RestoreOutcome?
 
@@ -35,7 +35,7 @@ actor RestoreShell {
         host: any CheckpointHost,
         images: any CheckpointStore,
         logger: Logger,
-        lazyObstacle: String? = nil,
+        postCopyBlocker: String? = nil,
         onDamage: @escaping @Sendable (CheckpointGeneration, String) async -> Void
     ) {
         core = RestoreOperation(request, limits: limits, now: .now)
@@ -44,13 +44,13 @@ actor RestoreShell {
         self.images = images
         self.logger = logger
         self.onDamage = onDamage
-        let jobObstacle = plan.specification.lazyRestoreObstacle(
+        let jobBlocker = plan.specification.postCopyBlocker(
             hasUnixUser: plan.securityContext != nil,
             memoryLimit: plan.memoryLimit,
             on: host
         )
         job = request.job
-        self.lazyObstacle = lazyObstacle ?? jobObstacle
+        self.postCopyBlocker = postCopyBlocker ?? jobBlocker
     }
 
     /// Aborts the restore if that is still possible; the partial container is then removed.
@@ -76,7 +76,7 @@ actor RestoreShell {
         case .verify(let generation):
             begin(.verifying, then: .verified) { [self] in try await images.check(job: job, generation: generation) }
         case .extract(let generation):
-            let lazily = lazyObstacle == nil
+            let lazily = postCopyBlocker == nil
             begin(.extracting, then: .extracted) { [self] in
                 let newFolders = try await host.makeRestoreFolders(plan.key)
                 await keep(newFolders)
@@ -107,7 +107,7 @@ actor RestoreShell {
             await currentTask?.value
             extracted.pages?.close()
             // A restore that failed with post-copy may succeed without it.
-            if extracted.pages != nil { lazyObstacle = "an attempt without all of its memory failed" }
+            if extracted.pages != nil { postCopyBlocker = "an attempt without all of its memory failed" }
             extracted = ExtractedImages(hasLayer: false)
             begin(.cleaningUp, then: .cleanedUp) { [self] in
                 try await host.remove(plan.key)

@@ -32,9 +32,9 @@ package protocol CheckpointHost: ContainerHost {
     /// Whether a container may have run briefly before its restore failed, with effects that cannot be undone.
     func mayHaveRun(_ key: ContainerKey) -> Bool
     /// Why this node does not support post-copy; nil if it does.
-    var lazyRestoreObstacle: String? { get }
+    var postCopyBlocker: String? { get }
     /// An additional reason that rules out post-copy for containers with a user namespace; nil if there is none.
-    var isolatedLazyRestoreObstacle: String? { get }
+    var isolatedPostCopyBlocker: String? { get }
     /// The open SQLite databases whose device number a restore has changed, and whether each is in WAL mode.
     func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool]
     /// Waits until a container's post-copy has completed or failed; nil if it was restored without post-copy.

@@ -23,6 +23,6 @@ package protocol FileRollbackHost: Sendable {
 }
 
 extension ContainerHost {
-    /// The host itself, or nil if it cannot roll back files.
+    /// This host's file rollback interface; nil if it does not support rollback.
     package var fileRollback: (any FileRollbackHost)? { self as? any FileRollbackHost }
 }

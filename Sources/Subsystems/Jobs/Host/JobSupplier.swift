@@ -13,7 +13,7 @@ package protocol JobSupplier: Sendable {
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
     /// The input files that the job's checkpoints omit, and that must therefore be supplied again for a restore.
     func sharedFiles(of job: JobID) async throws -> [ContainerFile]
-    /// Uploads a folder to storage; returns the symbolic links that were skipped, because storage cannot hold them.
+    /// Uploads a folder to S3; returns the symbolic links that were skipped, because S3 cannot hold them.
     func store(_ folder: String, at place: S3Location, for job: JobID) async throws -> [String]
     /// Returns a warning if a failed attempt may have left files beside the output that was stored from `folder`.
     func leftoverWarning(for job: JobRecord, beside folder: String) async -> String?

@@ -20,14 +20,14 @@ import Telemetry
             return runner.operate(.migrate) { [self] in await decline(number, "\(missing)") }
         }
         if runner.claim == nil,
-            let obstacle = controller.claimResources(
+            let blocker = controller.claimResources(
                 for: job,
                 record.specification,
                 memoryLimit: record.memoryLimit,
                 gpus: record.gpus(on: node)
             )
         {
-            return runner.operate(.migrate) { [self] in await decline(number, obstacle) }
+            return runner.operate(.migrate) { [self] in await decline(number, blocker) }
         }
         runner.operate(.migrate) { [self] in
             let prepareTask = Task(name: "migration.prepare") {
@@ -64,7 +64,7 @@ import Telemetry
     /// Asks the source about the container, and tells it whether this node supports post-copy for the job.
     private func factsOfSource(_ migration: Migration, _ host: any MigrationHost) async throws -> MigrationFacts {
         let record = await newestState.job(job)
-        let obstacle = record?.specification.lazyRestoreObstacle(
+        let blocker = record?.specification.postCopyBlocker(
             hasUnixUser: record?.account != nil,
             memoryLimit: record?.memoryLimit,
             on: host
@@ -77,7 +77,7 @@ import Telemetry
             job: job,
             number: migration.number,
             isInquiry: true,
-            supportsPostCopy: record != nil && obstacle == nil && !locksHostNetwork
+            supportsPostCopy: record != nil && blocker == nil && !locksHostNetwork
         )
         let box = FactsBox()
         try await controller.link.fetchMigration(request, from: migration.source) { part in await box.set(part.facts)

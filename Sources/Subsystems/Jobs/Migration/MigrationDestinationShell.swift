@@ -194,7 +194,7 @@ actor MigrationDestinationShell {
 
     /// Prepares to fetch the pages that the dump omits, according to its page maps.
     private func makeRemoteMemory(_ images: String) throws -> RemoteMemory {
-        if let obstacle = host.lazyRestoreObstacle { throw RestoreProblem.unavailable(reason: obstacle) }
+        if let blocker = host.postCopyBlocker { throw RestoreProblem.unavailable(reason: blocker) }
         let link = link
         let source = source
         return try RemoteMemory(try host.dumpedMemory(in: images), of: (plan.key.job, number)) { request in

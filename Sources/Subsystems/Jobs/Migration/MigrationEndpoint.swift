@@ -81,8 +81,8 @@ package struct MigrationFacts: Sendable, Equatable {
     /// A smaller amount is sent during the freeze, which is just as quick and frees the source at once.
     private static let lazyMinimum = ByteCount.mebibytes(32)
 
-    /// Whether to use post-copy; `obstacle` is the reason why this node does not support it.
-    static func isLazy(_ memory: ByteCount, obstacle: String?) -> Bool { memory >= lazyMinimum && obstacle == nil }
+    /// Whether to use post-copy; `blocker` is the reason why this node does not support it.
+    static func isLazy(_ memory: ByteCount, blocker: String?) -> Bool { memory >= lazyMinimum && blocker == nil }
 
     /// The space that the dump needs in the destination's tmpfs.
     ///

@@ -29,7 +29,7 @@ import ResourceSamples
             job: key.job,
             number: migration.number,
             incarnation: key.incarnation,
-            isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle)
+            isLazy: MigrationFacts.isLazy(memory, blocker: host.postCopyBlocker)
                 && controller.endpoint.supportsPostCopy(endpointKey) && !host.holdsLocks(key),
             hasAddress: record.address != nil,
             expectedBytes: memory

@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 import Placement
 
-/// A path of the node that a job uses.
+/// A path on the node that a job uses.
 struct RequiredPath: Sendable, Hashable {
     /// How a missing path is interpreted.
     enum Absence: Hashable {

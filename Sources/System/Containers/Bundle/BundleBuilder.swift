@@ -189,7 +189,7 @@ struct BundleBuilder {
     func withImageRoot<Value>(of image: PreparedImage, _ body: (_ root: String) throws -> Value) throws -> Value {
         guard let unixUser else { return try body(image.rootFolder) }
         // Initialize this static now, because the Unix user may not be able to read the agent's executable.
-        _ = ContainerFiles.own
+        _ = ContainerFiles.agentELFHeader
         if image.key.isHostFolder { return try unixUser.withCredentials { try body(image.rootFolder) } }
         // The Unix user cannot traverse the parents of an unpacked image, so reach it through a descriptor.
         let root = try HeldFile(image.rootFolder)

@@ -24,31 +24,31 @@ struct ContainerFiles {
     /// Translates a container path to a host path, following links as the container would; nil for a loop of links.
     func hostPath(of path: String) -> String? {
         var remaining = Array(path.split(separator: "/").reversed())
-        var place: [Substring] = []
+        var components: [Substring] = []
         var links = 0
         while let name = remaining.popLast() {
             if name == "." { continue }
             if name == ".." {
-                _ = place.popLast()
+                _ = components.popLast()
                 continue
             }
             // A mount's source may be a symlink, which is resolved on the node and not inside the container.
-            let isMount = mounts.contains { $0.target == place + [name] }
-            guard !isMount, let target = FileSystem.linkTarget(nodePath(place + [name])) else {
-                place.append(name)
+            let isMount = mounts.contains { $0.target == components + [name] }
+            guard !isMount, let target = FileSystem.linkTarget(nodePath(components + [name])) else {
+                components.append(name)
                 continue
             }
             links += 1
             if links > Self.symbolicLinkLimit { return nil }
-            if target.hasPrefix("/") { place = [] }
+            if target.hasPrefix("/") { components = [] }
             remaining += target.split(separator: "/").reversed()
         }
-        return nodePath(place)
+        return nodePath(components)
     }
 
-    private func nodePath(_ place: [Substring]) -> String {
-        let mount = mounts.last { place.starts(with: $0.target) }
-        return ([mount?.source ?? root] + place.dropFirst(mount?.target.count ?? 0).map(String.init)).joined(
+    private func nodePath(_ components: [Substring]) -> String {
+        let mount = mounts.last { components.starts(with: $0.target) }
+        return ([mount?.source ?? root] + components.dropFirst(mount?.target.count ?? 0).map(String.init)).joined(
             separator: "/"
         )
     }
@@ -63,11 +63,11 @@ struct ContainerFiles {
     /// The interpreter of an executable script, if it is missing from the container; otherwise nil.
     func missingInterpreter(of path: String) -> String? {
         guard let head = head(of: path), head.starts(with: "#!".utf8), let interpreter = Self.interpreter(head),
-            interpreter.hasPrefix("/"), !isOnRuntimeMount(interpreter), let place = hostPath(of: interpreter)
+            interpreter.hasPrefix("/"), !isOnRuntimeMount(interpreter), let file = hostPath(of: interpreter)
         else { return nil }
         // Ignore errors other than a missing file: on a network file system, the job's user may be able to read a file
         // that root cannot.
-        do throws(SystemError) { _ = try FileSystem.readHead(place, count: 1) } catch {
+        do throws(SystemError) { _ = try FileSystem.readHead(file, count: 1) } catch {
             return error.isAbsent ? interpreter : nil
         }
         return nil
@@ -91,7 +91,7 @@ struct ContainerFiles {
 
     /// The host path of a file that the user may execute; otherwise nil.
     private func executable(_ path: String) -> String? {
-        guard let place = hostPath(of: path), let status = FileSystem.status(place, followingLinks: true),
+        guard let file = hostPath(of: path), let status = FileSystem.status(file, followingLinks: true),
             status.kind == .file
         else { return nil }
         // Only one of the owner, group and other bits applies, but any of them suffices for root (path_resolution(7)).
@@ -99,7 +99,7 @@ struct ContainerFiles {
         let permission: UInt32 =
             user.uid == 0
             ? 0o111 : status.user == user.uid ? 0o100 : groups.contains(status.group) ? 0o010 : 0o001
-        return status.mode & permission == 0 ? nil : place
+        return status.mode & permission == 0 ? nil : file
     }
 
     /// The first bytes of an executable file.
@@ -109,11 +109,11 @@ struct ContainerFiles {
 
     /// Whether an ELF header has the same class and machine as the agent's (`e_ident` and `e_machine` in elf(5)).
     private static func isForThisProcessor(_ head: [UInt8]) -> Bool {
-        head.count >= 20 && head[..<5] == own[..<5] && head[18..<20] == own[18..<20]
+        head.count >= 20 && head[..<5] == agentELFHeader[..<5] && head[18..<20] == agentELFHeader[18..<20]
     }
 
     /// The start of the agent's own ELF header.
-    static let own: [UInt8] = {
+    static let agentELFHeader: [UInt8] = {
         let head = (try? FileSystem.readHead("/proc/self/exe", count: 20)) ?? []
         return head.count == 20 ? head : [UInt8](repeating: 0, count: 20)
     }()

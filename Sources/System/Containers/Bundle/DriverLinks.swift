@@ -52,7 +52,7 @@ struct DriverLinks {
             let aliases = SharedLibrary.names(of: mount.source).filter { $0 != name }
             for alias in aliases { links["\(FileSystem.parent(of: mount.destination))/\(alias)"] = name }
             let head = try? FileSystem.readHead(mount.source, count: Self.elfClassEnd)
-            guard head == Array(ContainerFiles.own.prefix(Self.elfClassEnd)) else { continue }
+            guard head == Array(ContainerFiles.agentELFHeader.prefix(Self.elfClassEnd)) else { continue }
             for alias in aliases + [name] { searched[alias] = mount.destination }
         }
         for (path, target) in named where searched[FileSystem.name(of: target)] != nil {

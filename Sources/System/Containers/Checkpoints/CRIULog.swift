@@ -72,7 +72,7 @@ enum CRIULog {
             )
         }
         if let known = explain(lines) {
-            let code = code == .restoreFailed && known.isOutside ? .restoreObstructed : code
+            let code = code == .restoreFailed && known.hasExternalCause ? .restoreObstructed : code
             return ContainerError(code, "\(what): \(known.reason)", remedy: known.remedy, details: details)
         }
         let first = lines.first.map(messageText) ?? lastErrorLine(of: complaint)
@@ -99,7 +99,7 @@ extension CRIULog {
         var reason: String
         var remedy: String
         /// Whether the cause lies outside the checkpoint, so that the same restore can succeed later.
-        var isOutside = false
+        var hasExternalCause = false
     }
 
     struct Cause {
@@ -108,7 +108,7 @@ extension CRIULog {
         /// The message template; here and in `remedy`, `%N` is the text between patterns N and N + 1.
         var reason: String
         var remedy: String
-        var isOutside = false
+        var hasExternalCause = false
 
         func meaning(of error: String) -> Meaning? {
             var rest = error
@@ -125,7 +125,7 @@ extension CRIULog {
                 reason = reason.replacing("%\(index)", with: part)
                 remedy = remedy.replacing("%\(index)", with: part)
             }
-            return Meaning(reason: reason, remedy: remedy, isOutside: isOutside)
+            return Meaning(reason: reason, remedy: remedy, hasExternalCause: hasExternalCause)
         }
     }
 
@@ -193,51 +193,51 @@ extension CRIULog {
             patterns: ["Can't open file ", " on restore: No such file"],
             reason: "the file /%1, which the program had open, is missing.",
             remedy: "Put it back in the mounted folder.",
-            isOutside: true
+            hasExternalCause: true
         ),
         Cause(
             patterns: ["Can't open file ", " on restore"],
             reason: "the file /%1, which the program had open, cannot be opened.",
             remedy: "Look at the mounted folder and its permissions.",
-            isOutside: true
+            hasExternalCause: true
         ),
         Cause(
             patterns: ["): File ", " has bad size ", " (expect ", ")"],
             reason: "the file /%1, which the program had open, has %2 bytes and had %3 at the checkpoint.",
             remedy: "Put it back as it was. If it has only grown, save what is new in it; then "
                 + "`truncate --size=%3` on the node's file is enough.",
-            isOutside: true
+            hasExternalCause: true
         ),
         Cause(
             patterns: ["): File ", " has bad build-ID"],
             reason: "the program or library /%1 has changed since the checkpoint.",
             remedy: "Put back the original build.",
-            isOutside: true
+            hasExternalCause: true
         ),
         Cause(
             patterns: ["): File ", " has bad mode"],
             reason: "the file /%1, which the program had open, has different permissions than at the checkpoint.",
             remedy: "Restore its original permissions.",
-            isOutside: true
+            hasExternalCause: true
         ),
         Cause(
             patterns: ["Address already in use (", ")"],
             reason: "the %1, which the program uses, is taken on this node.",
             remedy:
                 "Stop the process that uses it. The kernel holds the ports of a killed container for a minute.",
-            isOutside: true
+            hasExternalCause: true
         ),
         Cause(
             patterns: ["Cannot assign requested address"],
             reason: "an address that the program uses does not exist on this node.",
             remedy: "Give the node that address, or restore the job where the address is.",
-            isOutside: true
+            hasExternalCause: true
         ),
         Cause(
             patterns: ["killed by signal 9"],
             reason: "its processes were killed before they ran, as happens when memory runs out.",
             remedy: "Free memory on this node, or give the job more.",
-            isOutside: true
+            hasExternalCause: true
         ),
     ]
 }

@@ -60,16 +60,16 @@ package struct CheckpointDump: Sendable, Equatable {
 }
 
 /// State of a container that CRIU cannot dump.
-package struct CheckpointObstacle: Sendable, Equatable, CustomStringConvertible {
+package struct CheckpointBlocker: Sendable, Equatable, CustomStringConvertible {
     /// The machine-readable form of `reason`.
     package enum Kind: String, Sendable, Codable {
         case ioUring, establishedTCP, externalUnixSocket, gpuDevice, debugger, stopped, space
     }
 
     package var kind: Kind
-    /// The host PID of the offending process; nil if the obstacle concerns the whole container.
+    /// The host PID of the offending process; nil if the blocker concerns the whole container.
     package var process: Int32?
-    /// A sentence that describes the obstacle.
+    /// A sentence that describes the blocker.
     package var reason: String
     /// A sentence that tells the user how to remove it.
     package var remedy: String

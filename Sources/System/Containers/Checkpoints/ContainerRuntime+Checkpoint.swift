@@ -7,15 +7,15 @@ internal import ResourceSamples
 internal import Synchronization
 
 extension ContainerRuntime {
-    /// Returns the known obstacles to a checkpoint of the container.
-    package func checkpointObstacles(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointObstacle] {
+    /// Returns the known blockers for a checkpoint of the container.
+    package func checkpointBlockers(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointBlocker] {
         let specification = try existingFolder(of: id).readSpecification()
         try specification.requireEnterable(else: .checkpointObstructed)
         try await waitForStartingCommands(in: id)
         let first = try folder(of: id).readProcess()?.identity.pid ?? 0
         // Sockets can be queried only from inside their network namespace.
         let peers = try? await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { UnixSocketPeers.all() }
-        let search = ObstacleSearch(
+        let search = BlockerSearch(
             processes: try ownProcesses(of: id),
             tcpEstablished: tcpEstablished,
             specification: specification,
@@ -56,14 +56,14 @@ extension ContainerRuntime {
         let files = try processFiles(of: id)
         try await requireReopenable(files, of: id)
         _ = try await KeptInodes.find(among: files, in: self.folder(of: id))
-        var obstacles = try await checkpointObstacles(of: id, tcpEstablished: tcpEstablished)
-        if withMemory { obstacles += try space(for: group(of: id), in: folder) }
-        guard let first = obstacles.first else { return }
+        var blockers = try await checkpointBlockers(of: id, tcpEstablished: tcpEstablished)
+        if withMemory { blockers += try space(for: group(of: id), in: folder) }
+        guard let first = blockers.first else { return }
         throw ContainerError(
             first.kind == .space ? .diskFull : .checkpointObstructed,
             first.reason,
             remedy: first.remedy,
-            details: obstacles.map(\.description).joined(separator: "\n")
+            details: blockers.map(\.description).joined(separator: "\n")
         )
     }
 
@@ -92,7 +92,7 @@ extension ContainerRuntime {
         let specification = try folder.readSpecification()
         let cancellation = CancellationFlag()
         // In a user namespace, the mounts that mask folders of /proc and /sys stay in the dump. If they were left out,
-        // they would be restored from folders of the node, whose mount flags (such as nodev) CRIU cannot clear in a
+        // they would be restored from folders on the node, whose mount flags (such as nodev) CRIU cannot clear in a
         // user namespace.
         let masks = specification.hasUserNamespace ? "" : try await maskOptions(of: process.identity.pid)
         let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, group, options, masks, cancellation) }
@@ -342,8 +342,8 @@ extension ContainerRuntime {
         return FileSystem.status(archive)?.size ?? .zero
     }
 
-    /// Returns an obstacle if the folder has less free space than the container uses memory.
-    private func space(for group: any ProcessGroup, in folder: String) throws -> [CheckpointObstacle] {
+    /// Returns a blocker if the folder has less free space than the container uses memory.
+    private func space(for group: any ProcessGroup, in folder: String) throws -> [CheckpointBlocker] {
         try withErrorContext("making the checkpoint's folder") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
         }
@@ -354,7 +354,7 @@ extension ContainerRuntime {
         let needed = memory + .mebibytes(8)
         if space.available >= needed { return [] }
         return [
-            CheckpointObstacle(
+            CheckpointBlocker(
                 kind: .space,
                 process: nil,
                 reason: "The checkpoint needs about \(needed) in \(folder), where \(space.available) are free.",

@@ -9,7 +9,7 @@ internal import LinuxSystem
 extension ContainerRuntime {
     /// The connected sockets of a running container.
     func tcpSockets(of id: ContainerID) -> [TCPSocket] {
-        ObstacleSearch.tcpSockets(of: (try? ownProcesses(of: id)) ?? [])
+        BlockerSearch.tcpSockets(of: (try? ownProcesses(of: id)) ?? [])
     }
 
     /// The connected sockets in a dump.

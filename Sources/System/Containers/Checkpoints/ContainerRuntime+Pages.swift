@@ -37,16 +37,16 @@ extension ContainerRuntime {
     }
 
     /// Why this node cannot do post-copy restores; nil if it can.
-    package var lazyRestoreObstacle: String? {
+    package var postCopyBlocker: String? {
         guard let criu else { return "no CRIU works on this node" }
         guard Privileges.current.isRoot else { return "this node's agent is not root" }
-        if let obstacle = criu.pageServerProblem { return obstacle }
+        if let blocker = criu.pageServerProblem { return blocker }
         return NodeProbe.hasUserfaultfd
             ? nil : "this node's kernel has no userfaultfd, or does not let the agent use it"
     }
 
     /// Why post-copy is impossible specifically for containers with a user namespace; nil if it is possible.
-    package var isolatedLazyRestoreObstacle: String? { criu.flatMap { UserfaultDevice.obstacle(criu: $0.tool.path) } }
+    package var isolatedPostCopyBlocker: String? { criu.flatMap { UserfaultDevice.blocker(criu: $0.tool.path) } }
 
     /// Has the shim run CRIU's restore, together with the page daemon for a post-copy restore.
     func launchRestore(

@@ -176,10 +176,10 @@ extension ContainerRuntime {
         tcpEstablished: Bool = false,
         whenReady: @escaping @Sendable () async throws -> Void = {}
     ) async throws -> (dump: CheckpointDump, memory: FrozenMemory) {
-        if let obstacle = lazyRestoreObstacle {
+        if let blocker = postCopyBlocker {
             throw ContainerError(
                 .checkpointObstructed,
-                "Post-copy migration is not possible on this node: \(obstacle).",
+                "Post-copy migration is not possible on this node: \(blocker).",
                 remedy: "Migrate it with a full memory copy."
             )
         }

@@ -128,7 +128,7 @@ extension ContainerRuntime {
         let path = "/proc/\(process.pid)/root/dev"
         do {
             let dev = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
-            // Skip a `nodev` mount (ST_NODEV), which is a folder of the node that the job has mounted over /dev.
+            // Skip a `nodev` mount (ST_NODEV), which is a folder on the node that the job has mounted over /dev.
             let noDevicesFlag: UInt = 4
             var system = statvfs()
             guard unsafe fstatvfs(dev.rawValue, &system) == 0, system.f_flag & noDevicesFlag == 0, process.isAlive

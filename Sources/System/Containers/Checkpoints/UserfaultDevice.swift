@@ -19,7 +19,7 @@ package enum UserfaultDevice {
     static let pageDaemonPrefix = [BundledPrograms.shell, "-c", "export GODWIT_USERFAULTFD=-1; exec \"$@\"", "sh"]
 
     /// Why the CRIU at this path cannot use the device; nil if it can.
-    static func obstacle(criu: String, device: String = path) -> String? {
+    static func blocker(criu: String, device: String = path) -> String? {
         guard FileSystem.exists(FileSystem.parent(of: criu) + "/../userfaultfd.so") else {
             return "this node's CRIU has no userfaultfd in a user namespace"
         }
@@ -34,10 +34,10 @@ package enum UserfaultDevice {
     /// Reports whether the CRIU at this path can use the device.
     package static func capability(criu: String) -> PrerequisiteReport {
         let name = "criu.userfaultfd"
-        guard let obstacle = obstacle(criu: criu) else { return .present(name, path) }
+        guard let blocker = blocker(criu: criu) else { return .present(name, path) }
         return .absent(
             name,
-            obstacle,
+            blocker,
             cost: "A job with a user namespace resumes only after all of its memory has arrived.",
             remedy: "Use Linux 6.1 or newer, and the CRIU of Godwit's Debian package or of `install-criu --force`."
         )

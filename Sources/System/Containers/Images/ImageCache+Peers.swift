@@ -41,12 +41,12 @@ extension ImageCache {
     }
 
     /// Caches an image from another node; `archive` downloads its tar, and is called only on a cache miss.
-    package func take(
-        _ described: PreparedImage,
+    package func importImage(
+        _ metadata: PreparedImage,
         from node: NodeID,
         archive: @Sendable () async throws -> String
     ) async throws -> PreparedImage {
-        let origin = described.key.origin.rawValue
+        let origin = metadata.key.origin.rawValue
         guard origin.utf8.count <= 180, ["sha256-", "sha512-", "tar-"].contains(where: origin.hasPrefix),
             origin.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
         else { throw ContainerError.damagedImage("of node \(node)", "it has no valid key.") }
@@ -56,7 +56,7 @@ extension ImageCache {
         defer { withExtendedLifetime(file) {} }
         return try await store(key) { root, _ in
             try await ImageUnpacker(cache: self).unpackTar(file, named: "the image of node \(node)", into: root)
-            var image = described
+            var image = metadata
             image.key = key
             image.layers = nil
             image.blobs = nil

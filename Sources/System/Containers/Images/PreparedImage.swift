@@ -9,7 +9,7 @@ package struct ImageKey: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
 
-    /// Whether the image is a folder of the node, used as it is.
+    /// Whether the image is a folder on the node, used as it is.
     var isHostFolder: Bool { rawValue.hasPrefix("folder-") }
 
     /// Whether the image is the node's own software.

@@ -40,7 +40,7 @@ package struct RollbackResult: Sendable {
     package var failure: String?
     /// Open files that were recreated with a new inode number.
     package var renumbered: [String] = []
-    /// The folder of the node that keeps the removed bytes for a week.
+    /// The folder on the node that keeps the removed bytes for a week.
     package var backupOnNode: String?
     /// The folder in the mount that keeps the removed bytes if the node lacks space.
     package var backupInMount: String?

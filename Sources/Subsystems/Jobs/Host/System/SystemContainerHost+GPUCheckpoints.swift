@@ -52,9 +52,9 @@ extension SystemContainerHost: GPUCheckpointHost {
         guard !hasSuspendedGPUs(key) else { throw CUDAError("they are still being resumed") }
         try requireThawed(group)
         // Avoid copying GPU memory if CRIU would refuse the dump anyway. The driver closes its own files and sockets.
-        let obstacles = try await runtime.checkpointObstacles(of: id, tcpEstablished: job.checkpoint.tcpEstablished)
-        if let obstacle = obstacles.first(where: { $0.kind != .gpuDevice && $0.kind != .externalUnixSocket }) {
-            throw ContainerError(.checkpointObstructed, obstacle.reason, remedy: obstacle.remedy)
+        let blockers = try await runtime.checkpointBlockers(of: id, tcpEstablished: job.checkpoint.tcpEstablished)
+        if let blocker = blockers.first(where: { $0.kind != .gpuDevice && $0.kind != .externalUnixSocket }) {
+            throw ContainerError(.checkpointObstructed, blocker.reason, remedy: blocker.remedy)
         }
         let helper = try await startedHelper()
         defer { helper.close() }

@@ -77,7 +77,7 @@ extension SystemContainerHost: MigrationHost {
     }
 
     /// Why this node cannot use post-copy for a container with a user namespace, or nil if it can.
-    package var isolatedLazyRestoreObstacle: String? { runtime.isolatedLazyRestoreObstacle }
+    package var isolatedPostCopyBlocker: String? { runtime.isolatedPostCopyBlocker }
 
     package func lacksMemory(_ folders: CheckpointFolders) -> Bool {
         FileSystem.exists("\(folders.root)/\(Self.lazyName)")
@@ -125,7 +125,7 @@ extension SystemContainerHost: MigrationHost {
         return MigrationFacts(
             image: jobImages.image(of: job),
             memory: memory,
-            isLazy: MigrationFacts.isLazy(memory, obstacle: lazyRestoreObstacle) && key.map(holdsLocks) != true
+            isLazy: MigrationFacts.isLazy(memory, blocker: postCopyBlocker) && key.map(holdsLocks) != true
         )
     }
 

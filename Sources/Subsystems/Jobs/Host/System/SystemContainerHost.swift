@@ -332,7 +332,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func mayHaveRun(_ key: ContainerKey) -> Bool { runtime.mayHaveRun(id(key)) }
 
     /// Why this node cannot resume a container before its memory is copied; nil if it can.
-    package var lazyRestoreObstacle: String? { runtime.lazyRestoreObstacle }
+    package var postCopyBlocker: String? { runtime.postCopyBlocker }
 
     /// Waits until a container's post-copy has ended; nil if it was restored without post-copy.
     package func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult? {

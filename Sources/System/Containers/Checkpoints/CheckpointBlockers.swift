@@ -4,7 +4,7 @@ internal import Glibc
 internal import LinuxSystem
 
 /// Searches a running container for state that CRIU cannot dump, so that a checkpoint fails before the freeze.
-struct ObstacleSearch {
+struct BlockerSearch {
     let processes: [Int32]
     let tcpEstablished: Bool
     let specification: RuntimeSpecification
@@ -13,28 +13,28 @@ struct ObstacleSearch {
     /// The peer of each Unix socket in the container's network namespace, by inode; nil if unavailable.
     let peers: [UInt32: UInt32]?
 
-    func run() -> [CheckpointObstacle] {
-        var obstacles: [CheckpointObstacle] = []
+    func run() -> [CheckpointBlocker] {
+        var blockers: [CheckpointBlocker] = []
         var sockets: [UInt64: Int32] = [:]
         for process in processes {
-            var kinds: Set<CheckpointObstacle.Kind> = []
+            var kinds: Set<CheckpointBlocker.Kind> = []
             for target in Self.descriptors(of: process) {
                 if let inode = Self.socketInode(target) {
                     sockets[inode] = process
-                } else if let obstacle = Self.obstacle(target, of: process), kinds.insert(obstacle.kind).inserted {
-                    obstacles.append(obstacle)
+                } else if let blocker = Self.blocker(target, of: process), kinds.insert(blocker.kind).inserted {
+                    blockers.append(blocker)
                 }
             }
-            if let obstacle = tracingObstacle(of: process) { obstacles.append(obstacle) }
+            if let blocker = tracingBlocker(of: process) { blockers.append(blocker) }
         }
-        if !tcpEstablished, let obstacle = connection(sockets) { obstacles.append(obstacle) }
-        if let obstacle = externalSocket(sockets) { obstacles.append(obstacle) }
-        return obstacles
+        if !tcpEstablished, let blocker = connection(sockets) { blockers.append(blocker) }
+        if let blocker = externalSocket(sockets) { blockers.append(blocker) }
+        return blockers
     }
 
-    private static func obstacle(_ target: String, of process: Int32) -> CheckpointObstacle? {
+    private static func blocker(_ target: String, of process: Int32) -> CheckpointBlocker? {
         if target.hasPrefix("anon_inode:[io_uring]") {
-            return CheckpointObstacle(
+            return CheckpointBlocker(
                 kind: .ioUring,
                 process: process,
                 reason: "Process \(process) uses io_uring, which CRIU cannot checkpoint.",
@@ -42,7 +42,7 @@ struct ObstacleSearch {
             )
         }
         if ["/dev/nvidia", "/dev/dri/", "/dev/kfd"].contains(where: target.hasPrefix) {
-            return CheckpointObstacle(
+            return CheckpointBlocker(
                 kind: .gpuDevice,
                 process: process,
                 reason: "Process \(process) has the GPU open (\(target)).",
@@ -55,14 +55,14 @@ struct ObstacleSearch {
     }
 
     /// Checks whether a debugger or SIGSTOP keeps CRIU from tracing the process (proc_pid_status(5)).
-    private func tracingObstacle(of process: Int32) -> CheckpointObstacle? {
+    private func tracingBlocker(of process: Int32) -> CheckpointBlocker? {
         guard let status = try? FileSystem.readText("/proc/\(process)/status") else { return nil }
         func value(_ key: String) -> Substring? {
             status.split(separator: "\n").first { $0.hasPrefix(key) }?.split(whereSeparator: \.isWhitespace)
                 .dropFirst().first
         }
         if let tracer = value("TracerPid:").flatMap({ Int32($0) }), tracer != 0 {
-            return CheckpointObstacle(
+            return CheckpointBlocker(
                 kind: .debugger,
                 process: process,
                 reason: "Process \(process) is being traced by process \(tracer).",
@@ -70,7 +70,7 @@ struct ObstacleSearch {
             )
         }
         guard refusesStopped, value("State:") == "T" else { return nil }
-        return CheckpointObstacle(
+        return CheckpointBlocker(
             kind: .stopped,
             process: process,
             reason:
@@ -80,7 +80,7 @@ struct ObstacleSearch {
     }
 
     /// Finds a TCP connection that could not be restored.
-    private func connection(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
+    private func connection(_ sockets: [UInt64: Int32]) -> CheckpointBlocker? {
         let all = Self.tcpSockets(among: sockets)
         let inner = TCPSocket.selfContained(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)
         // In a portable container CRIU is unprivileged, so it cannot preserve even internal connections.
@@ -89,7 +89,7 @@ struct ObstacleSearch {
         }
         let isPaired = TCPSocket.selfContained(of: all.map(\.socket), hasOwnNetwork: true).contains(found.socket)
         let usesNodeAddress = isPaired && !specification.isPortable
-        return CheckpointObstacle(
+        return CheckpointBlocker(
             kind: .establishedTCP,
             process: found.process,
             reason: "Process \(found.process) has an established TCP connection"
@@ -127,12 +127,12 @@ struct ObstacleSearch {
         return found
     }
 
-    private func externalSocket(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
+    private func externalSocket(_ sockets: [UInt64: Int32]) -> CheckpointBlocker? {
         guard !sockets.isEmpty, let peers else { return nil }
         for (inode, process) in sockets.sorted(by: { $0.key < $1.key }) {
             guard let number = UInt32(exactly: inode), let peer = peers[number], peer != 0, sockets[UInt64(peer)] == nil
             else { continue }
-            return CheckpointObstacle(
+            return CheckpointBlocker(
                 kind: .externalUnixSocket,
                 process: process,
                 reason: "Process \(process) is connected to a Unix socket of a process outside the container.",

@@ -1,7 +1,7 @@
 package import JobModel
 
 /// Why a node's GPUs cannot take a job, although the node has enough of the requested kind.
-package enum GPUObstacle: Sendable, Equatable {
+package enum GPUMismatch: Sendable, Equatable {
     /// The node does not list its devices, as before state version 10.
     case unlisted
     /// The job needs several GPUs, and the node's are MIG slices.
@@ -15,7 +15,7 @@ package enum GPUObstacle: Sendable, Equatable {
     /// `isBlockedByAccount` means that the request would fit if it could share a GPU with another account's jobs.
     case memory(free: ByteCount, total: ByteCount, wanted: ByteCount, isBlockedByAccount: Bool)
 
-    /// Finds an obstacle that remains even when all devices are healthy and free.
+    /// Finds a blocker that remains even when all devices are healthy and free.
     init?(to request: GPURequest, among devices: [GPUDevice]?) {
         guard let devices else {
             guard request.share != nil || request.needsCheckpoints else { return nil }

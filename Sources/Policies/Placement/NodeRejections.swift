@@ -4,9 +4,9 @@ import ClusterState
 /// Why no node can take a job.
 ///
 /// If only capacity is missing, the explanation names the node that comes closest to fitting the job. Otherwise it
-/// counts the nodes by obstacle.
-package struct NodeObstacles: Sendable {
-    private var rejections: [(node: NodeID, obstacle: UnschedulableReason)]
+/// counts the nodes by blocker.
+package struct NodeRejections: Sendable {
+    private var rejections: [(node: NodeID, blocker: UnschedulableReason)]
     private let hasNodes: Bool
     /// The first unknown node name in the job's constraints, and the closest existing name.
     private var unknown: (node: NodeID, closest: String?)?
@@ -19,7 +19,7 @@ package struct NodeObstacles: Sendable {
             UnschedulableReason.first(to: job, on: node).map { (node.record.node, $0) }
         }
         // If one of the nodes that the job names exists, leave all other nodes out of the explanation.
-        if rejections.contains(where: { $0.obstacle != .name }) { rejections.removeAll { $0.obstacle == .name } }
+        if rejections.contains(where: { $0.blocker != .name }) { rejections.removeAll { $0.blocker == .name } }
         let known = nodes.map(\.record.node.rawValue)
         unknown = job.specification.constraints.nodes.first { !known.contains($0.rawValue) }
             .map { ($0, closestText(to: $0.rawValue, among: known)) }
@@ -31,11 +31,11 @@ package struct NodeObstacles: Sendable {
             ?? all.min { (-$0.total, $0.node) < (-$1.total, $1.node) }
     }
 
-    private var shortages: [Shortage] { rejections.compactMap { Shortage($0.obstacle, on: $0.node) } }
+    private var shortages: [Shortage] { rejections.compactMap { Shortage($0.blocker, on: $0.node) } }
 
-    /// The obstacles that ``shortage`` does not cover.
+    /// The blockers that ``shortage`` does not cover.
     private var others: [UnschedulableReason] {
-        rejections.filter { shortage == nil || Shortage($0.obstacle, on: $0.node) == nil }.map(\.obstacle)
+        rejections.filter { shortage == nil || Shortage($0.blocker, on: $0.node) == nil }.map(\.blocker)
     }
 
     var reason: Reason {
@@ -60,21 +60,21 @@ package struct NodeObstacles: Sendable {
             " There is no node '\(node)'" + (closest.map { "; did you mean '\($0)'?" } ?? ".")
         }
         if let only = rejections.first, rejections.count == 1 {
-            return "\(only.node) \(only.obstacle.text).\(hint ?? "")"
+            return "\(only.node) \(only.blocker.text).\(hint ?? "")"
         }
-        let obstacles = others
+        let blockers = others
         let remedy =
-            obstacles.contains(where: \.isTransient)
+            blockers.contains(where: \.isTransient)
             ? ""
-            : obstacles.allSatisfy { $0 == .bridge }
+            : blockers.allSatisfy { $0 == .bridge }
                 ? " Run `godwit network enable`, or set network.bridge on a node."
-                : obstacles.contains(.allocationEnds)
+                : blockers.contains(.allocationEnds)
                     ? " Set `checkpoint.portable: true`, or a `timeLimit` that fits into an allocation."
                     : " Waiting will not help: change the job's constraints, undrain a node or add one."
-        let common = obstacles.first.flatMap { first in obstacles.allSatisfy { $0.hasSameSummary(first) } ? first : nil
+        let common = blockers.first.flatMap { first in blockers.allSatisfy { $0.hasSameSummary(first) } ? first : nil
         }
         let breakdown =
-            common.map { "all \(rejections.count) are \($0.summary)" } ?? "of \(rejections.count), \(count(obstacles))"
+            common.map { "all \(rejections.count) are \($0.summary)" } ?? "of \(rejections.count), \(count(blockers))"
         return "\(breakdown).\(remedy)\(hint ?? "")"
     }
 
@@ -83,7 +83,7 @@ package struct NodeObstacles: Sendable {
         let text = best.resource.text
         let requirement = "it needs \(text(best.needed)); "
         var suffix = others.isEmpty ? "" : " Other nodes: \(count(others))."
-        if rejections.contains(where: { if case .gpu(.memory(_, _, _, true)) = $0.obstacle { true } else { false } }) {
+        if rejections.contains(where: { if case .gpu(.memory(_, _, _, true)) = $0.blocker { true } else { false } }) {
             suffix = " It may not share the GPUs that other accounts use." + suffix
         }
         if best.isTransient {
@@ -102,17 +102,17 @@ package struct NodeObstacles: Sendable {
             + advice
     }
 
-    /// The nodes counted by obstacle.
-    private func count(_ obstacles: [UnschedulableReason]) -> String {
-        var counts: [(obstacle: UnschedulableReason, count: Int)] = []
-        for obstacle in obstacles {
-            if let index = counts.firstIndex(where: { $0.obstacle.hasSameSummary(obstacle) }) {
+    /// The nodes counted by blocker.
+    private func count(_ blockers: [UnschedulableReason]) -> String {
+        var counts: [(blocker: UnschedulableReason, count: Int)] = []
+        for blocker in blockers {
+            if let index = counts.firstIndex(where: { $0.blocker.hasSameSummary(blocker) }) {
                 counts[index].count += 1
             } else {
-                counts.append((obstacle, 1))
+                counts.append((blocker, 1))
             }
         }
-        return counts.map { "\($0.count) \($0.obstacle.summary)" }.joined(separator: ", ")
+        return counts.map { "\($0.count) \($0.blocker.summary)" }.joined(separator: ", ")
     }
 }
 
@@ -156,10 +156,10 @@ struct Shortage {
     /// Whether the node has enough once other jobs have ended.
     var isTransient: Bool { total >= needed }
 
-    /// Fails if the obstacle is not a shortage of a resource.
-    init?(_ obstacle: UnschedulableReason, on node: NodeID) {
+    /// Fails if the blocker is not a shortage of a resource.
+    init?(_ blocker: UnschedulableReason, on node: NodeID) {
         self.node = node
-        switch obstacle {
+        switch blocker {
         case .memory(let left, let all, let wanted):
             resource = .memory
             free = Double(left.rawValue)
