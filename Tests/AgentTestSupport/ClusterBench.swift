@@ -2,6 +2,7 @@ import AgentConfiguration
 import Checkpointing
 import JobModel
 import ClusterState
+import Containers
 import ControlMessages
 import GPU
 import LinuxSystem
@@ -235,7 +236,7 @@ final class ClusterAgent: Sendable {
         configuration.folders.runtime = FileSystem.parent(of: leaseFile)
         configuration.folders.state = configuration.folders.runtime
         let link = network.link(of: node, member: replica.member, directory: base.directory)
-        let containers = SystemContainerHost.containersConfiguration(configuration)
+        let containers = ContainersConfiguration.derived(from: configuration)
         let nodeFiles = ClusterBench.hasNodeFiles ? try NodeFiles(containers, logger: base.logger) : nil
         var stores = configuration
         if nodeFiles == nil { stores.folders.state = "/dev/null" }

@@ -34,7 +34,7 @@ struct LeaseFileTests {
     @Test func theContainersOfAnAgentAreBoundToItsFile() {
         var configuration = AgentConfiguration(role: .worker)
         configuration.folders.runtime = "/r"
-        #expect(SystemContainerHost.containersConfiguration(configuration).leaseFile == "/r/lease")
+        #expect(ContainersConfiguration.derived(from: configuration).leaseFile == "/r/lease")
     }
 
     @Test func `The expiry uses the clock that keeps running during a suspend`() throws {

@@ -25,7 +25,7 @@ struct SystemContainerHostTests {
         configuration.containerLogs.fileSize = .mebibytes(3)
         configuration.containerLogs.fileCount = 7
         configuration.images.pullTimeout = .seconds(77)
-        let containers = SystemContainerHost.containersConfiguration(configuration)
+        let containers = ContainersConfiguration.derived(from: configuration)
         #expect(containers.stateFolder == "/s")
         #expect(containers.runtimeFolder == "/r")
         #expect(containers.runc == "/opt/runc")
@@ -36,7 +36,7 @@ struct SystemContainerHostTests {
         #expect(containers.logFileCount == 7)
         #expect(containers.imageTimeout == .seconds(77))
         configuration.programs.shim = ""
-        #expect(SystemContainerHost.containersConfiguration(configuration).shim == nil)
+        #expect(ContainersConfiguration.derived(from: configuration).shim == nil)
     }
 
     @Test func exitsAreTranslated() {
@@ -130,7 +130,7 @@ struct SystemContainerHostTests {
             capacity: 1,
             inventory: GPUInventory(),
             nodeFiles: NodeFiles(
-                SystemContainerHost.containersConfiguration(configuration),
+                ContainersConfiguration.derived(from: configuration),
                 logger: Logger(label: "test")
             ),
             supplier: NoSupplier(),

@@ -105,7 +105,7 @@ extension AgentProgram {
         guard let slice = try? CgroupSlice(in: CgroupHierarchy.detect(), path: configuration.cgroup.parent) else {
             return
         }
-        let folder = SystemContainerHost.containersConfiguration(configuration).containersFolder
+        let folder = ContainersConfiguration.derived(from: configuration).containersFolder
         let orphans = ((try? slice.names()) ?? []).filter { name in
             let id = ContainerID(rawValue: name)
             return (id.parts != nil || id.isReused) && !FileSystem.exists("\(folder)/\(name)")

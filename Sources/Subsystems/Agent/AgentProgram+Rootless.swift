@@ -24,7 +24,7 @@ extension AgentProgram {
             let configuration = try? readConfiguration(path: configurationPath, role: .worker, settings: settings),
             [.auto, .runc].contains(configuration.programs.runtime), (try? UserFolders.prepare(configuration)) != nil
         else { return }
-        let containers = SystemContainerHost.containersConfiguration(configuration)
+        let containers = ContainersConfiguration.derived(from: configuration)
         try? FileSystem.createFolder(configuration.folders.state, mode: 0o700)
         Privileges.enterNamespace(of: containers.shims, trial: configuration.folders.state)
     }
@@ -86,7 +86,7 @@ extension AgentProgram {
             if privileges.namespace == nil, [.auto, .apptainer].contains(programs.runtime) {
                 problem = runcProblem + ", and \(programs.apptainer) was not found"
                 if let program = ProcessRunner.find(programs.apptainer) {
-                    let containers = SystemContainerHost.containersConfiguration(configuration)
+                    let containers = ContainersConfiguration.derived(from: configuration)
                     problem = await Apptainer.problem(of: program, containers).map {
                         "\(runcProblem), and Apptainer fails: \($0)"
                     }
@@ -97,7 +97,7 @@ extension AgentProgram {
         if let earlier = problem, privileges.namespace == nil, [.auto, .proot].contains(programs.runtime) {
             problem = earlier + "; proot was not found"
             if let program = ProcessRunner.find("proot") {
-                let containers = SystemContainerHost.containersConfiguration(configuration)
+                let containers = ContainersConfiguration.derived(from: configuration)
                 problem = await PRoot.problem(of: program, containers).map { "\(earlier); PRoot fails: \($0)" }
                 if problem == nil {
                     features.engine = .proot(program)

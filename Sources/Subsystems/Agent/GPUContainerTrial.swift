@@ -34,7 +34,7 @@ struct GPUContainerTrial {
         own.folders.state = folder
         own.folders.runtime = folder + "/run"
         let slice = try CgroupSlice(in: CgroupHierarchy.detect(), path: "/" + name)
-        let runtime = try ContainerRuntime(SystemContainerHost.containersConfiguration(own), slice: slice, criu: nil)
+        let runtime = try ContainerRuntime(ContainersConfiguration.derived(from: own), slice: slice, criu: nil)
         let request = try request(named: name, root: folder + "/root")
         var failure: (any Error)?
         do {

@@ -88,7 +88,7 @@ struct SystemAgent: Sendable {
                 AgentProgram.log(event, base.logger)
             }
         )
-        var containers = SystemContainerHost.containersConfiguration(configuration)
+        var containers = ContainersConfiguration.derived(from: configuration)
         containers.engine = engine
         let nodeFiles = try NodeFiles(containers, logger: base.logger)
         let fileServices = FileServices(base, configuration, link: peers, nodeFiles: nodeFiles)

@@ -69,7 +69,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             slice = CgroupSlice.ofUser(named: configuration.cgroup.parent)
         }
         try slice?.setCPUWeight(capacity: capacity)
-        var containers = Self.containersConfiguration(configuration)
+        var containers = ContainersConfiguration.derived(from: configuration)
         containers.engine = engine
         runtime = try ContainerRuntime(containers, slice: slice, criu: criu) {
             await StateFeature.dumpsWithoutMaskedFolders.exists(in: clusterVersion())
@@ -94,37 +94,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 ]
             )
         }
-    }
-
-    /// Derives the container runtime's configuration from the agent's.
-    package static func containersConfiguration(_ configuration: AgentConfiguration) -> ContainersConfiguration {
-        var containers = ContainersConfiguration(
-            stateFolder: configuration.folders.state,
-            runtimeFolder: configuration.folders.runtime
-        )
-        let identity = configuration.identity
-        // The last path is where `godwit ca init` stores the CA when root runs it.
-        containers.privatePaths = [
-            identity.bundle, identity.issuer, configuration.checkpoints.tmpfs, "/root/.config/godwit",
-        ].filter { !$0.isEmpty }
-        containers.allowedCapabilities = configuration.limits.capabilities
-        containers.allowsPortable = configuration.limits.portableJobs
-        containers.cdiFolders = configuration.gpus.cdiFolders
-        containers.trustedHooks = configuration.gpus.trustedHooks
-        containers.runc = configuration.programs.runc
-        containers.umoci = configuration.programs.umoci
-        containers.skopeo = configuration.programs.skopeo
-        containers.shim = configuration.programs.shim.isEmpty ? nil : configuration.programs.shim
-        containers.logFileLimit = configuration.containerLogs.fileSize
-        containers.logFileCount = configuration.containerLogs.fileCount
-        containers.imageTimeout = configuration.images.pullTimeout
-        containers.routedBridge.holdLimit = configuration.network.holdBuffer
-        containers.bridge = configuration.network.bridge.map {
-            var bridge = ContainerBridge(name: $0)
-            bridge.holdLimit = configuration.network.holdBuffer
-            return bridge
-        }
-        return containers
     }
 
     // MARK: Container life cycle
@@ -513,19 +482,4 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     func id(_ key: ContainerKey) -> ContainerID { pool.withLock { $0.container(running: key) } ?? ownID(key) }
 
     func ownID(_ key: ContainerKey) -> ContainerID { ContainerID(job: key.job, incarnation: key.incarnation) }
-}
-
-extension ContainerRuntime {
-    /// The log folders of a job's existing containers, oldest incarnation first.
-    func logFolders(of job: JobID) -> [(incarnation: Incarnation, folder: String)] {
-        let folder = "\(configuration.stateFolder)/containers"
-        return ((try? FileSystem.list(folder)) ?? []).compactMap { name in
-            let id = ContainerID(rawValue: name)
-            guard let parts = id.parts, parts.job == job else { return nil }
-            return (parts.incarnation, logsFolder(of: id))
-        }.sorted { $0.incarnation < $1.incarnation }
-    }
-
-    /// Where the shim of a container writes its logs.
-    func logsFolder(of id: ContainerID) -> String { "\(configuration.stateFolder)/containers/\(id)/logs" }
 }
