@@ -45,6 +45,25 @@ struct ExplanationTests {
         }
     }
 
+    @Test func `The waiting tasks of a running array show what they lack`() async throws {
+        try await ControlBench.with { control in
+            let bench = control.bench
+            let user = UserID(rawValue: "ada")
+            _ = try await bench.replica.propose(
+                .share(.setLicence(name: "solver", total: 1, by: user, time: bench.time.now))
+            )
+            let array = Self.job("many", "array: 3\nresources: {licences: {solver: 1}}")
+            _ = try await control.ask { try await $0.call(.jobSubmit, .document(array)) }
+            try await ClusterBench.until { await bench.replica.state.jobCount(in: .running) == 1 }
+            try await control.ask { client in
+                var rows: [WireJobRow] = []
+                for try await reply in client.stream(.jobRows, WireJobRowsRequest()) { rows += reply.rows }
+                let reasons = rows.filter(\.isGroup).map(\.job.waitReason.code)
+                #expect(reasons == ["insufficientLicences"])
+            }
+        }
+    }
+
     @Test func `A voter with a full disk is not reported as one that does not answer`() {
         var reply = WireStatusReply.with { $0.leader = "a" }
         (reply.health.voterCount, reply.health.votersAnswering) = (5, 3)

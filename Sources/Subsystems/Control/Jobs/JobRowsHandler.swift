@@ -121,8 +121,7 @@ struct JobRowsHandler: Sendable {
         row.job.state = JobState.queued.rawValue
         row.job.startedUnixSeconds = 0
         if !row.job.hasWaitReason {
-            let next = listing.state.jobs(in: .queuedChildren(of: array.id)).first { _ in true }
-            row.job.waitReason = (next?.waitReason ?? Reason(.throttled)).wire
+            row.job.waitReason = await summaries.waitReason(ofNextTaskOf: array.id, in: listing.state).wire
         }
         // An index list may hold only a limited number of ranges, so split it across rows.
         let ranges = waitingPositions.ranges.flatMap { indices[$0].description.split(separator: ",") }

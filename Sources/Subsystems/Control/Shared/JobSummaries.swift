@@ -55,6 +55,14 @@ package struct JobSummaries: Sendable {
         return summary
     }
 
+    /// Why an array's next task waits; the scheduler is asked because it stores no reasons for tasks.
+    func waitReason(ofNextTaskOf array: JobID, in state: ClusterState) async -> Reason {
+        let next = state.jobs(in: .queuedChildren(of: array)).first { _ in true }
+        let stored = next?.waitReason ?? Reason(.throttled)
+        guard stored.code == .queued else { return stored }
+        return await controller.estimator.reasons(for: [array])[0]?.reason ?? stored
+    }
+
     /// A job's runtime status, from this node or from the user-owned node that runs it.
     func status(of record: JobRecord) async -> JobRuntimeStatus? {
         if !record.role.isGang, let own = await controller.runtimeStatus(of: record.id) { return own }
