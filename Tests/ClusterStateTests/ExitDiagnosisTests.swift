@@ -7,6 +7,13 @@ struct ExitDiagnosisTests {
         ExitDiagnosis(exit, specification: Bench.specification(), memoryLimit: memory).sentence
     }
 
+    @Test func failOnOOMDoesNotClaimThatTheWholeJobWasKilled() {
+        var job = Bench.specification()
+        job.extraKeys["failOnOOM"] = ExtraKey("true", version: 11, isPrivate: false)
+        let diagnosis = ExitDiagnosis(.signalled(number: 9, isOutOfMemory: true), specification: job, memoryLimit: nil)
+        #expect(diagnosis.sentence.hasPrefix("The kernel killed a process of the job with SIGKILL"))
+    }
+
     @Test func everyExitHasARemedy() {
         #expect(
             sentence(.exited(code: 2))

@@ -21,6 +21,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
         let file = logFile ?? specification.logFile(ofTask: nil)
         let ownLog = "see `godwit job logs \(specification.name)`"
         let logs = file.map { "see \($0)" } ?? ownLog
+        let victim = specification.failsOnOOM ? "a process of the job" : "it"
         switch exit {
         case .exited(125) where file != nil:
             sentence = "It ended with exit code 125; \(logs). If that file could not be opened, \(ownLog)."
@@ -33,8 +34,9 @@ package struct ExitDiagnosis: Sendable, Equatable {
         case .signalled(let number, true) where specification.resources.maxMemory != nil:
             let limit = specification.resources.hardMemoryLimit(for: memoryLimit) ?? .zero
             sentence =
-                "The kernel killed it with \(Self.name(ofSignal: number)) (OOM) because it needed more than \(limit), "
-                + "or more than its node had. Raise `resources.maxMemory`, use a larger node, or make the program use less."
+                "The kernel killed \(victim) with \(Self.name(ofSignal: number)) (OOM) "
+                + "because it needed more than \(limit), or more than its node had. "
+                + "Raise `resources.maxMemory`, use a larger node, or make the program use less."
         case .signalled(let number, true):
             let limit = memoryLimit.map { "its memory limit of \($0)" } ?? "the memory of the node that is not reserved"
             let remedy =
@@ -42,7 +44,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
                 ? "Reserve what it needs with `resources.memory`."
                 : "Raise `resources.memory`, or make the program use less."
             sentence =
-                "The kernel killed it with \(Self.name(ofSignal: number)) (OOM) because it needed more than \(limit). \(remedy)"
+                "The kernel killed \(victim) with \(Self.name(ofSignal: number)) (OOM) "
+                + "because it needed more than \(limit). \(remedy)"
         case .signalled(let number, false):
             sentence = "It was ended by \(Self.name(ofSignal: number))\(Self.meaning(ofSignal: number, logs))."
         case .notStarted(let reason):
