@@ -51,6 +51,11 @@ struct SiteScriptTests {
         #expect(remarks.contains("differs (paths): /apps/modules"))
     }
 
+    @Test func excludingEveryRequestedNodeIsRefused() throws {
+        #expect(throws: DocumentProblems.self) { try convert("-w n1 -x n[1-2]") }
+        #expect(try convert("-w n1 -x n2").job.constraints.excludedNodes?.count == 1)
+    }
+
     @Test func aScriptMayTolerateAnOOMKill() throws {
         #expect(try convert("-c 1").job.failsOnOOM)
         #expect(try !convert("-c 1", "#GODWIT failOnOOM=false").job.failsOnOOM)

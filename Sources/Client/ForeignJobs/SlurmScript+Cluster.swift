@@ -105,10 +105,16 @@ extension SlurmScript {
     }
 
     private func readNodeLists(_ call: SbatchCall) {
+        var requested: Set<String> = []
         for (name, key) in [("nodelist", "constraints.node"), ("exclude", "constraints.excludeNode")] {
             guard let option = options[name] else { continue }
             guard let names = HostList.expand(option.value) else { return option.refuse("nodes such as node[1-4]") }
-            draft.set(key, .list(names.map { .text(call.nodeAliases[$0] ?? $0, at: option.place) }, at: option.place))
+            let nodes = names.map { call.nodeAliases[$0] ?? $0 }
+            if !requested.isEmpty, requested.isSubset(of: nodes) {
+                return option.refuse("a list that leaves at least one node of --nodelist")
+            }
+            requested = Set(nodes)
+            draft.set(key, .list(nodes.map { .text($0, at: option.place) }, at: option.place))
         }
     }
 
