@@ -27,10 +27,6 @@ struct TESCall {
     private static let pageLimits = (jobs: 2048, bytes: 8 << 20)
     private static let outputTailBytes = 10 << 10
     private static let outputTailLines: UInt32 = 200
-    /// The age up to which the full view of a task with several executors waits for the task's end.
-    ///
-    /// GA4GH's conformance suite expects the executors' logs right after the submission, and does not ask again.
-    private static let newTaskSeconds = 5.0
     /// How long a request is retried, for example during an election.
     ///
     /// Workflow engines abort after one failed request.
@@ -53,7 +49,7 @@ struct TESCall {
         case .legacyServiceInfo: return JSON.object(["name": "Godwit", "doc": "", "storage": Self.storage]).text
         case .list: return try await list(TESQuery(call.query))
         case .create: return try await TESTask(id: create()).json
-        case .show: return try await show(parts[1], TESQuery(call.query).view)
+        case .show: return try await json(of: requireJob(parts[1]), TESQuery(call.query).view)
         case .cancel:
             try await cancel(requireJob(String(parts[1].dropLast(":cancel".count))))
             return "{}"
@@ -142,17 +138,6 @@ struct TESCall {
     }
 
     // MARK: Views
-
-    private func show(_ id: String, _ view: TESJob.View) async throws -> String {
-        var job = try await requireJob(id)
-        let age = max(0, Date.now.timeIntervalSince(job.submissionTime))
-        let end = ContinuousClock.now + .seconds(Self.newTaskSeconds - age)
-        while view == .full, job.hasSeveralExecutors, !job.hasEnded, ContinuousClock.now < end {
-            try await Task.sleep(for: .milliseconds(200))
-            job = try await requireJob(id)
-        }
-        return try await json(of: job, view)
-    }
 
     private func list(_ query: TESQuery) async throws -> String {
         var search = query.search

@@ -52,7 +52,6 @@ struct TESJob {
     var id: String { reply.job.id }
     var hasEnded: Bool { reply.job.endedUnixSeconds > 0 }
     var hasSeveralExecutors: Bool { specification.steps != nil }
-    var submissionTime: Date { Date(timeIntervalSince1970: reply.job.submittedUnixSeconds) }
 
     /// The position of the executor that a container ran; nil for a container of an earlier attempt.
     func executor(ofIncarnation incarnation: UInt32) -> Int? {

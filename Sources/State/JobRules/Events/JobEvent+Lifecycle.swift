@@ -25,9 +25,10 @@ extension JobEvent {
     /// A container has started; `queued` is the time since the submission, and nil for a restart.
     static func started(_ job: JobRecord, in duration: Duration, queued: Duration?) -> Self {
         let when = queued.map { job.totalIterations > 1 ? "after \($0.text)" : "\($0.text) after its submission" }
+        let later = job.stepIndex > 0 ? "step \(job.stepIndex + 1)" : "again"
         return Self(
             .started,
-            "Started \(when ?? "again")."
+            "Started \(when ?? later)."
                 + (queued != nil && job.specification.hasOnlyLoopback ? " It has \(onlyLoopbackText)." : ""),
             ["startSeconds": duration.inSeconds, "incarnation": Double(job.incarnation.rawValue)]
         )
