@@ -263,7 +263,7 @@ import Testing
                 configuration.skopeo = "\(folder)/skopeo"
                 return try ImageCache(configuration)
             }
-            let source = JobSpecification.ImageSource.registry(reference: "docker://example.org/image:tag")
+            let source = JobSpecification.ImageSource.registry(reference: "docker://localhost/image:tag")
             let first = try node("first")
             let red = try await first.prepare(source)
             #expect(red.environment.contains("COLOUR=red"))
@@ -287,6 +287,24 @@ import Testing
                 }
                 #expect(error?.code == .imageMissing)
             }
+        }
+    }
+
+    @Test(arguments: ["localhost", "127.0.0.2"])
+    func `A cached image is not given to a job that may not reach its registry`(host: String) async throws {
+        try await withForms { folder, _ in
+            _ = try await shell("\(Self.registry)\npush red oci", in: folder)
+            var configuration = ContainersConfiguration(stateFolder: "\(folder)/node", runtimeFolder: "\(folder)/run")
+            configuration.skopeo = "\(folder)/skopeo"
+            let cache = try ImageCache(configuration)
+            let reference = "docker://\(host):5000/image:tag"
+            let image = try await cache.prepare(.registry(reference: reference))
+
+            var access = ImageAccess()
+            access.connectionRefusal = { _, port in port == 5000 ? "refused" : nil }
+            #expect(await cache.copy(of: reference, access) == nil)
+            access.connectionRefusal = { _, port in port == 5000 ? nil : "refused" }
+            #expect(await cache.copy(of: reference, access)?.key == image.key)
         }
     }
 

@@ -45,8 +45,10 @@ extension ImageCache {
                     try await self.download(reference, by: arguments + [source], into: temporary, access)
                 }
                 let entry = referenceEntry(of: reference, access)
+                let addresses = await onThread { RegistryEndpoint(reference)?.resolve() ?? [] }
+                let lines = [image.key.rawValue, digest ?? ""] + addresses
                 bestEffort("record a pulled image") {
-                    try FileSystem.writeAtomically("\(entry.header)\(image.key)\n\(digest ?? "")", to: entry.path)
+                    try FileSystem.writeAtomically(entry.header + lines.joined(separator: "\n"), to: entry.path)
                 }
                 return recordingDigest(digest, of: image)
             } catch let error as ContainerError {
@@ -139,13 +141,15 @@ extension ImageCache {
     /// The image that this node last pulled for a reference with the same credentials.
     func copy(of reference: String, _ access: ImageAccess) -> PreparedImage? { cached(reference, access)?.image }
 
-    /// The cached image and the digest that it was pulled with.
+    /// The cached image and the digest that it was pulled with; nil if the job may not reach its registry.
     ///
     /// The digest is stored per reference, because two tags can give the same image under different digests.
     private func cached(_ reference: String, _ access: ImageAccess) -> (image: PreparedImage, digest: String?)? {
         let entry = referenceEntry(of: reference, access)
         guard let text = try? FileSystem.readText(entry.path), text.hasPrefix(entry.header) else { return nil }
         let lines = text.dropFirst(entry.header.count).split(separator: "\n").map(String.init)
+        let addresses = Array(lines.dropFirst(2))
+        if RegistryEndpoint(reference)?.isRefused(by: access, recorded: addresses) == true { return nil }
         return lines.first.flatMap { stored(ImageKey(rawValue: $0)) }.map { ($0, lines.dropFirst().first) }
     }
 
