@@ -108,10 +108,13 @@ struct DocumentReader: Sendable {
 
     /// Refuses a job with an argument or environment variable that is too long for `execve`.
     static func requireStartable(_ job: JobSpecification) throws {
-        let arguments = [("command", job.command), ("arguments", job.arguments)].flatMap { key, arguments in
+        let steps = job.steps ?? []
+        var commands = [("command", job.command), ("arguments", job.arguments)]
+        commands += steps.enumerated().map { ("steps[\($0)].command", $1.command) }
+        let arguments = commands.flatMap { key, arguments in
             arguments.enumerated().map { (path: "\(key)[\($0)]", count: $1.utf8.count) }
         }
-        let variables = job.environment.map {
+        let variables = (job.environment + steps.flatMap(\.environment)).map {
             (path: "env.\($0.name.prefix(60))", count: $0.name.utf8.count + 1 + $0.value.utf8.count)
         }
         guard let oversized = (arguments + variables).first(where: { $0.count > argumentByteLimit }) else { return }

@@ -248,6 +248,12 @@ struct RestartHandler: Sendable {
         if let fromFile = restart.fromFile.first(where: { $0.name == name }) {
             let known =
                 record.hasRedactedFields ? nil : record.hasEncryptedFields ? try? await secrets.unsealed(record) : job
+            guard job.steps?.count == fromFile.steps?.count else {
+                throw RPCFailure(
+                    .conflict,
+                    "'\(name)' was not restarted: the job file has other `steps`; submit it as a new job"
+                )
+            }
             guard job.copySensitiveFields(of: known ?? fromFile) else {
                 throw RPCFailure(
                     .conflict,
@@ -255,6 +261,9 @@ struct RestartHandler: Sendable {
                 )
             }
             job.environment = fromFile.environment
+            for (index, step) in (fromFile.steps ?? []).enumerated() {
+                job.steps?[index].environment = step.environment
+            }
         } else if record.hasRedactedEnvironment || record.hasRedactedFields || !restart.fromFile.isEmpty {
             let lost = "the archive keeps no values of `env`, texts of files or tokens in URLs"
             let why = restart.fromFile.isEmpty ? lost : "the file has no such job"
