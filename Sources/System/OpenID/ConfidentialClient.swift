@@ -1,4 +1,5 @@
 import ClusterModel
+import FoundationEssentials
 import HTTPClient
 
 /// Posts the forms of an ``OpenIDClient`` that does not know the client secret.
@@ -31,8 +32,10 @@ package struct ConfidentialClient: OpenIDRelay {
             fields[name] = response[name]?.text ?? response[name]?.number?.description
         }
         // A provider may quote the request in its error message.
+        let basicLogin = "\(percentEncoded(provider.clientID)):\(percentEncoded(secret))"
+        let encodings = [Data(basicLogin.utf8).base64EncodedString(), secret, percentEncoded(secret)]
         for name in ["error", "error_description"] {
-            fields[name] = fields[name]?.replacing(secret, with: "***").replacing(percentEncoded(secret), with: "***")
+            for encoding in encodings { fields[name] = fields[name]?.replacing(encoding, with: "***") }
         }
         return fields
     }
