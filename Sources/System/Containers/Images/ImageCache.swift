@@ -179,6 +179,10 @@ package actor ImageCache {
         for path in blobs.keys { eviction.sizes[path] = FileSystem.status(path)?.size }
         for id in (try? FileSystem.list(layers.folder)) ?? [] {
             eviction.sizes[layers.path(of: id)] = layers.size(of: id)
+            // After a change from runc to another runtime, no image may list a layer that an older container uses.
+            if !stacksLayers, !keeping.isEmpty {
+                eviction.entries.append(.init(parts: [layers.path(of: id)], used: now, isKept: true))
+            }
         }
         eviction.entries.append(.init(parts: Set(heldLayers.joined().map(layers.path)), used: now, isKept: true))
         // A failed read ends the collection, because the layers of that image would count as unused.
