@@ -19,7 +19,7 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-/// Lists the source of a function's trigger, on a node that is allowed to run the function.
+/// Lists the folder, bucket or DICOM server that triggers a function, on a node that is allowed to run the function.
 package final class TriggerLister: TriggerSource {
     /// How many nodes are tried when one cannot be reached.
     private static let attemptLimit = 3
@@ -46,13 +46,13 @@ package final class TriggerLister: TriggerSource {
     }
 
     package func list(_ function: JobRecord, page: ([SourceObject]) -> Void) async throws -> ListingSummary {
-        guard let order = ListingRequest(function) else { return ListingSummary() }
+        guard let query = ListingRequest(function) else { return ListingSummary() }
         var login: [UInt8] = []
-        if let name = order.trigger.login { login = try await secrets.secret(name, of: order.owner) }
+        if let name = query.trigger.login { login = try await secrets.secret(name, of: query.owner) }
         var failure = ListingError("no active node meets the function's constraints, so its source cannot be listed")
         for lister in listers(of: function, in: await replica.state).prefix(Self.attemptLimit) {
             do {
-                let listing = lister == node ? try await list(order, login) : try await list(order, login, on: lister)
+                let listing = lister == node ? try await list(query, login) : try await list(query, login, on: lister)
                 page(listing.objects)
                 return listing.summary
             } catch let error as RPCFailure {
@@ -64,13 +64,13 @@ package final class TriggerLister: TriggerSource {
     }
 
     package func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async {
-        guard let order = ListingRequest(function), order.trigger.folder != nil,
+        guard let query = ListingRequest(function), query.trigger.folder != nil,
             let lister = listers(of: function, in: await replica.state).first
         else { return }
         await withTaskGroup { group in
             group.addTask(name: "trigger.watch") { [self] in
-                guard lister != node else { return await local.watch(order, hint: hint) }
-                guard var request = try? WireTriggerListRequest(order) else { return }
+                guard lister != node else { return await local.watch(query, hint: hint) }
+                guard var request = try? WireTriggerListRequest(query) else { return }
                 request.watch = true
                 try? await link.stream(.triggerList, request, from: lister) { _ in hint() }
             }
@@ -115,19 +115,19 @@ package final class TriggerLister: TriggerSource {
         return allowed.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
     }
 
-    private func list(_ order: ListingRequest, _ login: [UInt8]) async throws -> SourceListing {
+    private func list(_ query: ListingRequest, _ login: [UInt8]) async throws -> SourceListing {
         let state = await replica.state
-        let account = state.node(node)?.owner?.user == order.owner ? nil : order.account
-        let context = account.map { state.access.securityContext(of: order.owner, boundTo: $0) }
-        let refusal = state.connectionRefusal(for: order.isolatedAccount, on: node)
-        do { return try await local.list(order, login: login, under: context, refusing: refusal) } catch {
+        let account = state.node(node)?.owner?.user == query.owner ? nil : query.account
+        let context = account.map { state.access.securityContext(of: query.owner, boundTo: $0) }
+        let refusal = state.connectionRefusal(for: query.isolatedAccount, on: node)
+        do { return try await local.list(query, login: login, under: context, refusing: refusal) } catch {
             try Task.checkCancellation()
             throw RPCFailure(.conflict, "\(error)")
         }
     }
 
-    private func list(_ order: ListingRequest, _ login: [UInt8], on lister: NodeID) async throws -> SourceListing {
-        var request = try WireTriggerListRequest(order)
+    private func list(_ query: ListingRequest, _ login: [UInt8], on lister: NodeID) async throws -> SourceListing {
+        var request = try WireTriggerListRequest(query)
         request.login = Data(login)
         let received = ReceivedListing()
         try await link.stream(.triggerList, request, from: lister) { try received.add($0) }
@@ -142,11 +142,11 @@ package final class TriggerLister: TriggerSource {
                 "node \(caller) is not a voter, and only a leader lists the sources of triggers"
             )
         }
-        guard let order = try? StateCoding.decode(ListingRequest.self, from: Array(request.order)) else {
+        guard let query = try? StateCoding.decode(ListingRequest.self, from: Array(request.order)) else {
             throw RPCFailure(.invalid, "this agent cannot read the trigger; upgrade it")
         }
-        if request.watch { return try await sendEvents(of: order, to: replies) }
-        let listing = try await list(order, Array(request.login))
+        if request.watch { return try await sendEvents(of: query, to: replies) }
+        let listing = try await list(query, Array(request.login))
         for first in stride(from: 0, to: listing.objects.count, by: Self.pageSize) {
             let objects = listing.objects[first...].prefix(Self.pageSize).map(WireTriggerObject.init)
             try await replies.send(.with { $0.objects = objects })
@@ -159,11 +159,11 @@ package final class TriggerLister: TriggerSource {
         try await replies.send(last)
     }
 
-    private func sendEvents(of order: ListingRequest, to replies: Replies<WireTriggerListReply>) async throws {
+    private func sendEvents(of query: ListingRequest, to replies: Replies<WireTriggerListReply>) async throws {
         let (events, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         try await withThrowingDiscardingTaskGroup { group in
             group.addTask(name: "trigger.watch") { [local] in
-                await local.watch(order) { continuation.yield() }
+                await local.watch(query) { continuation.yield() }
                 continuation.finish()
             }
             for await _ in events { try await replies.send(WireTriggerListReply()) }
@@ -219,9 +219,9 @@ extension ListingRequest {
 }
 
 extension WireTriggerListRequest {
-    fileprivate init(_ order: ListingRequest) throws {
+    fileprivate init(_ query: ListingRequest) throws {
         self.init()
-        self.order = Data(try StateCoding.encode(order))
+        self.order = Data(try StateCoding.encode(query))
     }
 }
 

@@ -4,7 +4,9 @@ import LinuxSystem
 
 import struct Containers.PreparedImage
 
-/// A task that was started before the Raft log recorded it, with the values that the block's next task inherits.
+/// A task that was started before the Raft log recorded it.
+///
+/// It belongs to a block, a group of array tasks leased to this node. The block's next task inherits these values.
 struct BlockRun {
     var key: ContainerKey
     /// The first task of the block, which identifies it.
@@ -12,13 +14,13 @@ struct BlockRun {
     /// The vCPUs that the CPU policy gave to the block.
     var allocation: VCPUCount?
     var image: PreparedImage?
-    /// The leased address, which stays in use until the task has stopped, even if the state has cancelled it.
+    /// The leased address, which stays in use until the task has stopped, even if the task is already cancelled.
     var address: IPv4Address?
 }
 
-/// Runs a short array task as part of a block, which is a batch of tasks leased to this node.
+/// Runs a short array task as part of a block, which is a group of tasks leased to this node.
 ///
-/// The end of one task starts the next without waiting for the log, and ``TaskReporter`` writes the starts and ends in
+/// The end of one task starts the next without a Raft commit, and ``TaskReporter`` commits start and exit events in
 /// batches. A block holds one resource claim, which each task passes on. A task's container is removed only when its
 /// end is durable, so a restarted agent finds every unreported task. With `array.reuse`, the host runs the tasks as
 /// processes in a reused container; see ``ContainerPool``.
@@ -32,7 +34,7 @@ struct BlockRun {
     /// `previous` is the runner of the task that has just ended.
     private func start(_ record: JobRecord, _ key: ContainerKey, after previous: JobRunner?) {
         takeClaim(for: record, from: previous)
-        // Output is stored only for a container that the state knows, so such a task must report its start at once.
+        // Output can be stored only after the start is committed, so a task with output reports its start at once.
         if record.specification.files.hasOutput { return ContainerDriver(runner: runner).start(record, key) }
         runner.beginTimingTask(record)
         let inherited = previous?.blockRun
@@ -59,7 +61,7 @@ struct BlockRun {
         runner.claim?.block = block
     }
 
-    /// Watches the new container, and waits until the batch with its start is applied.
+    /// Watches the new container, and waits until the Raft entry that records its start is applied.
     private func reportStart(_ plan: ContainerPlan, of record: JobRecord) async {
         let key = plan.key
         let moment = now()
@@ -78,7 +80,7 @@ struct BlockRun {
     }
 
     func declineStart(_ key: ContainerKey, _ code: Reason.Code, because reason: String) async -> Bool {
-        // The state does not know yet that this task has begun.
+        // The task's start is not committed yet.
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation))
         controller.taskReporter.flushSoon()
         await controller.applied(write)

@@ -24,13 +24,13 @@ struct RegistryEndpoint: Sendable {
     /// Looks up the host's IP addresses, which may block; the result is empty if the name is unknown.
     func resolve() -> [String] { addresses(flags: 0) }
 
-    /// Whether the job may connect to none of the recorded addresses.
+    /// Whether all of the registry's recorded addresses are blocked for the job.
     func isRefused(by access: ImageAccess, recorded: [String]) -> Bool {
-        guard let refusal = access.connectionRefusal else { return false }
-        // Release 0.5.0 recorded none. Use what the name says without a DNS query.
+        guard let whyBlocked = access.connectionRefusal else { return false }
+        // Cache entries from 0.5.0 have no addresses. Fall back to the host if it is `localhost` or an IP address.
         let literal = host == "localhost" ? ["127.0.0.1"] : addresses(flags: AI_NUMERICHOST)
         let known = recorded.isEmpty ? literal : recorded
-        return !known.isEmpty && known.allSatisfy { refusal($0, port) != nil }
+        return !known.isEmpty && known.allSatisfy { whyBlocked($0, port) != nil }
     }
 
     private func addresses(flags: Int32) -> [String] {
