@@ -256,10 +256,10 @@ final class LoginTests {
         try server.answer(
             "token_endpoint",
             with: ["id_token": "t", "refresh_token": "r"],
-            ["error_description": "not a:b"]
+            ["error_description": "not a:b, Z29kd2l0OmElM0Fi"]
         )
         #expect(try await relay.post(code) == ["id_token": "t"])
-        #expect(try await relay.post(code) == ["error_description": "not ***"])
+        #expect(try await relay.post(code) == ["error_description": "not ***, ***"])
         #expect(server.asked("token_endpoint").last?.login == "godwit:a%3Ab")
         try server.answer("device_authorization_endpoint", with: ["interval": 2])
         #expect(
