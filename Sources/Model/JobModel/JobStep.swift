@@ -9,9 +9,11 @@ package struct JobStep: Sendable, Codable, Equatable {
     static let stateVersion = 11
 
     package var image: JobSpecification.ImageSource
+    /// The program and its arguments.
     package var command: [String] = []
     /// Overrides the job's environment; the values are private.
     package var environment: [JobSpecification.EnvironmentVariable] = []
+    /// An absolute path in the container; nil if the step names none.
     package var workingDirectory: String?
     /// The files of the redirected streams, by their ``streamKeys``.
     package var streams: [String: String] = [:]

@@ -4,6 +4,7 @@
 package struct LicenceTimelines: Sendable {
     /// A number of licences of one name.
     package struct Need: Sendable, Hashable {
+        /// The name that `godwit licence set` gave to the licence.
         package let name: String
         /// How many the job needs.
         package let count: Int

@@ -4,7 +4,7 @@ import StateCore
 
 /// The role, account and quota that the members of one group at a login provider receive.
 package struct GroupMapping: Sendable, Codable, Equatable {
-    /// What selects people in place of the groups claim.
+    /// The user attribute to match instead of the groups claim.
     package enum Kind: String, Sendable, Codable {
         /// A verified email address.
         case email
@@ -22,7 +22,7 @@ package struct GroupMapping: Sendable, Codable, Equatable {
 
     /// A value of the provider's groups claim, which must match exactly, or else the name that ``kind`` gives.
     package var group: String
-    /// Nil for a group of the provider; stored since state format 11.
+    /// Nil if the mapping matches the groups claim; stored since state format 11.
     package var kind: Kind?
     package var role: UserRole
     /// Members of the group are members of this account.
@@ -114,9 +114,9 @@ package struct LoginProvider: Sendable, Codable, Equatable {
         clientSecret != nil || redirectsToLocalhost != nil || mappings.contains { $0.kind != nil } ? 11 : 10
     }
 
-    /// The names of the mappings that select a person.
+    /// The names of the mappings that match a user.
     ///
-    /// A group at the provider never matches a mapping of another kind, whatever it is called.
+    /// A value in the groups claim never matches an email, domain or subject mapping, even one with the same name.
     package func mappedGroups(subject: String, verifiedEmail: String?, groups: [String]) -> [String] {
         var values: [GroupMapping.Kind: String] = [.subject: subject]
         let parts = (verifiedEmail ?? "").utf8.split(separator: UInt8(ascii: "@"), omittingEmptySubsequences: false)

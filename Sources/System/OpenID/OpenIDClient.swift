@@ -104,7 +104,7 @@ package struct OpenIDClient: Sendable {
 
     /// Begins a login on another device.
     ///
-    /// RFC 8628 has no PKCE, but Keycloak requires it, and other providers must ignore parameters that they do not know.
+    /// RFC 8628 has no PKCE, but Keycloak requires it, and other providers must ignore unknown parameters.
     package func requestDeviceCode(verifier: String) async throws -> DeviceRequest {
         let challenge = try Self.challenge(for: verifier)
         let response = try await post(["scope": scope, "code_challenge": challenge, "code_challenge_method": "S256"])

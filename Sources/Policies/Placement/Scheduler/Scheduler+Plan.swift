@@ -34,7 +34,7 @@ extension Scheduler {
         }
     }
 
-    /// The most exact deadline tests in one pass.
+    /// The maximum number of exact deadline feasibility checks in one scheduling pass.
     private static let exactBudget = 500
 
     /// Runs a scheduling pass on the synced state, and returns the commands for the leader to propose.
@@ -66,7 +66,7 @@ extension Scheduler {
         return commands
     }
 
-    /// Takes the queue's offers in order, chooses a node for each job, and returns the starts and bookings.
+    /// Visits waiting jobs in queue order, chooses a node for each, and returns the starts and backfill reservations.
     mutating func pass(
         limit: Int,
         accepts: (JobRecord) -> Bool = { _ in true }
@@ -97,7 +97,7 @@ extension Scheduler {
             starts.append(start)
             // Enqueue the array's next task although it has no record yet, so that no other job overtakes it.
             var entry = offer.entry
-            // A task that was updated or guaranteed individually cannot serve as a template for the next one.
+            // A task with its own settings or deadline guarantee cannot serve as a template for the next one.
             guard let array = entry.array, !record.isGuaranteed, let arrayRecord = state.job(array),
                 arrayRecord.specification.scheduling == record.specification.scheduling,
                 arrayRecord.demand == record.demand
@@ -156,7 +156,7 @@ extension Scheduler {
         }
     }
 
-    /// Whether a job's pinned vCPUs are needed by admitted jobs that run on a node or have booked it.
+    /// Whether a job's pinned vCPUs are needed by admitted jobs that run on a node or have a reservation there.
     func endangersAdmittedDeadlines(
         _ job: PlacementCandidate,
         on number: Int,

@@ -19,6 +19,7 @@ package struct SubmountSearch: Sendable {
 
     /// A file system that the job needs does not answer.
     package struct Unresponsive: Error, CustomStringConvertible {
+        /// The path on the node whose lookup hangs.
         package let path: String
         /// The source of the job's mount that contains the path.
         package let source: String
