@@ -330,6 +330,8 @@ struct BundleBuilder {
         ]
         // Each container has its own copy of these files, so that it can migrate to another node.
         for file in ["hosts", "resolv.conf", "hostname"] {
+            // A node that gets its name at boot may lack this file, and its read-only `/etc` takes no new mount point.
+            if file == "hostname", request.image.key.isNodeRoot, !FileSystem.exists("/etc/hostname") { continue }
             mounts.append(
                 .init(
                     destination: "/etc/\(file)",
