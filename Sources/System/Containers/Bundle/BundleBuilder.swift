@@ -66,7 +66,9 @@ struct BundleBuilder {
         if image.key.isNodeRoot, request.addsUserEntries, privileges.isRoot {
             nodeMounts += UserDatabase.mounts(for: user, in: folder)
         }
-        let maskedPrivatePaths = privatePaths.filter { path in
+        // Mask the agent's folder as a whole: a restore needs each masked path, and only some nodes have a CA in it.
+        let hiddenPaths = Set(privatePaths.map { $0.hasPrefix("/etc/godwit/") ? "/etc/godwit" : $0 })
+        let maskedPrivatePaths = hiddenPaths.sorted().filter { path in
             nodeMounts.contains { path.hasPrefix($0.destination + "/") }
         }
         let binds = try (request.mounts + request.suppliedMounts.map(\.mount)).map(bind)
