@@ -81,6 +81,24 @@ def repetitions(cluster: Cluster) -> None:
     cluster.godwit("job", "wait", log["metadata"]["job"], user="ada")
 
 
+def later_steps(cluster: Cluster) -> None:
+    """`--env-from` and the limit on an argument's length also apply to a step that is not the first."""
+    file, image = cluster.folder / "steps.json", other_image(cluster, 0)
+
+    def write(word: str) -> str:
+        steps = [shell(image, ":"), shell(image, "echo $WORD", env={"WORD": word})]
+        file.write_text(json.dumps({"name": "later", "steps": steps}))
+        return str(file)
+
+    refusal = cluster.attempt("job", "submit", write("x" * (128 << 10)), user="ada").stderr
+    expect("Linux passes at most" in " ".join(refusal.split()), refusal[:500])
+    cluster.godwit("job", "submit", write("old"), "--wait", user="ada")
+    cluster.godwit("job", "restart", "later", "--env-from", write("new"), user="ada")
+    cluster.godwit("job", "wait", "later", user="ada")
+    output = cluster.godwit("job", "logs", "later", user="ada")
+    expect(output.split() == ["new"], output)
+
+
 def errors(cluster: Cluster) -> None:
     """An error ends the task unless it is ignored, the outputs are stored, and every image is checked at submission."""
     result = lab.shared(cluster) / "partial"
@@ -181,4 +199,4 @@ def storages(cluster: Cluster) -> None:
         expect(private.s3("GET", "/out") == "ACGTACGT", "the output is wrong")
 
 
-CHECKS = [shared_files, repetitions, errors, nextflow, storages, disturbances]
+CHECKS = [shared_files, repetitions, later_steps, errors, nextflow, storages, disturbances]
