@@ -144,7 +144,8 @@ def homes(setting: Setting) -> None:
     job.process().touch("tmp/finish")
     job.expect_ended("completed")
     expect_equal("the log", server.run(f"cat {served}/log").split(), ["begun", "ended"])
-    server.run(f"grep -r 'finished {count.token}' {served_results}/out")
+    # `grep -r` opens files without blocking, which fails while the client holds a delegation.
+    server.run(f"cat {served_results}/out/stdout | grep 'finished {count.token}'")
 
 
 def trigger(setting: Setting) -> None:
