@@ -198,6 +198,22 @@ def isolated(setting: Setting) -> None:
     job.expect_limits()
 
 
+def layers(setting: Setting) -> None:
+    """A user's job runs on an image's stacked layers, does not see a deleted file, and is restored."""
+    node = setting.cluster()
+    node.run(
+        "rm -rf layout; umoci init --layout layout; umoci new --image layout:1; "
+        "umoci raw add-layer --image layout:1 busybox.tar; umoci insert --image layout:1 --whiteout /bin/yes; "
+        "tar -cf layered.tar -C layout ."
+    )
+    job = setting.submit("layered", image={"ociArchive": "/root/layered.tar"})
+    job.expect_counting()
+    expect_equal("the stored layers", len(node.run("ls /var/lib/godwit/images/layers").split()), 2)
+    job.checkpoint_and_restore()
+    programs = node.run(f"ls /proc/{job.process().number}/root/bin").split()
+    expect("sh" in programs and "yes" not in programs, f"the job sees {programs}")
+
+
 def post_copy(setting: Setting) -> None:
     """A user's restored job resumes before its memory has arrived, and keeps that memory, its user and its limits."""
     node = setting.cluster()

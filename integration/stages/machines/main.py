@@ -42,6 +42,7 @@ ON_BOTH_RELEASES = (
     job_checks.unix_user,
     file_checks.files_after_kill,
     job_checks.isolated,
+    job_checks.layers,
     job_checks.post_copy,
     job_checks.data,
     gpu_checks.gpu,
