@@ -29,7 +29,7 @@ struct FileCompletionTracker: Sendable {
     static let recent = Duration.seconds(3600)
     /// How far the clock of a file server may be behind, plus the time for which NFS caches attributes.
     static let sharedMargin = Duration.seconds(120)
-    /// How often a file that is still open is looked at again.
+    /// How often a file that is still open is checked again.
     static let openPause = Duration.seconds(5)
 
     private let settleTime: Duration

@@ -30,7 +30,7 @@ package struct LogLine: Sendable, Equatable {
     }
 }
 
-/// A place in a container's log, between two lines; files are numbered from 1 and never renamed.
+/// A position in a container's log, between two lines; files are numbered from 1 and never renamed.
 package struct LogPosition: Sendable, Hashable, Comparable, Codable {
     /// Number of the file, from 1.
     package var file: Int
@@ -206,7 +206,7 @@ package struct LogLines: AsyncSequence, Sendable {
 
     package func makeAsyncIterator() -> Iterator { Iterator(reader: reader, position: position) }
 
-    /// Reads ahead by one chunk at most; the place of the next chunk is in `position`.
+    /// Reads ahead by one chunk at most; `position` is the start of the next chunk.
     package struct Iterator: AsyncIteratorProtocol {
         let reader: LogReader
         package private(set) var position: LogPosition

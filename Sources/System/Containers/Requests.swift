@@ -56,7 +56,7 @@ package struct StartRequest: Sendable {
     /// The user to run as; nil means the image's, or root.
     package var user: String?
     package var mounts: [JobSpecification.Mount]
-    /// Which of `mounts` are file systems below the job's own.
+    /// The entries of `mounts` that were added for file systems nested in the job's mounts.
     package var submounts: Submounts?
     package var suppliedMounts: [SuppliedMount] = []
     /// The writable mounts to journal for rollback, if any.

@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// A stored checkpoint that is open for reading, with its index, headers and lengths verified.
 final class ImageReader: Sendable {
-    /// Regions of one file that a thread decodes in one go.
+    /// Regions of one file that a thread decodes as one work item.
     private struct Chunk: Sendable {
         var file: Int
         var regions: Range<Int>

@@ -127,6 +127,6 @@ struct RuntimeSpecification: Codable, Equatable {
     var hooks: Hooks?
     var annotations: [String: String]?
     var linux: Linux
-    /// Which of the mounts are file systems below the job's own; runc ignores this field.
+    /// The mounts that were added for file systems nested in the job's mounts; runc ignores this field.
     var submounts: Submounts?
 }

@@ -11,7 +11,7 @@ internal import LinuxSystem
 ///
 /// Each registry and login has its own folder, or a manifest could obtain a private layer by naming its digest.
 struct BlobCache: Sendable {
-    /// Smaller blobs stay, because they often recur above other layers, where they must be unpacked again.
+    /// Blobs below this size stay cached, because they often recur on other base layers and must be unpacked again.
     private static let smallBlobSize = ByteCount.mebibytes(1)
 
     private let publicFolder: String

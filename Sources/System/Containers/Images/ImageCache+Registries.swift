@@ -109,7 +109,7 @@ extension ImageCache {
         }
     }
 
-    /// How long one attempt may stand still; all attempts together take `images.pullTimeout`.
+    /// How long one attempt may stall; all attempts together take `images.pullTimeout`.
     private nonisolated var stallLimit: Duration {
         max(configuration.imageTimeout / ImageDownload.attemptLimit, .seconds(5))
     }

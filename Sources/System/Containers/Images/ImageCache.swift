@@ -10,7 +10,7 @@ internal import LinuxSystem
 /// partial image. Concurrent requests for one image share one unpacking. The files of an OCI image are in the
 /// ``LayerStore`` instead of its folder.
 package actor ImageCache {
-    /// The least time for unpacking one archive or layer.
+    /// The minimum timeout for unpacking one archive or layer.
     private static let unpackTime = Duration.seconds(900)
     /// How long the blobs of a pull that did not finish are kept.
     private static let blobLifetime = Duration.seconds(86_400)

@@ -2,12 +2,12 @@ internal import JobModel
 internal import LinuxSystem
 internal import Synchronization
 
-/// One download into an OCI layout: repeats skopeo after faults, keeps finished layers, and reports progress.
+/// One download into an OCI layout: retries skopeo after errors, keeps finished layers, and reports progress.
 final class ImageDownload: Sendable {
     /// The most attempts in a row that finish no layer.
     static let attemptLimit = 5
     static let backoff = Backoff(first: .seconds(2), maximum: .seconds(16))
-    /// The limit for one attempt that never stands still, so that a registry cannot keep a job waiting for ever.
+    /// The timeout for one attempt, even if it makes progress, so that a slow registry cannot block a job forever.
     static let longestAttempt = Duration.seconds(86_400)
     /// A shorter download is not reported.
     static let firstReport = Duration.seconds(3)
@@ -21,7 +21,7 @@ final class ImageDownload: Sendable {
     private let stallLimit: Duration
     private let report: @Sendable (String) async -> Void
     private let finished = Mutex<[String: ByteCount]>([:])
-    /// The blobs that were in the layout before.
+    /// The blobs that were in the layout before the download began.
     private let provided: Set<String>
 
     init(of reference: String, into folder: String, blobs: BlobCache, stallLimit: Duration, access: ImageAccess) throws
@@ -65,7 +65,7 @@ final class ImageDownload: Sendable {
         }
     }
 
-    /// Follows the size of the download, and throws when it stands still.
+    /// Monitors the size of the download, and throws if it stalls.
     private func watch() async throws {
         // Each report adds a line to the job's history, so they become rarer.
         var intervals = Backoff(first: Self.firstReport, maximum: .seconds(300))

@@ -1,4 +1,4 @@
-/// Lets concurrent requests for one image share the work, and lets each of them leave without harming the others.
+/// Deduplicates concurrent preparations of one image; cancelling one request does not affect the others.
 actor SharedPreparations<Key: Hashable & Sendable> {
     typealias Report = @Sendable (String) async -> Void
     typealias Work = @Sendable (_ report: @escaping Report) async throws -> PreparedImage
@@ -55,7 +55,7 @@ actor SharedPreparations<Key: Hashable & Sendable> {
         for (_, waiter) in preparations[key]?.waiters ?? [:] { waiter.yield(.progress(text)) }
     }
 
-    /// Ends the waits; a request that gets no result starts the work again.
+    /// Wakes the waiting requests; a request that gets no result starts the work again.
     private func finish(_ key: Key, _ result: Result<PreparedImage, any Error>) {
         guard let preparation = preparations.removeValue(forKey: key) else { return }
         var isForAll = true

@@ -8,7 +8,7 @@ internal import ResourceSamples
 /// No file system is touched before it has answered a probe, so one that hangs delays only the jobs that mention it.
 /// It can still hang afterwards, so the caller runs on threads that may block.
 package struct SubmountSearch: Sendable {
-    /// What a new container gets.
+    /// The submounts for a new container, and the mount points that it cannot use.
     package struct Findings: Sendable {
         package var submounts = Submounts()
         /// The mount points that have a placeholder because their file systems do not answer.
