@@ -208,7 +208,7 @@ final class Draft {
         return parts.isEmpty ? nil : .mapping(parts.map { (String($0.path.dropFirst(key.count + 1)), $0.node) })
     }
 
-    /// Quotes a text as one shell word, replacing ``index`` with `$GODWIT_TASK_INDEX`.
+    /// Quotes a text as one shell word, replacing ``taskIndexPlaceholder`` with `$GODWIT_TASK_INDEX`.
     static func word(_ text: String) -> String {
         let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellQuoted($0) }
         return parts.joined(separator: "\"$GODWIT_TASK_INDEX\"")

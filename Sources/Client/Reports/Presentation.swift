@@ -52,7 +52,7 @@ package struct Presentation: Sendable {
     /// A point in time in the reader's time zone: `2026-11-21 12:01:22`.
     package func clock(_ moment: Double) -> String { calendar.date(moment).text }
 
-    /// An agent's message as one line, with its times written as ``clock(_:)`` writes them.
+    /// An agent's message as one line, with its times written as ``absoluteTime(_:)`` writes them.
     package func message(_ text: String) -> String { calendar.localized(oneLine(text)) }
 
     /// A time in both absolute and relative form: `2026-11-21 12:01:22 (in 48 s)`.

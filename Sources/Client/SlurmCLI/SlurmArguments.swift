@@ -1,4 +1,4 @@
-/// An error of a Slurm command, printed after `COMMAND: error: ` unless `isBare` is set.
+/// An error of a Slurm command, printed after `COMMAND: error: ` unless `omitsPrefix` is set.
 package struct SlurmError: Error, Equatable {
     /// The message, which keeps Slurm's wording where other programs match on it.
     package let text: String

@@ -120,7 +120,7 @@ package struct SlurmJob: Sendable, Equatable {
         var isGroup: Bool
         let atOnce: Int
 
-        /// `atOnce` is the maximum number of concurrent tasks, or 0 for no limit.
+        /// `maxConcurrentTasks` is the maximum number of concurrent tasks, or 0 for no limit.
         package init(number: Int, indices: TaskIndices, isGroup: Bool, atOnce: Int) {
             self.number = number
             self.indices = indices

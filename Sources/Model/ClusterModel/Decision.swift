@@ -38,7 +38,7 @@ package struct Decision: Sendable, Codable, Equatable {
     package var time: Timestamp
     package var job: JobID
     package var kind: Kind
-    /// One plain sentence with its numbers, ending with a full stop.
+    /// The human-readable message: one sentence that ends with a full stop.
     package var sentence: String
     package var numbers: [Number]
     /// The machine-readable cause.

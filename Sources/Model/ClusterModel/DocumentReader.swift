@@ -17,7 +17,7 @@ package struct DocumentReader {
     /// list entry, as in `mounts[].source`. `synonyms` maps other systems' key names to ours, as in `["volumes":
     /// "mounts"]`.
     ///
-    /// `aliases` maps the path of an old key that is still accepted to its new name in the same mapping. `companion`
+    /// `aliases` maps the path of an old key that is still accepted to its new name in the same mapping. The closure
     /// returns an example of any other key that must accompany the given one, for suggestions.
     package init(
         keys: [String] = [],

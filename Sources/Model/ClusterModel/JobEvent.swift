@@ -9,7 +9,7 @@ package struct JobEvent: Sendable, Equatable {
     package let reason: Reason?
     /// The message for people.
     package let sentence: String
-    /// The numbers in the sentence, for programs.
+    /// The machine-readable values of the numbers in the message.
     package let numbers: [Decision.Number]
 
     /// Creates an event with an optional reason.

@@ -5,7 +5,7 @@ extension Workflow {
     package struct Deadline: Sendable, Equatable {
         /// The time until the deadline, counted from the submission or from the start of each scheduled run.
         package var frame: Duration
-        /// For a workflow with a schedule, the time of day that takes the place of ``frame``.
+        /// For a workflow with a schedule, the time of day that takes the place of ``timeToDeadline``.
         package var timeOfDay: TimeOfDay?
 
         /// The deadline in a specification; nil if it has none.

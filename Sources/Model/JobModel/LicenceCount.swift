@@ -4,7 +4,7 @@ package struct LicenceCount: Sendable, Codable, Hashable {
     package static let countLimit = 1_000_000
     /// The most licence names in one job.
     package static let namesPerJob = 16
-    /// The rule of ``isName(_:)``, for messages.
+    /// The rule of ``isValidName(_:)``, for messages.
     package static let nameRule = "1 to 63 of A-Z, a-z, 0-9, _, -, . and @"
 
     /// The name, such as `solver` or `ansys_hpc@flex`; upper and lower case differ.

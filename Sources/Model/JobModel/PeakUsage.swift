@@ -4,7 +4,7 @@ package struct PeakUsage: Sendable, Codable, Equatable {
     package struct Idleness: Sendable, Codable, Equatable {
         /// From 0 to 1.
         package var fraction: Double
-        /// For about how long the container was measured.
+        /// The approximate duration of the measurement.
         package var seconds: Double
 
         package init(fraction: Double, seconds: Double) {

@@ -37,7 +37,7 @@ package struct FrameHeader: Sendable, Equatable {
     package static let endFlag: UInt8 = 1
     /// Marks a request that opens a bidirectional stream.
     ///
-    /// Requires protocol version 2 (`ProtocolVersion.bothWays`).
+    /// Requires protocol version 2 (`ProtocolVersion.bidirectionalStreams`).
     package static let bidirectionalFlag: UInt8 = 2
 
     /// The flow control credit that a caller's message consumes.

@@ -11,7 +11,7 @@ package struct CheckpointRecord: Sendable, Codable, Equatable {
     }
 
     package var job: JobID
-    /// The run of the container that was dumped.
+    /// The incarnation of the container that was checkpointed.
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
     /// When the container was frozen.

@@ -28,7 +28,7 @@ package struct CostInterval: Sendable, Equatable {
     /// Computes the interval, or fails if there is neither a checkpoint nor a memory size.
     ///
     /// `frozen` and `total` are the times of the latest checkpoint, and `memory` is the container's current usage. The
-    /// job has run for `running`, and lost its container `losses` times.
+    /// job has run for `running`, and lost its container `failureCount` times.
     package init?(
         frozen: Duration?,
         total: Duration?,

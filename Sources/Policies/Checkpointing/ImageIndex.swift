@@ -42,7 +42,7 @@ package struct ImageIndex: Sendable, Equatable {
     package var sources: [DataSource] = []
     /// Sorted by the bytes of their names.
     package var files: [ImageFile]
-    /// Whether the regions are encrypted, which adds `sealBytes` to each.
+    /// Whether the regions are encrypted, which adds `authTagBytes` to each.
     package var isSealed: Bool
 
     package init(
@@ -153,7 +153,7 @@ package struct ImageFile: Sendable, Equatable {
     }
 }
 
-/// One piece of a file and its place in the data file.
+/// One piece of a file and its location in the data file.
 package struct ImageRegion: Sendable, Equatable {
     /// How the region's data is encoded in the data file.
     package enum Encoding: UInt8, Sendable, CaseIterable {
@@ -229,7 +229,7 @@ package struct StoredExtent: Sendable, Hashable {
     package var source: UInt16
     /// The offset in that data file.
     package var offset: UInt64
-    /// The stored length: 1 to `ImageIndex.regionBytes`, plus `ImageIndex.sealBytes` if encrypted.
+    /// The stored length: 1 to `ImageIndex.regionBytes`, plus `ImageIndex.authTagBytes` if encrypted.
     package var length: UInt32
     /// `raw` or `lz4`.
     package var encoding: ImageRegion.Encoding
@@ -263,7 +263,7 @@ package struct StoredExtent: Sendable, Hashable {
 
 /// The pages that a composed region takes from one extent.
 ///
-/// The nth set bit of `taken` maps to the nth set bit of `pages`.
+/// The nth set bit of `extentPages` maps to the nth set bit of `pages`.
 package struct RegionPart: Sendable, Equatable {
     /// The most parts per region, which bounds the reads needed for one page.
     package static let limit = 8

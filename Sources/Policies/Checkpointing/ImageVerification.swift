@@ -19,14 +19,14 @@ package struct DamagedRegion: Sendable, Equatable {
 
 /// The result of verifying every byte of a checkpoint.
 package struct ImageVerification: Sendable, Equatable {
-    /// The first damaged regions, by file and number; at most `listed`.
+    /// The first damaged regions, by file and number; at most `listedRegionLimit`.
     package var damaged: [DamagedRegion]
     /// The total number of damaged regions.
     package var damagedCount: Int
     /// A description of the corruption, or nil if the checkpoint is intact.
     package var problem: String?
 
-    /// The most regions listed in `damaged`.
+    /// The most regions listed in `damagedRegions`.
     package static let listed = 64
 
     package init(damaged: [DamagedRegion] = [], damagedCount: Int = 0, problem: String? = nil) {

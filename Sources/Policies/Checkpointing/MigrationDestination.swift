@@ -137,7 +137,7 @@ package struct MigrationDestinationOperation: Sendable {
 
     /// Starts by fetching the images.
     ///
-    /// `isHandedOver` is true if the hand-over is already committed, as after a restart of the agent. `isLazy` selects
+    /// `isHandedOver` is true if the hand-over is already committed, as after an agent restart. `usesPostCopy` selects
     /// post-copy. `hasAddress` means that the container has its own IP address, whose connections migrate with it.
     package init(
         isHandedOver: Bool,

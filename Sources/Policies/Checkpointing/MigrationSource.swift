@@ -60,7 +60,7 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     case dump
     /// Archive the writable layer; answered by `layerCaptured`.
     case captureLayer
-    /// Write a marker to disk, so that a restarted agent does not thaw the container; answered by `marked`.
+    /// Write a marker to disk, so that a restarted agent does not thaw the container; answered by `markerWritten`.
     case mark
     /// Serve the image files to the destination, and with post-copy also memory pages.
     case serve
@@ -72,12 +72,12 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     case leaveNetwork
     /// Stop serving files and pages.
     case stopServing
-    /// Propose the hand-over, retrying until the answer is `handedOver` or `isOurs`.
+    /// Propose the hand-over, retrying until the answer is `handedOver` or `ownershipRetained`.
     case handOver(downtime: Duration)
     /// Determine the job's owner through the Raft log, because the local replica may be stale; answered by `handedOver`
-    /// or `isOurs`.
+    /// or `ownershipRetained`.
     case resolveOwner
-    /// Propose to abort the migration; answered by `isOurs`.
+    /// Propose to abort the migration; answered by `ownershipRetained`.
     case giveUp(reason: String)
     /// Restore the job's CPU limit.
     case restoreQuota
@@ -143,7 +143,7 @@ package enum MigrationSourceEvent: Sendable, Equatable {
 /// that the current phase does not expect are ignored.
 ///
 /// One invariant keeps the job from running twice: once the hand-over has been proposed, the container is thawed only
-/// after the replicated state confirms that this node still owns the job (`isOurs`).
+/// after the replicated state confirms that this node still owns the job (`ownershipRetained`).
 package struct MigrationSourceOperation: Sendable {
     package private(set) var request: MigrationSourceRequest
     package private(set) var phase: MigrationSourcePhase

@@ -164,7 +164,7 @@ package struct OpenFiles: Sendable {
     ///   the program rewrites the same data from its old offset.
     /// - The check is also removed if `isCompared` is true, which means that the user was warned of the file's change.
     ///
-    /// `sizeNow` returns the current size of a file by its path in the container, or nil if that is unknown.
+    /// `currentSize` returns the current size of a file by its path in the container, or nil if that is unknown.
     package mutating func prepareForRestore(
         sizeNow: (String) -> UInt64?,
         isCompared: (String) -> Bool = { _ in false }

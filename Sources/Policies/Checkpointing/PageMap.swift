@@ -144,7 +144,7 @@ package struct DumpedMemory: Sendable, Equatable {
 
     /// Decodes the inventory and the page maps of a dump, and throws if they are missing, malformed or inconsistent.
     ///
-    /// `files` holds the files for which ``isWanted(_:)`` is true, and `sizes` has the sizes of all files. `pageBytes`
+    /// `files` holds the files that ``needsFile(_:)`` selects, and `sizes` has the sizes of all files. `pageBytes`
     /// is the dumping kernel's page size, which every node that can restore the dump shares.
     package init(files: [String: [UInt8]], sizes: [String: UInt64], pageBytes: Int) throws(CRIUImageError) {
         processes = [:]

@@ -20,7 +20,7 @@ struct ClassRecord: Sendable {
 
     /// The indices of the class's machines in the fleet.
     let machines: Range<Int>
-    /// The expected seconds to boot a new machine; `wake` is the same for resuming a suspended machine.
+    /// The expected seconds to boot a new machine; `wakeSeconds` is the same for resuming a suspended machine.
     var boot: Double
     var wake: Double
     /// The CPU allocated to jobs on the class's machines.

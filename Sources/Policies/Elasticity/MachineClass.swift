@@ -35,7 +35,7 @@ package struct MachineClass: Sendable, Equatable {
     package var boot: Double
     /// The initial estimate of the time to resume a machine, or nil if machines are destroyed instead of suspended.
     package var wake: Double?
-    /// The boot timeout; by default three times `boot`, and at least ten minutes.
+    /// The boot timeout; by default three times `bootSeconds`, and at least ten minutes.
     package var bootLimit: Double?
     /// The time after which an unfinished stop order is repeated.
     package var shutdownLimit = 300.0

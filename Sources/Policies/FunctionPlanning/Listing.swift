@@ -29,7 +29,7 @@ package struct Listing: Sendable {
 
     /// Creates an empty listing.
     ///
-    /// `since` is the time at which the trigger's folder or bucket was set.
+    /// `watchedSince` is the time at which the trigger's folder or bucket was set.
     package init(of trigger: FunctionTrigger, handled: HandledObjects, since: Timestamp = .epoch, limit: Int = limit) {
         self.trigger = trigger
         self.handled = handled

@@ -160,7 +160,7 @@ private struct NodeScore {
     let index: Int
     let load: Double
     let tieBreaker: UInt64
-    /// The cost of restoring the job's checkpoint here; see `CheckpointLocation.distance(to:)`.
+    /// The cost of restoring the job's checkpoint here; see `CheckpointLocation.restoreCost(on:)`.
     private let distance: Double
     /// The site's score, if the job ranks sites: the number of similar jobs there, and then the site's rank.
     ///

@@ -38,7 +38,7 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
         /// A human-readable description of the mistake.
         public let message: String
 
-        /// Place, key and message in one line.
+        /// The position, key path and message in one line.
         public var description: String { "\(line):\(column): \(path.isEmpty ? "" : path + ": ")\(message)" }
     }
 

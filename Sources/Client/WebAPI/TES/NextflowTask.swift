@@ -1,6 +1,6 @@
 import JobModel
 
-/// The habits of Nextflow's TES plug-in that the TES specification does not cover.
+/// Handles the behaviour of Nextflow's TES plug-in that the TES specification does not cover.
 struct NextflowTask {
     /// The working directory, with a trailing slash.
     private let folder: String

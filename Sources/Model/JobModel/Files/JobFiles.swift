@@ -121,7 +121,7 @@ package struct InputFile: Sendable, Codable, Equatable {
     package var unpacks = false
     /// Whether the file is executable.
     package var isExecutable = false
-    /// Whether the job's environment variables are substituted in the file; see ``filled(_:with:)``.
+    /// Whether the job's environment variables are substituted in the file; see ``expandTemplate(_:with:)``.
     package var isTemplate = false
 
     package init(_ source: Source, target: String) {
@@ -218,7 +218,7 @@ package struct SecretUse: Sendable, Codable, Equatable {
     /// The maximum size of a secret in bytes.
     package static let byteLimit = 64 << 10
 
-    /// The secret's name; see ``isName(_:)``.
+    /// The secret's name; see ``isValidName(_:)``.
     package var name: String
     /// The name of the variable.
     package var variable: String?

@@ -13,12 +13,12 @@ extension JobSpecification {
 
     /// Runs the job repeatedly, like a CronJob of Kubernetes.
     package struct Schedule: Sendable, Codable, Equatable {
-        /// How many missed runs are started late: none, one or all.
+        /// The catch-up policy, which says how many missed runs are started late: none, one or all.
         package enum Missed: String, Sendable, Codable, CaseIterable {
             case skip, once, all
         }
 
-        /// What happens to a run that is due before the previous one has ended.
+        /// The concurrency policy, which applies to a run that is due before the previous one has ended.
         package enum Overlap: String, Sendable, Codable, CaseIterable {
             case skip, wait, allow, replace
         }

@@ -8,7 +8,7 @@ package struct MemberShortage: Sendable {
     private let spansSites: Bool
     /// Whether the gang would fit if all nodes were empty.
     ///
-    /// If false, `fitting` counts the members that fit on empty nodes.
+    /// If false, `fittingCount` counts the members that fit on empty nodes.
     let isPossible: Bool
 
     init(_ job: JobSpecification, fitting: Int, isPossible: Bool) {
