@@ -6,7 +6,7 @@ import JobModel
 /// half a second. A job that waits for CPU behind earlier deadlines is thus not mistaken for a job that waits for I/O.
 /// `frame` is always the number of seconds from the job's submission to its deadline.
 struct MeasuredSpeed: Sendable, Codable, Equatable {
-    /// The unhindered seconds that were observed.
+    /// The observed run time, excluding the time lost to CPU contention.
     private(set) var seconds = 0.0
     /// The seconds at the beginning that are left out of `mean`, because the job only read its input.
     private var startup = 0.0
@@ -27,7 +27,7 @@ struct MeasuredSpeed: Sendable, Codable, Equatable {
 
     init() {}
 
-    /// Notes a sample, and returns whether the job uses all of its allocation.
+    /// Records a sample, and returns whether the job uses all of its allocation.
     mutating func exhausts(_ allocation: Double, usage: Double) -> Bool {
         utilization += (min(2, usage / max(allocation, 1e-6)) - utilization) / 5
         // The kernel delivers tiny allocations unevenly, so for those the moving average counts as well as this sample.
@@ -55,7 +55,7 @@ struct MeasuredSpeed: Sendable, Codable, Equatable {
         mean += (wanted - mean) * time / max(time, window)
     }
 
-    /// Notes the job's latest report; nil if it has none, or its work was rolled back.
+    /// Records the job's latest progress report; nil if it has none, or its work was rolled back.
     mutating func note(_ report: ReportedProgress.Point?) {
         guard var point = report else {
             progress = nil

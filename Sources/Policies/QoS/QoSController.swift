@@ -28,16 +28,16 @@ package struct QoSController: Sendable, Codable, Equatable {
 
     /// The controller's state for one job.
     struct JobState: Sendable, Codable, Equatable {
-        // The state of `PaperPolicy`, the published baseline algorithm.
+        /// When `PaperPolicy`, the published baseline algorithm, last evaluated the job.
         var paperEvaluated: Timestamp?
+        /// The number of completed iterations at the last evaluation by `PaperPolicy`.
         var paperCompleted = 0
         var paperCondition: JobCondition?
         /// The vCPUs that the job can use now, judging by its recent usage.
-        ///
-        /// `width` is the long-term estimate.
         var usable: Double
+        /// The job's sustained parallelism in vCPUs, which is the long-term counterpart of `usable`.
         var width: Double
-        /// Nil for a job without a deadline.
+        /// The job's measured speed without CPU contention; nil for a job without a deadline.
         var speed: MeasuredSpeed?
         var isBottleneckReported: Bool?
         /// The most vCPUs that the job could use at the last call; an increase resets `usable`, `width` and `speed`.
@@ -71,6 +71,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         }
     }
 
+    /// The properties of a job whose change makes the controller recompute all allocations.
     struct Signature: Sendable, Codable, Equatable {
         var job: JobID
         var limit: Double

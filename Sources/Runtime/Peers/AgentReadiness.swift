@@ -34,10 +34,10 @@ package final class AgentReadiness: Sendable {
         }
     }
 
-    /// Lets users in from now on.
+    /// Starts accepting users' requests.
     package func open() { isOpen.withLock { $0 = true } }
 
-    /// Whether users are still kept out.
+    /// Whether users' requests are still rejected.
     package var isStarting: Bool { !isOpen.withLock(\.self) }
 
     func requireOpen() throws {

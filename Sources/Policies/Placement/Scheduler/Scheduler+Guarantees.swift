@@ -7,7 +7,7 @@ import Queueing
 // jobs, waiting jobs and arrays with guarantees are compared before and after. A deadline that was already at risk
 // matters only if the change makes it worse.
 extension ClusterState {
-    /// Withdraws the guarantees of jobs that resume after being halted, or that repeat work.
+    /// Withdraws the guarantees of jobs that resume after an interruption, or that repeat work.
     ///
     /// Such a job needs more CPU than it was admitted with, and other jobs may have been admitted in its place. A job
     /// keeps its guarantee if no other job in the cluster has a guarantee.

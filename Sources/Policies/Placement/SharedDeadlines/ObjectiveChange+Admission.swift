@@ -26,7 +26,7 @@ extension ObjectiveChange {
         return check.verdict(on: job, admittedBy: command, in: state, suspects: suspects, now: time)
     }
 
-    /// Refuses a run time for a placed job that shares vCPUs, unless its node has enough for it to hold.
+    /// Refuses to set a run time on a placed job that shares vCPUs, unless its node can give it dedicated vCPUs.
     private func requireFreeVCPUs(in state: ClusterState) throws(Refusal) {
         guard runTime != nil, let record = state.job(job), !record.holdsCPU,
             let node = record.occupiedNodes.last.flatMap(state.node)

@@ -5,6 +5,7 @@ import ClusterModel
 // to the gateway from which the claim came. An older claim never replaces a newer one, so packets cannot loop.
 
 extension Gateway {
+    /// An accepted request (claim) to forward a tunnel's packets, which expires unless it is renewed.
     struct Grant {
         let claim: PathMessage.Claim
         /// The gateway that sent the claim, which is the next hop for the tunnel's packets.
