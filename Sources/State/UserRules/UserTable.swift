@@ -127,7 +127,7 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     // MARK: Keys
 
-    /// The key with this ID, capped by ``limited(_:)``; nil if it does not exist or its owner no longer has a role.
+    /// The key with this ID, capped by its owner's membership; nil if it is unknown or its owner has no role.
     package func current(_ id: String) -> UserKey? { keys[id].flatMap(limited) }
 
     /// Caps a key's role and expiry at those of its owner's membership.
@@ -142,7 +142,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         return key
     }
 
-    /// The key with this hash, capped by ``limited(_:)``; nil unless it is valid at the given time.
+    /// The key with this hash, capped by its owner's membership; nil unless it is valid at the given time.
     package func key(hash: String, at time: Timestamp) -> UserKey? {
         current(UserKey.id(of: hash)).flatMap { $0.hash == hash && time < $0.expires ? $0 : nil }
     }

@@ -82,7 +82,7 @@ package final class DepartureService: Service {
 
     /// Takes this node out of the cluster: transfers leadership, marks it as left, and waits until its vote is removed.
     ///
-    /// The caller then stops the agent with ``end(because:)``.
+    /// The caller then stops the agent with ``stopAgent(because:)``.
     ///
     /// - Throws: `RPCFailure` or `Refusal` if the node cannot leave, or its departure is not confirmed in time.
     package func leave(by user: UserID, abandonsCheckpoints: Bool) async throws -> NodeRecord {

@@ -8,7 +8,7 @@ package protocol CheckpointStore: Sendable {
     /// Compresses the images and the writable layer, and stores them atomically and durably.
     ///
     /// Cancellation deletes what was written. `onGrowing` is called as soon as the partly written checkpoint can be
-    /// opened with `growing(job:generation:)`. That is possible only for an encrypted checkpoint.
+    /// opened with `openGrowing(job:generation:)`. That is possible only for an encrypted checkpoint.
     func store(
         _ request: CheckpointRequest,
         folders: CheckpointFolders,

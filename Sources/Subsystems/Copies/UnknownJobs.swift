@@ -27,7 +27,7 @@ package actor UnknownJobs {
 
     private let node: NodeID
     private let replica: Replica
-    /// The file for the notes; nil keeps them in memory.
+    /// The file in which the unknown jobs and their names are saved; nil keeps them in memory.
     private let path: String?
     private let jobsWithLogs: @Sendable () async throws -> [JobID]
     private var notes: Notes

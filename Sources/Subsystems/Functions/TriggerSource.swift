@@ -10,7 +10,7 @@ package protocol TriggerSource: Sendable {
     /// must name no file.
     func list(_ function: JobRecord, page: ([SourceObject]) -> Void) async throws -> ListingSummary
 
-    /// Calls `hint` whenever a new listing may find new files, until the task is cancelled.
+    /// Calls back whenever a new listing may find new files, until the task is cancelled.
     ///
     /// It returns at once for a source without events. If it returns later, it is called again after a pause.
     func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async

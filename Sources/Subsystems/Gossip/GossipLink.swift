@@ -33,7 +33,7 @@ protocol GossipStreams: Sendable {
 /// The UDP port that all gossip pools of an agent share.
 ///
 /// A pool is one SWIM group. The port itself is the link of the common pool, which spans all sites. Each other pool
-/// gets a link from `lane(for:)`.
+/// gets a link from `poolLink(for:)`.
 final class GossipPort: GossipLink {
     /// The listening address, with the port that was actually bound.
     let endpoint: MemberEndpoint

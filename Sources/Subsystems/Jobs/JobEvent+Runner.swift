@@ -3,7 +3,7 @@ import JobModel
 
 // The events that a node adds to a job's history.
 extension JobEvent {
-    /// `outside` is a sentence on the load of other programs, with a leading space, or empty.
+    /// `externalLoad` is a message about the load of other programs, with a leading space, or empty.
     static func endedLate(by delay: Duration, used: Duration, declared: Duration, outside: String) -> Self {
         Self(
             .warned,
@@ -65,7 +65,7 @@ extension JobEvent {
         )
     }
 
-    /// `awaited` is the memory that post-copy still has to load; `blocker` says why post-copy was not possible.
+    /// `postCopyMemory` is the memory that is not loaded yet; `blocker` says why post-copy was not possible.
     static func resumed(after duration: Duration, awaited: ByteCount?, blocker: String?) -> Self {
         let memory =
             awaited.map { "; \($0) of its memory are still being loaded" }

@@ -35,7 +35,7 @@ package import Waiting
     let link: any MigrationLink
     /// Serves the jobs that migrate away from this node.
     let endpoint: MigrationEndpoint
-    /// The subscription to state changes, made in `init` so that no change between `open` and `run` is missed.
+    /// The subscription to state changes, made in `init` so that no change before `run` is missed.
     private let subscription: ChangeHub.Subscription
     /// Wakes the task that deletes retired checkpoints, which runs separately because deleting large files is slow.
     private let deletionRequests = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -113,7 +113,7 @@ package import Waiting
         }
     }
 
-    /// Creates an idle controller; call `open` and then `run`.
+    /// Creates an idle controller; call `adoptContainers` and then `run`.
     package nonisolated init(
         node: NodeID,
         replica: Replica,

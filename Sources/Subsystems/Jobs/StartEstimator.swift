@@ -141,7 +141,7 @@ package actor StartEstimator: Service {
 
     /// Refuses commands that would break the admitted deadline of another job.
     ///
-    /// Hold ``NodeController/submissions`` from this call until the commands are proposed. `outcome` and `remedy` begin
+    /// Hold the controller's admission lock from now until the commands are proposed. `outcome` and `remedy` begin
     /// and end the refusal's message.
     package func requireDeadlinesKept(by commands: [Command], outcome: String, remedy: String) async throws {
         await syncScheduler()

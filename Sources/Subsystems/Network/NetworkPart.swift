@@ -10,7 +10,7 @@ package import Tunnels
 package protocol NetworkPart: Sendable {
     /// Applies the plan after every change of the state and once a second; errors appear in `godwit status`.
     func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws
-    /// Removes everything that this part has created, also before an agent restart.
+    /// Removes everything that this reconciler has created, also before an agent restart.
     ///
     /// It is not called when the agent merely stops.
     func remove() async
@@ -28,7 +28,7 @@ package enum NetworkNames {
     package static let lanPrefix = "godwit-lan"
 }
 
-/// The dependencies of all network parts.
+/// The dependencies of all network reconcilers.
 package struct NetworkContext: Sendable {
     package let own: OwnNode
     package let replica: Replica
@@ -39,7 +39,7 @@ package struct NetworkContext: Sendable {
     package let logger: Logger
     /// The wall clock.
     package let now: @Sendable () -> Timestamp
-    /// Whether this gateway is fit to route its site's traffic to other sites.
+    /// Whether this gateway is healthy enough to route its site's traffic to other sites.
     package let fitness = Fitness()
 
     /// The address families (`ipv4`, `ipv6`) for which forwarding was off before Godwit enabled it.
@@ -73,7 +73,7 @@ package final class Fitness: Sendable {
     package func set(_ isFit: Bool) { value.store(isFit, ordering: .relaxed) }
 }
 
-/// Why a part cannot apply the network plan, with the remedy.
+/// Why a reconciler cannot apply the network plan, with the remedy.
 struct NetworkProblem: Error, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }

@@ -34,7 +34,7 @@ package actor NetworkService: Service {
     /// Why this node's network report could not be written to the replicated state.
     private(set) var unreported: String?
 
-    /// `guards` are the firewalls, which are applied before any interface is made; `parts` are applied afterwards.
+    /// The firewalls are applied before any interface is created, and the other reconcilers afterwards.
     ///
     /// `underlay` returns this node's address in its site, and is called in every pass.
     package init(

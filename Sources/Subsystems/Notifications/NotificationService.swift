@@ -37,7 +37,7 @@ package actor NotificationService: Service {
     /// The owner of each notification in flight.
     private var inFlightOwners: [JobNotification: UserID] = [:]
 
-    /// `pauses` are the delays between retries of a notification, which is dropped when the last retry fails.
+    /// A notification is retried after each of the given delays, and is dropped when the last retry fails.
     package init(
         replica: Replica,
         notifier: Notifier,

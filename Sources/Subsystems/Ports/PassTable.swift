@@ -1,6 +1,6 @@
 import Transport
 
-/// The passes that this node has issued, and its open connections.
+/// The passes (short-lived access tickets) that this node has issued, and its open connections.
 ///
 /// A pass authorises one user to connect to one target. Each connection presents the pass and a connection number. A
 /// number is accepted only once, so a request cannot be replayed.

@@ -57,7 +57,7 @@ extension JobRecord {
 
     /// Describes a call for a reply.
     ///
-    /// `opened` is its decrypted specification, which holds the file names.
+    /// The decrypted specification supplies the file names.
     func wireCall(for call: RPCCall, opened: JobSpecification?) -> WireFunctionCall {
         var wire = WireFunctionCall()
         wire.id = id.rawValue

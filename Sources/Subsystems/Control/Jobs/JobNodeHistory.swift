@@ -10,9 +10,9 @@ struct JobNodeHistory: Equatable {
     struct Stay: Equatable {
         var node: NodeID
         var since: Timestamp
-        /// The time range of the node's data that belongs to this stay.
+        /// The time range of the node's data that belongs to this period.
         ///
-        /// A bound is nil if the job had no earlier or later stay on that node.
+        /// A bound is nil if the job had no earlier or later period on that node.
         var from: Timestamp?
         var until: Timestamp?
     }
@@ -26,13 +26,13 @@ struct JobNodeHistory: Equatable {
     private(set) var lost: Set<NodeID> = []
     /// Machines that were stopped before their output could be fetched.
     private(set) var unfetched: Set<NodeID> = []
-    /// The distinct nodes, in the order of their last stays.
+    /// The distinct nodes, in the order of their last periods.
     var nodes: [NodeID] {
         var seen: Set<NodeID> = []
         return stays.reversed().map(\.node).filter { seen.insert($0).inserted }.reversed()
     }
 
-    /// Reads the stays from the history, replacing a stopped autoscaled machine with the node that has its output.
+    /// Reads the periods from the history, replacing a stopped autoscaled machine with the node that has its output.
     init(
         of record: JobRecord,
         history: [Decision],
@@ -79,7 +79,7 @@ struct JobNodeHistory: Equatable {
         if stays.last?.node != node { stays.append(Stay(node: node, since: moment)) }
     }
 
-    /// Divides a node's data between the job's stays on it.
+    /// Divides a node's data between the job's periods on it.
     ///
     /// The boundary is the middle of the job's absence, which tolerates clock skew between nodes.
     private mutating func separateStays() {

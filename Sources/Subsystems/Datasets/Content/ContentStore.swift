@@ -48,7 +48,7 @@ package final class ContentStore: Sendable {
             try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(note)), to: path + "/version.json", mode: 0o600)
         }
 
-        /// Renames a damaged `tree` to `part`, from which the next transfer resumes.
+        /// Renames a damaged tree to the partial folder, from which the next transfer resumes.
         func beginRepair() throws {
             try FileSystem.move(tree, to: part)
             try FileSystem.removeAll(damageMark)
@@ -75,7 +75,7 @@ package final class ContentStore: Sendable {
             }
         }
 
-        /// Creates `part` for a transfer; fails if the entry was purged meanwhile.
+        /// Creates the partial folder for a transfer; fails if the entry was purged meanwhile.
         func target(for manifest: Manifest) throws -> TargetFolder {
             guard unsafe mkdir(part, 0o755) == 0 || errno == EEXIST, unsafe chmod(part, 0o755) == 0 else {
                 throw SystemError.last("create folder", part)
@@ -83,7 +83,7 @@ package final class ContentStore: Sendable {
             return TargetFolder(root: part, manifest: manifest)
         }
 
-        /// Flushes `part`, and renames it to `tree`.
+        /// Flushes the partial folder, and renames it to the complete tree.
         func complete() async throws {
             try await tryOnThread {
                 try FileSystem.removeAll(damageMark)

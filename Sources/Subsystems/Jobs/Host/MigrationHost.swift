@@ -29,7 +29,7 @@ package protocol MigrationHost: CheckpointHost {
     func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws
     /// The folders of a container's marked dump; nil if there is none.
     func heldFolders(_ key: ContainerKey) -> CheckpointFolders?
-    /// The containers whose dumps were marked by `markHeld` and contain file locks.
+    /// The containers whose dumps were marked by `markRetained` and contain file locks.
     ///
     /// Such a dump outlives its container, which is killed to release the locks.
     func heldDumpsWithLocks() -> [ContainerKey]

@@ -140,7 +140,7 @@ package final class MigrationEndpoint: Sendable {
 
     /// Creates an endpoint.
     ///
-    /// `bytesPerSecond` limits all migrations together, and 0 means unlimited. `knownWithin` is how far the local state
+    /// `bytesPerSecond` limits all migrations together (0 is unlimited). `stateLagTimeout` is how far the local state
     /// may lag behind a destination's. `facts` describes a job's container, and `processes` lists its processes.
     package init(
         bytesPerSecond: Int64,

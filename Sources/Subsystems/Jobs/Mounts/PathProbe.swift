@@ -22,7 +22,7 @@ package final class PathProbe: Sendable {
     private struct Lookup {
         /// The resolved prefix of the path that is being checked.
         var place = "/"
-        /// The mount that contains `place`, set when the lookup times out.
+        /// The mount that contains that prefix, set when the lookup times out.
         var hungMount: MountEntry?
     }
 

@@ -11,7 +11,7 @@ struct ProgressHook: JobHook {
     let host: (any ProgressHost)?
 
     private static let period = Duration.seconds(1)
-    /// The pause after a slow poll lasts this many times as long as the poll did, up to `longestPause`.
+    /// The delay after a slow poll lasts this many times as long as the poll did, up to `maximumDelay`.
     private static let pauseFactor = 50
     private static let longestPause = Duration.seconds(10)
     /// The minimum run time before a warning that no progress was found, for a running job and for an ended job.

@@ -11,7 +11,7 @@ import Telemetry
 extension JobRunner {
     /// Writes the policy's allocation to the cgroup, and keeps its forecast.
     func apply(_ allocation: JobAllocation, to record: JobRecord, decidedAt began: ContinuousClock.Instant) {
-        // The CPU policy now tracks how many vCPUs the job can use, so the copy saved in `width` is no longer needed.
+        // The CPU policy now tracks how many vCPUs the job can use, so the runner's copy is no longer needed.
         width = nil
         resize(allocation, decidedAt: began)
         var current = runtimeStatus ?? JobRuntimeStatus()

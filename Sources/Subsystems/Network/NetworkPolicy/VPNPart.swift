@@ -24,7 +24,7 @@ package actor VPNPart: NetworkPart {
     private var applied: (layout: Layout, at: ContinuousClock.Instant)?
     private var isReporting = false
 
-    /// `outside` is the endpoint that clients connect to, by default at the node's address within its site.
+    /// Clients connect to the public endpoint, which is by default at the node's address within its site.
     package init(
         _ context: NetworkContext,
         wireGuard: any WireGuard,

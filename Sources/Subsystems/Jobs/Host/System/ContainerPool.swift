@@ -43,7 +43,7 @@ struct ContainerPool {
 
     struct Container {
         var channel: TaskChannel
-        /// The shape of the tasks that may run here; nil once the container is retired.
+        /// The common settings of the tasks that may run here; nil once the container is retired.
         var shape: Shape?
         /// The command line of the container's init process, which precedes each task's command.
         var prefix: [String] = []
@@ -78,7 +78,7 @@ struct ContainerPool {
         processes[key].flatMap { containers[$0.container]?.task == key ? $0.container : nil }
     }
 
-    /// Gives a task an idle container of its shape.
+    /// Gives a task an idle container with matching settings.
     mutating func claim(_ shape: Shape, for key: ContainerKey) -> Container? {
         guard let id = containers.first(where: { $1.task == nil && $1.shape == shape })?.key else { return nil }
         place(key, in: id)

@@ -475,7 +475,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try await archive.read(query, present: { unarchivedLogs(of: query.job) }, isOver: isOver, emit)
     }
 
-    /// The jobs that have logs or a pinned image here; ``forget(_:)`` deletes both.
+    /// The jobs that have logs or a pinned image here; ``deleteJobData(_:)`` deletes both.
     package func archivedJobs() async throws -> [JobID] { jobImages.jobs.union(try archive.jobs()).sorted() }
 
     /// The container that a job runs in.
