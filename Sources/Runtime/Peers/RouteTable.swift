@@ -17,7 +17,7 @@ package struct RouteTable: RPCHandler {
     let gate: AgentReadiness?
     private let metrics: AgentMetrics
 
-    /// Takes at most one route for each method; `gate` keeps users out while the agent starts.
+    /// Takes at most one route for each method; the readiness check keeps users out while the agent starts.
     package init(_ routes: [Route], directory: PeerDirectory, gate: AgentReadiness? = nil, metrics: AgentMetrics) {
         self.routes = Dictionary(uniqueKeysWithValues: routes.map { ($0.method.number, $0) })
         self.directory = directory

@@ -57,7 +57,7 @@ package final class ChangeHub: Sendable {
         private let wakesOnAnyChange: Bool
         private let pending = Mutex<Set<JobID>>([])
         private let signal: AsyncStream<Void>.Continuation
-        /// Yields whenever something changed since `take` was called.
+        /// Yields whenever something changed since the subscriber last took the changed jobs.
         package let changes: AsyncStream<Void>
 
         fileprivate init(id: UInt64, hub: ChangeHub, wakesOnAnyChange: Bool) {

@@ -122,7 +122,7 @@ struct ForwardQueue {
 
     mutating func append(_ forwarded: Forwarded) { waiting.append(forwarded) }
 
-    /// The next batch; the caller must call `ended` after sending it.
+    /// The next batch; the caller must record the end of the call that sends it.
     ///
     /// It is empty if nothing is queued or the limit on calls in flight is reached.
     mutating func takeBatch() -> [Forwarded] {

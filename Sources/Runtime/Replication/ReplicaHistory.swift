@@ -38,14 +38,14 @@ final class ReplicaHistory {
     /// Adds samples of this node.
     func add(_ samples: [JobSample]) { batch.samples += samples }
 
-    /// Takes the pending batch for a log write; the caller must report the result with `ended`.
+    /// Takes the pending batch for a log write; the caller must then report whether it was written.
     func take() -> StateBatch {
         defer { batch = StateBatch() }
         if !batch.isEmpty { writes += 1 }
         return batch
     }
 
-    /// Finishes the write of a batch from `take`; an unwritten batch is requeued ahead of newer history.
+    /// Finishes the write of a batch that was taken; an unwritten batch is requeued ahead of newer history.
     func ended(_ taken: StateBatch, isWritten: Bool) {
         guard !taken.isEmpty else { return }
         if isWritten { unwrittenJobCount -= taken.archived.count } else { batch.requeue(taken) }

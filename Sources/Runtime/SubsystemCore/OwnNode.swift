@@ -15,7 +15,7 @@ package struct OwnNode: Sendable {
     /// Checks again the prerequisites that can change while the agent runs, such as free disk space.
     package var probeAgain: @Sendable () -> [PrerequisiteReport] = { [] }
 
-    /// The prerequisite reports from startup, updated with the results of `probeAgain`.
+    /// The prerequisite reports from startup, with new results for those that can change.
     package var currentCapabilities: [PrerequisiteReport] {
         let fresh = probeAgain()
         return capabilities.map { old in fresh.first { $0.name == old.name } ?? old }

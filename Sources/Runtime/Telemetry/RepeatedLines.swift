@@ -12,7 +12,7 @@ struct RepeatedLines: Sendable {
     /// Evicting the oldest kind can at worst let extra lines through.
     static let kindLimit = 256
 
-    /// The lines of one kind since `began`.
+    /// The lines of one kind in the current period.
     private struct Kind {
         var began: ContinuousClock.Instant
         var count = 0

@@ -11,7 +11,7 @@ package struct IterativeTrace: Sendable, Equatable {
         package var iterations: Int
         /// Measured seconds of one iteration on one vCPU, without the start overhead.
         package var secondsAtOne: Double
-        /// The measured seconds of one iteration on two vCPUs, between half of `secondsAtOne` and all of it.
+        /// The measured seconds of one iteration on two vCPUs, from 50 to 100 % of the time on one.
         package var secondsAtTwo: Double
         /// The declared seconds per iteration.
         package var declared: Double
@@ -20,10 +20,10 @@ package struct IterativeTrace: Sendable, Equatable {
         /// The published lateness in seconds, which is negative for an early finish; nil if none was published.
         package var published: Double?
 
-        /// The parallel part of an iteration in the model `t(c) = fixed + divisible / c`, fitted to the two
+        /// The parallel part of an iteration in the model `t(c) = serial + parallel / c`, fitted to the two
         /// measurements.
         package var divisible: Double { 2 * (secondsAtOne - secondsAtTwo) }
-        /// The serial part of an iteration; see `divisible`.
+        /// The serial part of an iteration, in seconds, which more vCPUs do not shorten.
         package var fixed: Double { secondsAtOne - divisible }
     }
 

@@ -10,7 +10,7 @@ package struct JobResult: Sendable, Equatable, Codable {
     package var ended: Double?
     /// Whether it ended after its deadline, or not at all.
     package var isMissed: Bool
-    /// The declared CPU time, which is all that the controller knows unless ``MixRun/isClairvoyant`` is set.
+    /// The declared CPU time, which is all that the controller knows unless the run gives it the actual work.
     package var declaredCPUSeconds: Double
     /// The actual work.
     package var actualCPUSeconds: Double

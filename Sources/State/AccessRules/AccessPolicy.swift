@@ -53,7 +53,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package private(set) var accounts: [String: UnixUser] = [:]
     /// The nodes that may be Raft voters, sorted; empty if every node may.
     package private(set) var voters: [NodeID] = []
-    /// The storage for `openAddresses`; nil, and so not encoded, until an address is opened.
+    /// The stored allowlist for port forwarding; nil, and so not encoded, until an address is allowed.
     private var addresses: [OpenAddress]?
     /// The storage for `routeClaims`; nil, and so not encoded, while there are none.
     private var claims: [RouteClaim]?

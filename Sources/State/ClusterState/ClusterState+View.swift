@@ -86,7 +86,7 @@ package struct ViewFeed: Sendable {
     private var known: Set<JobID>
     private var last: (state: ClusterState, view: ClusterState)?
 
-    /// Creates a feed for a node that reports already having the records of the `known` jobs.
+    /// Creates a feed for a node that reports already having the records of the given jobs.
     package init(for node: NodeID, of owner: UserID, known: [JobID]) {
         self.node = node
         self.owner = owner

@@ -385,7 +385,7 @@ package enum PendingRequest: Sendable, Codable, Equatable {
     case restore(generation: CheckpointGeneration?, requested: Timestamp)
     /// End the job.
     case cancel(grace: Duration, requested: Timestamp, by: UserID)
-    /// Stop the container without a checkpoint, then requeue the job.
+    /// Evict the job: stop its container without a checkpoint, then requeue it.
     case move(grace: Duration, requested: Timestamp, by: UserID)
 
     var grace: Duration? {

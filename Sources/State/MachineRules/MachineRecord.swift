@@ -105,7 +105,7 @@ package struct OutputKeeper: Sendable, Codable, Equatable {
     package var machine: NodeID
     /// The node that has a copy of the output, or the machine itself if no copy was made.
     package var keeper: NodeID
-    /// The record covers the jobs that came to the machine before this time.
+    /// The record covers the jobs that were placed on the machine before this time.
     package var until: Timestamp
 
     package init(machine: NodeID, keeper: NodeID, until: Timestamp) {

@@ -15,7 +15,7 @@ package struct Firewall: Sendable, Equatable {
 
         /// Describes a node whose `interfaces` belong to the cluster network; their names may end with `*`.
         ///
-        /// `unforwarded` lists the address families (`ipv4`, `ipv6`) for which the machine had IP forwarding off. In
+        /// The last argument lists the address families (`ipv4`, `ipv6`) for which IP forwarding was off. In
         /// these families the filter keeps the node from becoming a general router.
         package init(interfaces: [String], sitePort: Int, tunnelPort: Int, unforwarded: [String]) {
             self.interfaces = interfaces
@@ -42,7 +42,7 @@ package struct Firewall: Sendable, Equatable {
     private let expected: [IPv4Address]
     private let machine: Machine
 
-    /// Creates the filter; `expected` lists the addresses of containers that are about to migrate to this node.
+    /// Creates the filter, given the addresses of containers that are about to migrate to this node.
     package init(_ plan: NetworkPlan, rules: [FirewallRule], expected: [IPv4Address], on machine: Machine) {
         self.plan = plan
         self.rules = rules

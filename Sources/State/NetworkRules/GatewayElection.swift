@@ -47,7 +47,7 @@ package struct GatewayElection: Sendable {
     /// How many more times the addresses are announced, once per heartbeat, in case an announcement is lost.
     private var announcementsLeft = 0
 
-    /// Starts the election; `holds` is true if the machine still has the addresses from an earlier run.
+    /// Starts the election, given whether the machine still has the addresses from an earlier run.
     package init(_ address: IPv4Address, holds: Bool, now: ContinuousClock.Instant) {
         own = Heartbeat(sender: address, rank: 0, holds: holds)
         startTime = now

@@ -62,7 +62,7 @@ package struct VPNClient: Sendable, Codable, Equatable {
     /// WireGuard's public key.
     package let key: [UInt8]
     package let address: IPv4Address
-    /// The endpoint in the client's configuration file.
+    /// The gateway's VPN endpoint, as written in the client's configuration file.
     package let entrance: VPNEndpoint
     /// The expiry time; nil if the client never expires.
     package let until: Timestamp?

@@ -20,7 +20,7 @@ package struct SiteRecord: Sendable, Codable, Equatable {
 ///
 /// A new value is first `wanted`, and becomes `settled` once all affected nodes have confirmed it.
 package struct TwoPhaseTimeout: Sendable, Codable, Equatable {
-    /// The value that was set last.
+    /// The desired value, which some nodes may not have confirmed yet.
     package private(set) var wanted = Duration.zero
     /// The value that all affected nodes have confirmed.
     package private(set) var settled = Duration.zero

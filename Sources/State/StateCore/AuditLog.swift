@@ -36,7 +36,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
     private var entries: [AuditEntry] = []
     /// Users' requests about nodes or the whole cluster.
     private var clusterActs: Pages?
-    /// The entries that any user can cause, such as requests about jobs.
+    /// Users' requests about jobs, and the other entries that any user can cause.
     private var jobActs: Pages?
     /// The number of the newest entry.
     package private(set) var last: UInt64 = 0

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// A request that changed nothing, and that the audit log records all the same.
+/// A refused request or a data read, which is audited although it changed no state.
 package struct RequestNote: Sendable, Codable, Equatable {
     /// The reason for recording a request; the raw value is the code of its audit entry.
     package enum Kind: String, Sendable, Codable {

@@ -2,7 +2,7 @@ import JobModel
 
 /// The fault rates of one run, drawn from its seed so that runs differ in kind (swarm testing).
 package struct ClusterProfile: Sendable {
-    /// The families of faults.
+    /// The name of a profile, which selects the kinds of fault to inject.
     package enum Name: String, Sendable, CaseIterable {
         /// The seed selects one of the other profiles.
         case mixed

@@ -93,7 +93,7 @@ package final class ClusterSimulation {
     var lastContainer: UInt64 = 0
     var lastAttempt: UInt64 = 0
     var lastValue = 0
-    /// The newest term whose leader has looked at the schedules.
+    /// The newest term whose leader has reconciled the schedules.
     var flowTerm: Term?
     /// A digest of everything that happened.
     private var trace: UInt64 = 0xcbf2_9ce4_8422_2325

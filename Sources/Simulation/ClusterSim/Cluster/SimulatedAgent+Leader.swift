@@ -3,7 +3,7 @@ import ClusterState
 import Placement
 import Raft
 
-/// The leader's duties in a simulated agent.
+/// The leader's controllers in a simulated agent.
 extension SimulatedAgent {
     /// Declares silent nodes lost, places jobs and adjusts the voters.
     func lead() {

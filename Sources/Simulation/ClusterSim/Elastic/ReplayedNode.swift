@@ -7,7 +7,7 @@ struct ReplayedNode {
     private var controller = QoSController()
     /// The length of the last simulation step, in seconds.
     private var step = 0.0
-    /// The number of jobs at the start of `residents` that were present during the last step.
+    /// The number of jobs that were present during the last step; they come first in the node's list.
     private var measuredCount = 0
 
     init(vcpus: Double) { cpus = NodeSimulator(capacity: vcpus) }

@@ -20,7 +20,7 @@ package enum CheckpointCommand: SubsystemCommand {
     ///
     /// Requires state format 6.
     case releaseCheckpoint(CheckpointRelease)
-    /// A restore did not succeed; `isDamaged` says that the images are at fault.
+    /// A restore did not succeed; `isDamaged` means that the checkpoint's images are corrupt.
     case restoreFailed(RestoreFailure)
     case beginCheckpoint(job: JobID, incarnation: Incarnation, time: Timestamp)
     /// The generation is complete and durable.
