@@ -33,6 +33,25 @@ extension Machine {
         return ipv4Addresses + ipv6Addresses
     }
 
+    /// The IP addresses of a host; empty if it is unknown.
+    ///
+    /// Resolving a name may block. Without `resolvesNames`, only an IP address gives a result.
+    package static func addresses(of host: String, resolvesNames: Bool = true) -> [String] {
+        var hints = unsafe addrinfo()
+        unsafe hints.ai_flags = resolvesNames ? 0 : AI_NUMERICHOST
+        unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        var first: UnsafeMutablePointer<addrinfo>?
+        guard unsafe getaddrinfo(host, nil, &hints, &first) == 0 else { return [] }
+        defer { unsafe freeaddrinfo(first) }
+        var addresses: [String] = []
+        var next = unsafe first
+        while let entry = unsafe next?.pointee {
+            unsafe next = entry.ai_next
+            if let address = unsafe text(of: entry.ai_addr, length: entry.ai_addrlen) { addresses.append(address) }
+        }
+        return addresses
+    }
+
     /// The source address that the kernel would use to reach `host`, if it is in ``addresses()``.
     ///
     /// No packet is sent.

@@ -1,6 +1,6 @@
 internal import AccessRules
-internal import Glibc
 internal import JobModel
+internal import LinuxSystem
 
 /// The host and port of an image's registry.
 ///
@@ -22,34 +22,14 @@ struct RegistryEndpoint: Sendable {
     }
 
     /// Looks up the host's IP addresses, which may block; the result is empty if the name is unknown.
-    func resolve() -> [String] { addresses(flags: 0) }
+    func resolve() -> [String] { Machine.addresses(of: host) }
 
     /// Whether all of the registry's recorded addresses are blocked for the job.
     func isRefused(by access: ImageAccess, recorded: [String]) -> Bool {
         guard let whyBlocked = access.connectionRefusal else { return false }
         // Cache entries from 0.5.0 have no addresses. Fall back to the host if it is `localhost` or an IP address.
-        let literal = host == "localhost" ? ["127.0.0.1"] : addresses(flags: AI_NUMERICHOST)
+        let literal = host == "localhost" ? ["127.0.0.1"] : Machine.addresses(of: host, resolvesNames: false)
         let known = recorded.isEmpty ? literal : recorded
         return !known.isEmpty && known.allSatisfy { whyBlocked($0, port) != nil }
-    }
-
-    private func addresses(flags: Int32) -> [String] {
-        var hints = unsafe addrinfo()
-        unsafe hints.ai_flags = flags
-        unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        var first: UnsafeMutablePointer<addrinfo>?
-        guard unsafe getaddrinfo(host, nil, &hints, &first) == 0 else { return [] }
-        defer { unsafe freeaddrinfo(first) }
-        var addresses: [String] = []
-        var next = unsafe first
-        while let entry = unsafe next?.pointee {
-            unsafe next = entry.ai_next
-            var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-            let size = socklen_t(text.count)
-            if unsafe getnameinfo(entry.ai_addr, entry.ai_addrlen, &text, size, nil, 0, NI_NUMERICHOST) == 0 {
-                addresses.append(String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self))
-            }
-        }
-        return addresses
     }
 }
