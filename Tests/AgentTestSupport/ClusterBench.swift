@@ -299,7 +299,7 @@ final class ClusterAgent: Sendable {
     /// As the agent's program does it, but it returns without a leader too: a test may want to see that.
     private func start() async throws {
         network.attach(handler, as: node, member: replica.member)
-        assembly.cluster.setAdvertisedAddress(try PeerAddress("\(node):7420"))
+        assembly.cluster.registrar.setAdvertisedAddress(try PeerAddress("\(node):7420"))
         run("intake") { [assembly] in await assembly.cluster.receiveMessages() }
         if !base.isAlone { try await assembly.cluster.enter(within: .seconds(1)) }
         assembly.gate.open()

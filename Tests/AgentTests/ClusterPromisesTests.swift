@@ -115,7 +115,7 @@ struct ClusterPromisesTests {
             let worker = try await bench.agent("b", seeds: ["a"])
             try await ClusterBench.until { await worker.replica.state.node(worker.node)?.state == .active }
             try await ClusterBench.until { worker.fence.mayRun && voter.fence.mayRun }
-            var outdated = await worker.assembly.cluster.registration(in: voter.replica.state)
+            var outdated = await worker.assembly.cluster.registrar.registration(in: voter.replica.state)
             outdated.labels = [.init(key: "rack", value: "old")]
             try await voter.replica.propose(.node(.registerNode(outdated)))
             store.fail(with: Array(repeating: StorageError(.full, "The disk is full."), count: 5000))

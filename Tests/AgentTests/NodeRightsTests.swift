@@ -24,7 +24,7 @@ struct NodeRightsTests {
         try await RightsBench.with { rights in
             let (time, ada, own) = (PeersBench.now, UserID(rawValue: "ada"), rights.worker.node)
             let job = try await rights.running("own", on: rights.worker).id
-            let honest = await rights.worker.assembly.cluster.registration(in: rights.leader.replica.state)
+            let honest = await rights.worker.assembly.cluster.registrar.registration(in: rights.leader.replica.state)
             var (elsewhere, gateway, other) = (honest, honest, honest)
             (elsewhere.site, gateway.role, other.node) = (SiteID(rawValue: "far"), .gateway, rights.leader.node)
             let act = UserRequest(user: ada, time: time, origin: RequestOrigin(agent: own, address: "", isProved: true))

@@ -112,7 +112,7 @@ struct OwnedNodeTests {
         try await Scene.with { scene in
             let (own, theirs, now) = (try await scene.running(), JobID(rawValue: scene.work.id), WallClock.now())
             let (state, first) = (await scene.member.replica.state, Incarnation(rawValue: 1))
-            let told = scene.owned.assembly.cluster.registration(in: state)
+            let told = scene.owned.assembly.cluster.registrar.registration(in: state)
             func registering(_ change: (inout NodeRegistration) -> Void) -> Command {
                 var registration = told
                 change(&registration)

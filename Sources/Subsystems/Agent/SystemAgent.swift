@@ -188,7 +188,8 @@ struct SystemAgent: Sendable {
             configuration,
             port: address.port ?? configuration.listen.port
         )
-        assembly.cluster.setAdvertisedAddress(ownAddress, choice: gatewayAddress)
+        let registrar = assembly.cluster.registrar
+        registrar.setAdvertisedAddress(ownAddress, choice: gatewayAddress)
         let linkTask = try await startLinks(ownAddress, port: address.port ?? configuration.listen.port)
         defer { linkTask.cancel() }
         let receiveTask = Task(name: "cluster.intake") { await assembly.cluster.receiveMessages() }
@@ -199,7 +200,7 @@ struct SystemAgent: Sendable {
         let cluster = base.settings.facts.cluster
         let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
             let place =
-                "node \(node) of cluster \(cluster) answers on \((assembly.cluster.advertised ?? ownAddress).text())"
+                "node \(node) of cluster \(cluster) answers on \((registrar.advertised ?? ownAddress).text())"
             return await base.replica.status.awaited(from: base.settings.seeds).map { "waits for \($0); \(place)" }
                 ?? place
         }
@@ -250,7 +251,7 @@ struct SystemAgent: Sendable {
             guard let host = hosts.contains(first.host) ? first.host : hosts.first,
                 let address = try? PeerAddress(host).with(port: first.port ?? configuration.listen.port)
             else { continue }
-            assembly.cluster.changeAddress(to: address)
+            assembly.cluster.registrar.changeAddress(to: address)
         }
     }
 

@@ -69,8 +69,9 @@ struct AddressAnnouncer: Sendable {
 extension ClusterNode {
     /// Reports that this node has a new address and no leader, which announcements alone may not fix.
     func addressProblem() async -> Problem? {
-        guard let current = advertised?.text(), let record = await replica.state.node(facts.node), record.owner == nil,
-            record.address != current, await leaderlessTime() != nil
+        guard let current = registrar.advertised?.text(), let record = await replica.state.node(facts.node),
+            record.owner == nil,
+            record.address != current, await router.leaderlessTime() != nil
         else { return nil }
         return Problem(
             Reason(.networkProblem, node: facts.node),

@@ -68,7 +68,7 @@ extension ClusterNode: PeerDelegate {
         // late over a slow link.
         if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
         // The joining node needs this node's record, which may be missing if a full disk blocked its registration.
-        if await replica.state.node(facts.node) == nil { await register() }
+        if await replica.state.node(facts.node) == nil { await registrar.register() }
         guard await replica.state.node(facts.node) != nil else {
             throw RPCFailure(.unavailable, "this agent has not registered yet; try again")
         }
@@ -96,7 +96,7 @@ extension ClusterNode: PeerDelegate {
         )
         // Register this node again: now that it is not alone, it must report which state format it supports. If it is a
         // gateway, it may also switch to an address that faces the joining node, and the reply must carry that address.
-        await register()
+        await registrar.register()
         directory.learn(node, member: request.member, address: request.address, from: .joined)
         cache.withLock { $0.isAdmittingSecondMember = true }
         defer { cache.withLock { $0.isAdmittingSecondMember = false } }

@@ -1,7 +1,7 @@
 package import AgentConfiguration
 package import SubsystemCore
 package import ClusterModel
-package import ClusterState
+import ClusterState
 package import Gossip
 package import Logging
 package import Peers
@@ -15,7 +15,11 @@ import Transport
 ///
 /// It answers the other agents, admits new nodes while it leads, renews its own lease, and tracks the leader and the
 /// other nodes' addresses.
-package final class ClusterNode: CallRouting, Service {
+package final class ClusterNode: Service {
+    /// Keeps this node's address and record up to date.
+    package let registrar: NodeRegistrar
+    /// Finds the agent that answers a call.
+    package let router: CallRouter
     let facts: OwnNode
     private let seeds: [PeerAddress]
     let replica: Replica
@@ -24,7 +28,6 @@ package final class ClusterNode: CallRouting, Service {
     let fence: LeaderFence
     let directory: PeerDirectory
     let peers: any PeerLink
-    let gossip: GossipService
     private let offer: NodeOffer
     /// The source of the state on a user-owned node, which has no Raft log; nil on other nodes.
     private let follower: ViewFollower?
@@ -43,11 +46,8 @@ package final class ClusterNode: CallRouting, Service {
         var blocker: String?
         /// Whether a second member is being admitted; this node's lease must become finite before that happens.
         var isAdmittingSecondMember = false
-        var isRegistering = false
         /// Members that are to become learners.
         var joiningMembers: Set<RaftMemberID> = []
-        /// Set on a gateway that chooses its own address.
-        var gatewayAddress: GatewayAddress?
         /// The values last written to the directory.
         var directoryInputs: (nodes: [NodeRecord], membership: Raft.Membership)?
         var left = Memoized<NodeRecord, [(NodeID, RaftMemberID)]>()
@@ -81,45 +81,27 @@ package final class ClusterNode: CallRouting, Service {
         self.fence = fence
         self.directory = directory
         self.peers = peers
-        self.gossip = gossip
         self.offer = offer
         self.follower = follower
         self.logger = logger
         self.now = now
+        registrar = NodeRegistrar(
+            facts: facts,
+            replica: replica,
+            fence: fence,
+            directory: directory,
+            gossip: gossip,
+            offer: offer,
+            follower: follower,
+            logger: logger,
+            now: now
+        )
+        router = CallRouter(facts: facts, replica: replica, directory: directory, gossip: gossip)
         voterVerifier = VoterVerifier(replica: replica, directory: directory, peers: peers, logger: logger)
         (inbox, inboxContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(Self.inboxLimit))
     }
 
     // MARK: Joining and leases
-
-    /// Sets the address at which other agents reach this one.
-    ///
-    /// With `choice`, a gateway later switches to whichever address faces its site's workers.
-    package func setAdvertisedAddress(_ address: PeerAddress, choice: GatewayAddress? = nil) {
-        cache.withLock { $0.gatewayAddress = choice }
-        directory.ownAddress = address
-        gossip.setAdvertisedAddress(address)
-    }
-
-    /// Advertises a different address from now on.
-    package func changeAddress(to address: PeerAddress) {
-        guard address != advertised else { return }
-        directory.ownAddress = address
-        gossip.setAdvertisedAddress(address)
-        logger.notice("cluster.address.changed", metadata: ["address": "\(address.text())"])
-    }
-
-    /// Changes the address of a gateway if its workers are on another of its interfaces.
-    private func reviewAddress() async {
-        let records = await replica.state.members
-        guard let current = advertised else { return }
-        let newAddress = cache.withLock { $0.gatewayAddress?.replacement(for: current, at: facts.site, among: records) }
-        if let newAddress { changeAddress(to: newAddress) }
-    }
-
-    /// The advertised address; nil until the agent listens.
-    package var advertised: PeerAddress? { directory.ownAddress }
-    private var address: String { advertised?.text() ?? "" }
 
     /// Joins or rejoins the cluster, and catches up with its log.
     ///
@@ -141,7 +123,7 @@ package final class ClusterNode: CallRouting, Service {
                 end = [end, await leaderLastIndex()].compactMap(\.self).min()
                 if let end, await replica.waitUntilReady(for: .milliseconds(500), through: end) {
                     await reconcile()
-                    await register()
+                    await registrar.register()
                     return
                 }
             }
@@ -188,7 +170,7 @@ package final class ClusterNode: CallRouting, Service {
     /// Retries until it succeeds or is cancelled.
     func join() async throws {
         guard follower == nil, await replica.status.membership.isEmpty else { return }
-        guard let address = advertised else { preconditionFailure("an agent joins after it listens") }
+        guard let address = registrar.advertised else { preconditionFailure("an agent joins after it listens") }
         var backoff = Backoff(first: .milliseconds(200), maximum: .seconds(10))
         while true {
             for seed in seeds {
@@ -251,7 +233,7 @@ package final class ClusterNode: CallRouting, Service {
         }
         await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
             let isPausing = await self.reconcile()
-            await self.registerInBackground()
+            await self.registrar.registerInBackground()
             return await self.replica.state.isStandalone ? .cluster : isPausing ? .jobs : nil
         }
         inboxContinuation.finish()
@@ -295,22 +277,6 @@ package final class ClusterNode: CallRouting, Service {
         _ = await applySiteTimeout()
         fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
         return answer != nil && pause > .zero
-    }
-
-    /// Updates this node's record without delaying the lease renewal.
-    ///
-    /// A registration can block for longer than a lease lasts, if this node or the leader cannot write its log.
-    package func registerInBackground() async {
-        guard await pendingRegistration() != nil, !cache.withLock({ exchange(&$0.isRegistering, with: true) }) else {
-            return
-        }
-        Task(name: "node.register") {
-            await register()
-            // Back off: a node that cannot write its log never sees its registration applied, and would flood the other
-            // nodes' logs with retries.
-            if await replica.lastFailure != nil { try? await Task.sleep(for: .seconds(30)) }
-            cache.withLock { $0.isRegistering = false }
-        }
     }
 
     /// By how much the next lease request may be delayed.
@@ -389,136 +355,5 @@ package final class ClusterNode: CallRouting, Service {
             cache.isAlone = status.isAlone
             cache.departed = departed
         }
-    }
-
-    /// Registers a single-node agent before it starts listening.
-    ///
-    /// If the write fails, ``run()`` retries it.
-    ///
-    /// - Parameter expected: the address that it will listen on; a port that the kernel chooses is registered later.
-    package func registerAlone(at expected: PeerAddress) async {
-        directory.ownAddress = expected
-        await register()
-        directory.ownAddress = nil
-    }
-
-    /// The registration to propose if the node's record is out of date, as after a join, a new address or a loss.
-    private func pendingRegistration() async -> NodeRegistration? {
-        await reviewAddress()
-        guard fence.mayRun, follower == nil || follower?.uplink() != nil else { return nil }
-        let state = await replica.state
-        let desired = registration(in: state)
-        if let record = state.node(facts.node), record.state == .active, record.member == desired.member,
-            record.address == desired.address, record.site == desired.site, record.role == desired.role,
-            record.vcpus == desired.vcpus, record.memory == desired.memory,
-            record.deviceCount == desired.deviceCount, record.version == desired.version,
-            record.speaks == desired.speaks,
-            record.takesJobs == desired.takesJobs, record.labels == desired.labels, record.gpus == desired.gpus,
-            record.gpuDevices == desired.gpuDevices,
-            record.network == desired.network ?? state.network.offer(of: facts.node),
-            record.platform == desired.platform
-        {
-            return nil
-        }
-        // A node that has left must not register again with the same member ID. Its agent exits instead.
-        if let record = state.node(facts.node), record.state == .left, record.member == desired.member { return nil }
-        return desired
-    }
-
-    /// Brings this node's record up to date.
-    func register() async {
-        guard let desired = await pendingRegistration() else { return }
-        do {
-            let state = await replica.state
-            let isRenamed = state.nodes.allSatisfy { $0.member == desired.member } && state.needsRename(to: facts.node)
-            let rename: [Command] = isRenamed ? [.node(.renameNode(to: facts.node, time: now()))] : []
-            if let refusal = try await replica.propose(rename + [.node(.registerNode(desired))]).last?.refusal {
-                logger.error("node.registration.refused", metadata: ["reason": "\(refusal)"])
-            }
-        } catch {
-            logger.warning("node.registration.failed", metadata: ["error": "\(error)"])
-        }
-    }
-
-    /// This node's registration, without the fields that the oldest member could not read.
-    func registration(in state: ClusterState) -> NodeRegistration {
-        // A standalone node never reports itself full. Its jobs have no other node to go to, and it reports the lack of
-        // disk space on each job instead.
-        let isFull = !state.isStandalone && !offer.hasDiskSpace()
-        var registration = NodeRegistration(
-            node: facts.node,
-            member: replica.member.rawValue,
-            site: facts.site,
-            role: facts.role,
-            address: address,
-            vcpus: offer.vcpus,
-            memory: offer.memory,
-            deviceCount: offer.deviceCount,
-            takesJobs: offer.takesJobs && !isFull,
-            network: offer.network,
-            platform: offer.platform,
-            labels: offer.labels(isFull: isFull),
-            speaks: state.versionToRegister,
-            time: now()
-        )
-        registration.gpus = offer.gpus
-        // Before state format 10 the node assigns GPUs itself, from the devices that it found at startup.
-        if state.mayUse(.gpuDevices), let devices = offer.gpuDevices() {
-            registration.deviceCount = devices.count
-            registration.gpuDevices = devices.isEmpty ? nil : devices
-            registration.gpus = registration.gpuDevices?.map(\.kind)
-        }
-        if let user = facts.owner, let uplink = follower?.uplink() {
-            registration = registration.owned(by: NodeOwner(user: user), through: uplink)
-        }
-        return registration.reduced(to: state.usableStateVersion)
-    }
-
-    // MARK: Call routing
-
-    package func leader() async -> KnownLeader {
-        let leader = await replica.leader
-        if leader == replica.member { return .here }
-        if let node = leader.flatMap(directory.node(of:)) { return .at(node) }
-        let voters = await replica.status.membership.voters
-        let reachableNodes = await gossip.aliveNodes()
-        let state = await replica.state
-        let unreachableCount = voters.count { voter in
-            let node = state.node(withMember: voter.rawValue)?.node
-            return voter != replica.member && !reachableNodes.isEmpty && node.map(reachableNodes.contains) != true
-        }
-        return .unknown(votersAnswering: voters.count - unreachableCount, voterCount: voters.count)
-    }
-
-    package func leaderlessTime() async -> Duration? {
-        guard await replica.leader != replica.member else { return nil }
-        let status = await replica.status
-        guard !status.isAlone, !status.hasLeaderContact(at: replica.clock()) else { return nil }
-        return (status.lastLeaderContact ?? facts.startedAt).duration(to: replica.clock())
-    }
-
-    package func isUpToDate() async -> Bool { await replica.isUpToDate() }
-
-    package func require(version: Int) async throws {
-        if let refusal = await replica.state.versionRefusal(toVersion: version) { throw RPCFailure(refusal) }
-    }
-
-    package func isCutOff(_ node: NodeID) async -> Bool {
-        let state = await replica.state
-        return state.node(node).map { $0.site != facts.site && state.sites[$0.site].cutOffSince != nil } ?? false
-    }
-
-    package func requestRate() async -> Int? {
-        let access = await replica.state.access
-        return access.isEnforced(.privacy) ? access.requestRate : nil
-    }
-
-    package func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {
-        guard let record = try? await replica.resolve(reference, for: viewer) else { return .unknown }
-        guard record.state.mayHaveContainer, let holder = record.node else { return .nobody }
-        // A user-owned node lacks the job's history and may not query other nodes, so the leader handles the call and
-        // fetches what it needs from that node.
-        guard await replica.state.node(holder)?.owner == nil else { return .nobody }
-        return holder == facts.node ? .here : .at(holder)
     }
 }

@@ -105,7 +105,7 @@ struct Assembly: Sendable {
             unlessUserOwned(.services(loads: serviceLoads, reporter: serviceReporter)),
             .jobs(controller: controller),
             .migrations(endpoint: endpoint),
-            .gpus(controller: controller) { [cluster] in await cluster.registerInBackground() },
+            .gpus(controller: controller) { [cluster] in await cluster.registrar.registerInBackground() },
             unlessUserOwned(.secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now)),
             .files(files),
             unlessUserOwned(.datasetContent(content)),
@@ -228,7 +228,7 @@ struct Assembly: Sendable {
             node: base.node,
             routes: routes,
             link: dependencies.link,
-            routing: cluster,
+            routing: cluster.router,
             authenticator: Authenticator(
                 node: base.node,
                 replica: base.replica,
@@ -243,7 +243,7 @@ struct Assembly: Sendable {
             PeerRaftLink(peers: dependencies.link) { [directory = base.directory] in directory.node(of: $0) }
         )
         guard base.isAlone else { return }
-        await cluster.registerAlone(at: dependencies.address)
+        await cluster.registrar.registerAlone(at: dependencies.address)
         await network.prepare()
         try await controller.open()
         gate.open()

@@ -48,7 +48,7 @@ extension Parts {
                 ),
             ]
         ) {
-            guard let host = cluster.advertised?.host else { return nil }
+            guard let host = cluster.registrar.advertised?.host else { return nil }
             if let cached = resolved.withLock(\.self), cached.host == host, cached.address != nil {
                 return cached.address
             }
