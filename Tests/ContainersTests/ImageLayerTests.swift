@@ -89,6 +89,22 @@ import Testing
         }
     }
 
+    @Test func `After a change of runtime, layers stay while a container may use them`() async throws {
+        try await withSite { site in
+            let stacked = try await site.cache("state").prepare(site.source("a"))
+            let layers = try #require(stacked.layers)
+            let cache = try site.cache("state", engine: .none)
+            // The plain image replaces the only description that lists the layers.
+            let plain = try await cache.prepare(site.source("a"))
+            try #require(plain.key == stacked.key)
+            try #require(plain.layers == nil)
+            try await cache.collectGarbage(limit: .zero, keeping: [stacked.key])
+            #expect(try FileSystem.list(cache.layers.folder) == layers.sorted())
+            try await cache.collectGarbage(limit: .zero, keeping: [])
+            #expect(try FileSystem.list(cache.layers.folder).isEmpty)
+        }
+    }
+
     @Test func `Volumes and users are found through links that stay in the image`() async throws {
         try await withSite { site in
             let image = try await site.cache("state").prepare(site.source("b"))
