@@ -6,6 +6,7 @@ import FoundationEssentials
 import JobModel
 import LinuxSystem
 import Methods
+import Raft
 import Replication
 import SwiftProtobuf
 import TLS
@@ -92,6 +93,30 @@ struct FileServiceTests {
             let supplies = try await second.fileServices.files.supplies(of: job.id, environment: [])
             #expect(supplies.files == [ContainerFile(.shared(copy), at: "/in")])
             #expect(try FileSystem.readText(copy) == content)
+        }
+    }
+
+    @Test func `An upload succeeds although the voters that copy it are demoted`() async throws {
+        try await ClusterBench.withFiles(["a", "b", "c"]) { leader, agents in
+            let owner = ScratchStore.owner
+            let services = agents.dropFirst().map(\.fileServices.files)
+            let members = agents.dropFirst().map(\.replica.member)
+            // The leader's request for a copy lifts this limit, which shows that the request has arrived.
+            for service in services { await service.limitStorage(of: owner, isLimited: true) }
+            // The locks delay both copies until after the demotion.
+            let uploading = try await services[0].store.withLock(entry(on: agents[1])) {
+                try await services[1].store.withLock(entry(on: agents[2])) {
+                    let uploading = Task { try await upload(content, to: leader) }
+                    try await ClusterBench.until { services.allSatisfy { $0.store[shareOf: owner] == nil } }
+                    try await ClusterBench.until {
+                        _ = try? await leader.replica.changeMembership(MembershipChange(members.map { .learner($0) }))
+                        let membership = await leader.replica.status.membership
+                        return !members.contains(where: membership.isVoter)
+                    }
+                    return uploading
+                }
+            }
+            #expect(try await uploading.value.last?.isComplete == true)
         }
     }
 

@@ -10,9 +10,25 @@ import Transport
 
 // An upload is acknowledged only when a quorum of the voters has it, like a Raft log entry.
 extension FileService {
+    private static let replicationAttemptLimit = 3
+
     /// Copies a local upload to the other voters, and returns once a quorum has it.
+    ///
+    /// A voter that is demoted meanwhile may no longer fetch the file, so a failure is retried with the new voters.
     func replicate(_ digest: String, of owner: UserID) async throws {
-        let voters = await otherVoters()
+        var voters = await otherVoters()
+        for _ in 1..<Self.replicationAttemptLimit {
+            do { return try await replicate(digest, of: owner, to: voters) } catch {
+                let previous = voters.map(\.node)
+                voters = await otherVoters()
+                // If this node was demoted, its copy does not count, and the client must upload to the new leader.
+                guard voters.map(\.node) != previous, await replica.votes(node) else { throw error }
+            }
+        }
+        try await replicate(digest, of: owner, to: voters)
+    }
+
+    private func replicate(_ digest: String, of owner: UserID, to voters: [NodeRecord]) async throws {
         guard voters.allSatisfy({ $0.knows(.earlyUploadReplicas) }) else { return }
         var request = WireFileFetchRequest(digest, of: owner)
         request.replicate = true
