@@ -4,16 +4,19 @@ import Placement
 
 // Comparing a job's requests with the available CPUs and GPUs.
 extension NodeController {
-    /// A warning if the job gets less than its owner may expect: fewer vCPUs, no network, or no checkpoints.
+    /// A warning if the job gets less than its owner may expect: fewer vCPUs, no network or checkpoints, short reads.
     package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         let network = job.hasOnlyLoopback ? "\(job.name) gets \(JobEvent.onlyLoopbackText)" : nil
         let checkpoints = job.checkpointBlocker.map { "\(job.name) cannot be checkpointed or migrated: \($0)" }
         let savesSeveralGPUs = job.resources.gpus > 1 && !job.resources.hasUnsavableGPUs
         let gpus =
             savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; test a restore early" : nil
-        let warnings = [cpuWarning(job, state), network, gpus, job.needsHostAccess ? checkpoints : nil].compactMap(
-            \.self
-        )
+        let freezes = job.resources.maxMemory.map { _ in
+            "\(job.name) is frozen whenever its memory limit grows, which can shorten a read from a device or pipe, "
+                + "so give `dd` the option `iflag=fullblock`"
+        }
+        let warnings = [cpuWarning(job, state), network, gpus, job.needsHostAccess ? checkpoints : nil, freezes]
+            .compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
     }
 
