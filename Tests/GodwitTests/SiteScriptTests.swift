@@ -1,8 +1,11 @@
+import ControlMessages
 import ForeignJobs
 import JobModel
 import LinuxSystem
 import SlurmCLI
 import Testing
+
+@testable import godwit
 
 /// What scripts expect of a site, as far as the comparison with Slurm 22.05 cannot show it.
 struct SiteScriptTests {
@@ -59,6 +62,26 @@ struct SiteScriptTests {
     @Test func aScriptMayTolerateAnOOMKill() throws {
         #expect(try convert("-c 1").job.failsOnOOM)
         #expect(try !convert("-c 1", "#GODWIT failOnOOM=false").job.failsOnOOM)
+    }
+
+    @Test func duringAnUpgradeTheSubmissionAndTheJobWarnOfOOMKills() async throws {
+        var refusal = WireFailure()
+        refusal.message = "Not every node runs a version of godwitd that knows this; upgrade n2 first."
+        let agent = ScriptedAgent().fail(nil, nil, CommandFailure(refusal))
+        let (run, sent) = try await BatchScriptTests.submit([], to: agent)
+        let warning = "this job can count as completed"
+        #expect(run.diagnostics.contains("differs (limits): \(warning)"))
+        #expect(sent.map(\.failsOnOOM) == [true, false])
+        #expect(sent.map { $0.command[2].contains("\necho 'godwit: warning: \(warning)") } == [false, true])
+    }
+
+    @Test func sbatchPrintsALaterDifferenceOnce() {
+        let note = Remark(note: "early")
+        var difference = Remark(note: "late")
+        difference.difference = .limits
+        var filter = RemarkFilter(isVerbose: false)
+        let printed = [[note], [difference], [note], [difference]].flatMap { filter.select($0) }
+        #expect(printed == [difference])
     }
 
     @Test func theOptionsOfPyxisAreRead() throws {

@@ -165,6 +165,9 @@ final class BatchScript {
 
     // MARK: Launch
 
+    /// The launcher's last line.
+    static let scriptStart = #"exec "$godwit_files/script" "$@""#
+
     /// Makes the script the job's command.
     ///
     /// With `exportsAll`, the job inherits the submitter's environment.
@@ -204,7 +207,7 @@ final class BatchScript {
         launcher += ["shift \(files.count)", "chmod +x \"$godwit_files\"/*", "export PATH=\"$godwit_files:$PATH\""]
         if launchVariables.contains("SLURM_JOB_ID") { launcher.append(AllocationScripts.recording(self)) }
         launcher += ["umask 0" + String(submitter.umask, radix: 8)] + redirections
-        launcher += ["trap - EXIT", "exec \"$godwit_files/script\" \"$@\""]
+        launcher += ["trap - EXIT", Self.scriptStart]
         draft.command = launcherShell + ["-c", launcher.joined(separator: "\n") + "\n", "godwit"]
         draft.arguments = files.map(\.1) + submitter.arguments
         draft.reasons["command"] = "starts the script with the variables and output files that it expects"

@@ -29,7 +29,7 @@ package struct ForeignJob: Sendable {
     /// Whether a symbolic link's target must be mounted, so that the conversion needs ``Submitter/allowedFolders``.
     package let needsAllowedFolders: Bool
     /// A valid job document, whose source positions refer to the original file.
-    let document: DocumentNode
+    private(set) var document: DocumentNode
     /// The explanatory comments of the converted file, by key path.
     let reasons: [String: String]
 
@@ -67,6 +67,25 @@ package struct ForeignJob: Sendable {
 
     /// Whether the job has a top-level key such as `user` or `notify`.
     package func has(_ key: String) -> Bool { document[key] != nil }
+
+    /// Makes a script warn on its standard error that it runs without `failOnOOM`, and returns that warning.
+    ///
+    /// A workflow engine does not show its user what the submission prints. The result is nil if the script has turned
+    /// the key off.
+    package mutating func addOOMWarning() -> Remark? {
+        guard document["failOnOOM"]?.scalar?.lowercased() != "false" else { return nil }
+        let warning =
+            "this job can count as completed although a command is killed for lack of memory (OOM), because it was "
+            + "submitted before all nodes were upgraded; check the exit code of each command"
+        guard case .sequence(let words)? = document["command"]?.content else { return nil }
+        let ending = BatchScript.scriptStart + "\n"
+        let command = words.map { word -> DocumentNode in
+            guard let launcher = word.scalar, launcher.hasSuffix(ending) else { return word }
+            return .text("\(launcher.dropLast(ending.count))echo 'godwit: warning: \(warning)' >&2 || :\n\(ending)")
+        }
+        document = .mapping(document.pairs.map { ($0.text, $0.text == "command" ? .list(command) : $1) })
+        return Remark(line: 0, subject: "", difference: .limits, reason: warning)
+    }
 
     /// Whether the job has a schedule, so that submitting it twice would duplicate every run.
     package var isScheduled: Bool { has("schedule") }

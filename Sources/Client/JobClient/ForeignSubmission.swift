@@ -53,6 +53,7 @@ extension Submission {
     /// name.
     func perform<Reply>(with job: ForeignJob, _ sendRequest: (WireDocument) async throws -> Reply) async throws -> Reply
     {
+        var job = job
         report(.remarks(job.remarks))
         let differences = job.differences(beyond: conversion.accepted)
         guard differences.isEmpty else {
@@ -76,9 +77,7 @@ extension Submission {
                 {
                     report(.remarks([Remark(note: "no mail is sent: administrators do not allow its address here")]))
                 } else if Self.needsUpgrade(failure), job.has("failOnOOM"), omittedKeys.insert("failOnOOM").inserted {
-                    let note =
-                        "until all nodes are upgraded, a script can complete although a command ran out of memory"
-                    report(.remarks([Remark(note: note)]))
+                    if let warning = job.addOOMWarning() { report(.remarks([warning])) }
                 } else if Self.needsUpgrade(failure), conversion.sbatch == nil,
                     omittedKeys.isDisjoint(with: ForeignJob.newerKeys)
                 {

@@ -209,12 +209,10 @@ extension SlurmClient {
         // Accept all behaviour differences from Slurm that the converter reports, because here they are only guesses
         // based on the script's text. Unsupported options are rejected separately.
         submission.conversion.accepted = Difference.allCases
-        var shouldWarn = showsWarnings(of: script)
+        var filter = RemarkFilter(isVerbose: script.options["verbose"] != nil)
         submission.report = { event in
-            guard case .remarks(let remarks) = event, exchange(&shouldWarn, with: false) else { return }
-            for remark in remarks where remark.difference != nil || script.options["verbose"] != nil {
-                warn(located(remark.reason, at: remark.line, remark.subject))
-            }
+            guard case .remarks(let remarks) = event, showsWarnings(of: script) else { return }
+            for remark in filter.select(remarks) { warn(located(remark.reason, at: remark.line, remark.subject)) }
         }
         return submission
     }
