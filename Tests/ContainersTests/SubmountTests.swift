@@ -25,6 +25,24 @@ import Testing
         }
     }
 
+    @Test func `The faults of recursive mounts are found`() throws {
+        let lines = """
+            2 1 0:2 / /site rw - nfs4 a:/ rw
+            3 2 0:3 / /site/home rw - autofs auto.home rw,indirect
+            4 2 0:4 / /site/open rw - nfs4 a:/open rw
+            5 2 0:5 / /site/fixed ro - nfs4 a:/fixed ro
+            6 2 0:6 / /site/named rw - nfs4 a:/named rw
+
+            """
+        let bytes = Array(lines.utf8)
+        let mounts = ["", "/named"].map {
+            JobSpecification.Mount(source: "/site" + $0, target: "/a" + $0, isReadOnly: true)
+        }
+        let found = RecursiveMounts(mounts, in: try MountEntry.parse(bytes.span))
+        #expect(found.writable == ["/site/open"])
+        #expect(found.automounters == ["/site/home"])
+    }
+
     /// A tmpfs stands in for autofs, and the probe for its daemon.
     @Test func `An automounter's folder has what the job mentions or its user shares`() async throws {
         try await TestNode.confined { node in
@@ -46,7 +64,7 @@ import Testing
                 job.command = ["ls", path]
                 job.workingDirectory = "/out/apps"
                 var search = SubmountSearch(for: job, below: mounts, in: node.runtime.userFiles, under: context) {
-                    try mount($0)
+                    if $0 != top + "/failed" { try mount($0) }
                     return $0 != top + "/hung"
                 }
                 search.readTable = {
@@ -63,6 +81,10 @@ import Testing
             }
             let submounts = try await search(mentioning: "/out/named/a").run().submounts
             #expect(submounts.sources == ["/apps", "/linked", "/named"].map { top + $0 })
+            #expect(submounts.placeholders == ["/out"])
+            let findings = try await search(mentioning: "/out/failed/a").run()
+            #expect(findings.failedAutomounts == [top + "/failed"])
+            #expect(findings.automounters == [top])
 
             request.mounts = submounts.added(to: mounts)
             request.submounts = submounts

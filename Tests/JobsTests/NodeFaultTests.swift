@@ -34,6 +34,28 @@ struct NodeFaultTests {
         await bench.stop()
     }
 
+    @Test func aJobWaitsForTheAutomountOfItsWorkingDirectory() async throws {
+        let fails = Mutex(true)
+        let monitor = MountMonitor { path in
+            path == "/home/ada/run" && fails.withLock { $0 } ? .automountFailed(place: "/home/ada") : .present
+        }
+        let bench = try await Bench.started { $0.mounts = monitor }
+        let job = Bench.specification { job in
+            job.mounts = [.init(source: "/home", target: "/a", isReadOnly: true)]
+            job.workingDirectory = "/a/ada/run"
+        }
+        let id = try await bench.submit(job)
+        try await bench.until(id, "it is handed back") { $0.waitReason?.code == .mountMissing }
+        #expect(monitor.labels == MountKey.labels(for: [.path("/home/ada")]))
+        fails.withLock { $0 = false }
+        try await Bench.wait {
+            await bench.advance(1)
+            return try await bench.job(id).state == .running && !monitor.hasFaults
+        }
+        #expect(try await bench.job(id).retriesUsed == 0)
+        await bench.stop()
+    }
+
     @Test func aJobWithoutALimitKeepsOutOfReservedMemory() async throws {
         let bench = try await Bench.started { $0.physicalMemory = .gibibytes(20) }
         let id = try await bench.running()

@@ -1,5 +1,6 @@
 import Dispatch
 import LinuxSystem
+import ResourceSamples
 import Synchronization
 import Testing
 
@@ -24,6 +25,21 @@ struct PathProbeTests {
         let probe = PathProbe(timeout: .seconds(240), fstab: folder + "/fstab")
         #expect(try await probe.state(of: folder + "/nfs") == .unresponsive(place: folder + "/nfs"))
         #expect(try await probe.state(of: folder + "/old") == .present)
+    }
+
+    @Test func aFailedAutomountDiffersFromAMissingFile() async throws {
+        let table = """
+            2 1 0:2 / /no/home rw - autofs auto.home rw,fd=7,indirect
+            3 2 0:3 / /no/home/bob rw - nfs4 a:/bob rw
+            4 1 0:4 / /no/apps rw - autofs systemd-1 rw,fd=8,direct
+
+            """
+        let bytes = Array(table.utf8)
+        let mounts = try MountEntry.parse(bytes.span)
+        let probe = PathProbe(timeout: .seconds(240), readMounts: { mounts })
+        #expect(try await probe.state(of: "/no/home/ada/a") == .automountFailed(place: "/no/home/ada"))
+        #expect(try await probe.state(of: "/no/apps/a") == .automountFailed(place: "/no/apps"))
+        #expect(try await probe.state(of: "/no/home/bob/a") == .missing)
     }
 
     @Test func aHungMountIsBlamedThroughALinkAndBlocksOneThread() async throws {

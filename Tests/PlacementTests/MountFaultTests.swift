@@ -24,6 +24,23 @@ struct MountFaultTests {
         #expect(bench.place(of: 1) == Bench.node(1))
     }
 
+    @Test(arguments: [true, false]) func aFaultBelowAMountHoldsUpNoOtherJobOfTheUser(isMention: Bool) {
+        var bench = Bench()
+        let key: MountKey = isMention ? .mentions(of: Bench.id(1)) : .path("/nfs/1")
+        bench.node(1) { $0.labels = MountKey.labels(for: [key]) }
+        for number in [1, 2] {
+            bench.job(number) { job in
+                job.mounts = [.init(source: "/nfs", target: "/a", isReadOnly: true)]
+                job.workingDirectory = "/a/\(number)/run"
+            }
+        }
+        var scheduler = Scheduler()
+        scheduler.sync(to: bench.state, now: Bench.at(1))
+        for command in scheduler.plan() { bench.apply(command) }
+        #expect(bench.place(of: 1) == nil)
+        #expect(bench.place(of: 2) == Bench.node(1))
+    }
+
     @Test func theMostKeysFitIntoALabel() {
         var bench = Bench()
         bench.node(1) { $0.labels = MountKey.labels(for: (1...MountKey.limit).map { .path("/\($0)") }) }

@@ -429,6 +429,13 @@ int godwit_bind_mapped(const char *source, const char *target, int user_namespac
     return (int)result;
 }
 
+int godwit_make_tree_read_only(const char *target) {
+    enum { call_mount_setattr = 442, at_recursive = 0x8000, attribute_read_only = 1 };
+    struct { uint64_t set, clear, propagation, user_namespace; } attributes = {.set = attribute_read_only};
+    int flags = at_recursive | AT_NO_AUTOMOUNT;
+    return (int)syscall(call_mount_setattr, AT_FDCWD, target, flags, &attributes, sizeof attributes);
+}
+
 int godwit_enter_network(int descriptor) { return setns(descriptor, CLONE_NEWNET); }
 
 int godwit_tap(const char *name) {

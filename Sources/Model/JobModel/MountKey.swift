@@ -27,6 +27,9 @@ package struct MountKey: Sendable, Hashable {
         Self(hashing: "submounts \(user) \(source)")
     }
 
+    /// The key for the file systems that one job mentions.
+    package static func mentions(of job: JobID) -> Self { Self(hashing: "mentions \(job.rawValue)") }
+
     fileprivate init(names: ArraySlice<Substring>) { self.init(hashing: "/" + names.joined(separator: "/")) }
 
     /// The node labels that report these keys as unavailable.
@@ -47,15 +50,27 @@ extension JobSpecification {
         pathsOnNode + files.stagedNodePaths.map(\.path) + [outputFolder, files.trigger?.folder].compactMap(\.self)
     }
 
+    /// The host path of the working directory; nil if it lies in the job's image.
+    package var workingDirectoryOnNode: String? {
+        guard let names = workingDirectory?.split(separator: "/"), !names.contains("..") else { return nil }
+        let enclosing = mounts.filter { names.starts(with: $0.target.split(separator: "/")) }
+        guard let mount = enclosing.max(by: { $0.target.count < $1.target.count }) else {
+            return runsOnNodeFiles ? workingDirectory : nil
+        }
+        let relative = names.dropFirst(mount.target.split(separator: "/").count)
+        return relative.reduce(mount.source) { "\($0)/\($1)" }
+    }
+
     /// The keys in `keys` that the job needs, each with its name for messages.
-    package func mounts(among keys: Set<MountKey>, of user: UserID?) -> [(key: MountKey, name: String)] {
+    package func mounts(among keys: Set<MountKey>, of user: UserID?, job: JobID) -> [(key: MountKey, name: String)] {
         guard !keys.isEmpty, hasContainer else { return [] }
         var needed: [(key: MountKey, name: String)] = []
-        for path in usedNodePaths {
+        for path in usedNodePaths + [workingDirectoryOnNode].compactMap(\.self) {
             let names = path.split(separator: "/")
             // A path is also unavailable if an ancestor is. Only the top 16 levels are checked.
             needed += names.indices.prefix(16).map { (MountKey(names: names[...$0]), path) } + [(.path(path), path)]
         }
+        needed.append((.mentions(of: job), "a file system that the job's command or environment mentions"))
         if let user {
             needed += volumes.map { (.volume($0.name, of: user), "volume '\($0.name)'") }
             needed += mounts.map { (.submounts(of: $0.source, for: user), "a file system below \($0.source)") }

@@ -42,6 +42,8 @@ package struct PlacementCandidate: Sendable {
     ///
     /// A job that is not submitted yet counts as an ordinary job.
     private(set) var role = JobRole.job
+    /// The `mountFaultOwner` of the job's record; nil for a job that is not submitted yet.
+    private(set) var mountFaultOwner: JobID?
     /// A hash of the job ID, for breaking ties.
     let seed: UInt64
     /// The vCPUs to commit: the pinned or guaranteed amount, or the mean rate needed until the deadline.
@@ -84,6 +86,7 @@ package struct PlacementCandidate: Sendable {
             { heldGPUs[node] = record.gpuClaims(on: node) }
         }
         role = record.role
+        mountFaultOwner = record.mountFaultOwner
         guard let service = record.serviceID else { return }
         spreadKey = service.rawValue
         if spread == .nodes { spread = .sites }

@@ -311,8 +311,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if let blocker = constraint(of: job.specification, on: record) { return blocker }
         // This applies even to a job that names the node.
         if isDiskFull(record) { return .fullDisk }
-        if let mount = job.specification.mounts(among: MountKey.unavailable(by: record.labels), of: job.submitter).first
-        {
+        if let mount = job.mounts(among: MountKey.unavailable(by: record.labels)).first {
             return .mount(mount.name)
         }
         if isRefused(job.specification, by: record) { return .takesNoJobs }

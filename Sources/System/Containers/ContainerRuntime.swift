@@ -158,6 +158,8 @@ package final class ContainerRuntime: Sendable {
                 network: request.network,
                 isolation: request.isolation
             )
+            // The job may have been cancelled long ago, while a file server blocked one of the steps.
+            try Task.checkCancellation()
             if let engine = foregroundEngine {
                 return try await start(request, specification, with: engine, record: record, in: folder)
             }
@@ -178,6 +180,7 @@ package final class ContainerRuntime: Sendable {
                 )
             }
             try await layer.put(request.files)
+            try Task.checkCancellation()
             if !hasNetworkHook { try await makeNetwork(request.network, of: request.id, isHeld: false) }
             let databases = try await KeptInodes.restore(from: request.checkpoint.map { $0 + "/images" }, in: folder) {
                 try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
@@ -186,6 +189,7 @@ package final class ContainerRuntime: Sendable {
             try folder.write(record, specification, criuOptions: criuOptions(locksNetwork: true))
             defer { clearSources(of: request.id) }
             try stage(launched, paths, of: request.id, hasNetworkHook: hasNetworkHook)
+            try Task.checkCancellation()
             func run() async throws -> RunningContainer {
                 try await launch(
                     request.id,
@@ -228,23 +232,28 @@ package final class ContainerRuntime: Sendable {
             throw error
         } catch {
             let folder = try folder(of: id)
-            postCopyServers.withLock { $0[id] = nil }
-            // Disconnect first, so that peers do not see resets for connections that continue on another node.
-            // This fails if the network was never created.
-            try? await cutNetwork(of: id)
-            await bestEffort("kill a failed container", of: id) { try await group(of: id).kill(timeout: .seconds(2)) }
-            // If the container failed after its launch, wait for its shim, which still writes to the folder.
-            if (try? group(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
-            await bestEffort("delete runc's state", of: id) { try await deleteRuntimeState(id) }
-            // Remove the cgroup here too, because `runc delete` misses it if runc was killed before it wrote its state.
-            await bestEffort("remove a cgroup", of: id) { try await cgroup(of: id).remove() }
-            await bestEffort("remove a network", of: id) { try await removeNetwork(of: id) }
-            rootStage(of: id).clear()
-            bestEffort("remove a container's folder", of: id) { try folder.remove() }
-            watches.withLock { $0[id] = nil }
+            // A separate task, so that the cancellation of a start does not cut its cleanup short.
+            await Task(name: "container.cleanup") { await self.removeFailed(id, folder) }.value
             if let error = error as? SystemError { throw ContainerError(error, while: "starting the container") }
             throw error
         }
+    }
+
+    private func removeFailed(_ id: ContainerID, _ folder: ContainerFolder) async {
+        postCopyServers.withLock { $0[id] = nil }
+        // Disconnect first, so that peers do not see resets for connections that continue on another node.
+        // This fails if the network was never created.
+        try? await cutNetwork(of: id)
+        await bestEffort("kill a failed container", of: id) { try await group(of: id).kill(timeout: .seconds(2)) }
+        // If the container failed after its launch, wait for its shim, which still writes to the folder.
+        if (try? group(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
+        await bestEffort("delete runc's state", of: id) { try await deleteRuntimeState(id) }
+        // Remove the cgroup here too, because `runc delete` misses it if runc was killed before it wrote its state.
+        await bestEffort("remove a cgroup", of: id) { try await cgroup(of: id).remove() }
+        await bestEffort("remove a network", of: id) { try await removeNetwork(of: id) }
+        rootStage(of: id).clear()
+        bestEffort("remove a container's folder", of: id) { try folder.remove() }
+        watches.withLock { $0[id] = nil }
     }
 
     // MARK: Stopping and removal

@@ -69,6 +69,10 @@ struct HeldPaths {
             guard let file = try held ?? (isRestore ? HeldFile(mount.source) : nil) else { continue }
             let includesSubmounts = isRecursive || held == nil && mount.options.contains("rbind")
             let source = try stage.add(file, as: "\(index)", isRecursive: includesSubmounts)
+            // runc makes only the topmost mount read-only. On older kernels, `RecursiveMounts` causes a warning.
+            if isRecursive, held != nil, mount.options.contains("ro"), Mounts.canMakeTreeReadOnly {
+                try Mounts.makeTreeReadOnly(source)
+            }
             if isRestore { try Mounts.restrict(source, by: mount.options) }
             staged.mounts[index].source = source
         }

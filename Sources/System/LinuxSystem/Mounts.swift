@@ -82,6 +82,14 @@ package enum Mounts {
         _ = try retrying("restrict", target) { unsafe godwit_mount(nil, target, nil, flags, nil) }
     }
 
+    /// Whether ``makeTreeReadOnly(_:)`` works, which needs Linux 5.12.
+    package static var canMakeTreeReadOnly: Bool { unsafe godwit_make_tree_read_only("") != 0 && errno == ENOENT }
+
+    /// Makes a mount and all mounts below it read-only, without accessing their file systems.
+    package static func makeTreeReadOnly(_ target: String) throws(SystemError) {
+        _ = try retrying("make read-only", target) { unsafe godwit_make_tree_read_only(target) }
+    }
+
     /// Whether the mount that a path is on has the flag `noexec`.
     package static func isNoExec(_ path: String) -> Bool {
         var status = statvfs()

@@ -194,6 +194,8 @@ int godwit_enter_namespaces(pid_t pid);
 int godwit_try_overlay(pid_t pid, const char *_Nonnull folder);
 /// Binds a folder to another, with its owners shifted as in a user namespace (mount_setattr(2)); Linux 5.12.
 int godwit_bind_mapped(const char *_Nonnull source, const char *_Nonnull target, int user_namespace);
+/// Makes a mount and all mounts below it read-only (mount_setattr(2)); Linux 5.12.
+int godwit_make_tree_read_only(const char *_Nonnull target);
 
 // ---- mount flags (macros and enumerators of sys/mount.h under one type)
 

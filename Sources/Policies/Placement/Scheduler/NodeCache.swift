@@ -214,7 +214,7 @@ struct NodeCache: Sendable {
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
             owners: owners.filter { $0.admits(record.specification, of: record.submitter) }.map(\.user),
             avoided: nodes,
-            mounts: record.specification.mounts(among: faultyMounts, of: record.submitter).map(\.key),
+            mounts: record.mounts(among: faultyMounts).map(\.key),
             usesClusterResources: record.specification.execution.usesClusterResources,
             pilot: mayHavePilots && isWaiting
                 ? PilotKey(

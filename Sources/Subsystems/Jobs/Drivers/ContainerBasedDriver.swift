@@ -48,14 +48,16 @@ extension ContainerBasedDriver {
                 throw RPCFailure(.forbidden, "node \(node) does not allow \(deniedAccess)")
             }
             try await runner.checkMounts(of: record)
-            for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: runner.hookContext) }
+            for hook in controller.hooks {
+                try Task.checkCancellation()
+                try await hook.prestart(&plan, of: record, in: runner.hookContext)
+            }
             if record.sharesMemory { plan.memoryShare = controller.memoryShare }
             try await host.start(plan)
             return plan.image
         }
-        await runner.onAbort { _ in startTask.cancel() }
         do {
-            plan.image = try await startTask.value
+            plan.image = try await StartWaiter(runner: runner, key: key).wait(for: startTask, of: record)
             metrics.containerStart.record(duration: began.duration(to: .now))
             return true
         } catch let failure as RPCFailure where failure.code == .unavailable {

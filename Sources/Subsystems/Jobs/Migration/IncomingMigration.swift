@@ -35,7 +35,7 @@ import Telemetry
                 runner.width = facts.usableVCPUs
                 // Ignore a missing folder here, because `prepareDestination` reports it.
                 do { try await runner.checkMounts(of: record) } catch let fault as MountFault
-                    where fault.code == .mountMissing
+                    where fault.code == .mountMissing && fault.state == .missing
                 {}
                 try await host.prepareDestination(
                     record.specification,

@@ -32,19 +32,27 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
     ///
     /// For a hung mount this is the mount point, which covers every job with a path below it.
     var key: MountKey {
-        guard case .unresponsive(let place) = state, need.key == .path(need.path),
+        guard let place = state.mountPoint, need.key == .path(need.path),
             NodePath(place).contains(NodePath(need.path))
         else { return need.key }
         return .path(place)
     }
 
-    var code: Reason.Code { state == .missing && need.absence == .ambiguous ? .mountMissing : .mountUnavailable }
+    var code: Reason.Code {
+        switch (state, need.absence) {
+        // A failed automount may be a user's typing error, which must not degrade the cluster.
+        case (.missing, .ambiguous), (.automountFailed, .ambiguous), (.automountFailed, .harmless): .mountMissing
+        default: .mountUnavailable
+        }
+    }
 
     /// The message for the job's owner.
     var description: String {
         switch (state, need.absence) {
         case (.unresponsive, _): "the file system of \(need.name) is not mounted or does not answer"
         case (_, .storage(let storage)): "storage '\(storage)' of \(need.name) is not mounted"
+        case (.automountFailed(let place), _):
+            "the name is wrong or the file server is down, because the automounter cannot mount \(place)"
         default: "\(need.name) is missing"
         }
     }
@@ -59,6 +67,8 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
                 )
             case (_, .storage(let storage)):
                 ("Storage '\(storage)' is not mounted (there is no \(need.path))", "Mount it there.")
+            case (.automountFailed(let place), _):
+                ("The automounter cannot mount \(place)", "Check the name, the automounter's map and the file server.")
             default: ("There is no \(need.name)", "Mount or create it there.")
             }
         return Problem(
@@ -83,6 +93,11 @@ extension ClusterState {
                 RequiredPath(key: .openFolders(of: job.submitter), path: $0.source, absence: .harmless, name: $0.source)
             }
         }
+        if let directory = specification.workingDirectoryOnNode,
+            paths.contains(where: { NodePath($0.path).contains(NodePath(directory)) })
+        {
+            paths.append(RequiredPath(key: .path(directory), path: directory, absence: .harmless, name: directory))
+        }
         // If the job may not use one of its volumes, no volume is checked here. Starting the job reports that error.
         for (mount, folder) in zip(specification.volumes, (try? volumeFolders(of: job, on: node).get()) ?? []) {
             let key = MountKey.volume(mount.name, of: job.submitter)
@@ -100,6 +115,11 @@ extension ClusterState {
 
     /// Whether the fault is the node's and not the job's, and is still relevant.
     func isNodeFault(_ node: NodeID, for fault: MountFault) -> Bool {
+        if case .automountFailed = fault.state {
+            // A script gets all folders that are open to its user, but has not asked for them.
+            guard let job = job(fault.job), !job.state.isFinal else { return false }
+            return fault.need.key != .openFolders(of: job.submitter)
+        }
         guard fault.state == .missing else { return fault.state != .present }
         switch fault.need.absence {
         case .harmless: return false
@@ -127,6 +147,6 @@ extension NodeRecord {
             && deviceCount >= specification.resources.gpus
             && UnschedulableReason.constraint(of: specification, on: self) == nil
             && !UnschedulableReason.isRefused(specification, by: self)
-            && specification.mounts(among: MountKey.unavailable(by: labels), of: job.submitter).isEmpty
+            && job.mounts(among: MountKey.unavailable(by: labels)).isEmpty
     }
 }

@@ -21,6 +21,9 @@ package final class MountMonitor: Sendable {
 
     var hasFaults: Bool { faults.withLock { !$0.isEmpty } }
 
+    /// Whether so many faults are known that a further one should cover all jobs of its user.
+    var isHalfFull: Bool { faults.withLock { $0.count >= MountKey.limit / 2 } }
+
     /// One problem for each faulty mount, storage or path.
     package func problems(on node: NodeID) -> [Problem] {
         var seen: Set<Problem> = []
@@ -43,7 +46,7 @@ package final class MountMonitor: Sendable {
         for fault in faults.withLock({ $0 }) {
             var current = fault
             current.state = try await probe(fault.need.path)
-            let isUnchanged = current.key == fault.key && (current.state == .missing) == (fault.state == .missing)
+            let isUnchanged = current.key == fault.key && current.description == fault.description
             if !isUnchanged || !state.isNodeFault(node, for: current) {
                 faults.withLock { $0.removeAll { $0 == fault } }
             }

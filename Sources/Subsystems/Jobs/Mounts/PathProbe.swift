@@ -9,6 +9,16 @@ package enum PathState: Sendable, Equatable {
     case present, missing
     /// The file system at `place` hangs, has lost its server, or is in fstab and not mounted.
     case unresponsive(place: String)
+    /// The automounter has not mounted `place`; it gives the same error for an unknown name and a failed server.
+    case automountFailed(place: String)
+
+    /// The mount point of the faulty file system.
+    var mountPoint: String? {
+        switch self {
+        case .present, .missing: nil
+        case .unresponsive(let place), .automountFailed(let place): place
+        }
+    }
 }
 
 /// Checks paths on dedicated threads with a timeout, so that a hanging mount cannot block the agent.
@@ -35,15 +45,18 @@ package final class PathProbe: Sendable {
     private let timeout: Duration
     private let fstab: String
     private let linkTarget: @Sendable (String) -> String?
+    private let readMounts: @Sendable () throws -> [MountEntry]
     private let lookups = Mutex<[UInt64: Lookup]>([:])
 
     init(
         timeout: Duration = .seconds(10),
         fstab: String = "/etc/fstab",
-        linkTarget: @escaping @Sendable (String) -> String? = FileSystem.linkTarget
+        linkTarget: @escaping @Sendable (String) -> String? = FileSystem.linkTarget,
+        readMounts: @escaping @Sendable () throws -> [MountEntry] = { try Machine.mounts() }
     ) {
         self.timeout = timeout
         self.fstab = fstab
+        self.readMounts = readMounts
         self.linkTarget = linkTarget
     }
 
@@ -112,12 +125,26 @@ package final class PathProbe: Sendable {
             do throws(SystemError) { _ = try FileSystem.space(at: place) } catch {
                 // With root_squash, ask through the nearest folder that root can reach.
                 if error.code == EACCES { continue }
+                // autofs reports a failed mount as ENOENT, and systemd as ENODEV.
+                if [ENOENT, ENODEV].contains(error.code), let entry = unmountedEntry(containing: resolved) {
+                    return .automountFailed(place: entry)
+                }
                 if error.code == ENOENT || error.code == ENOTDIR { return .missing }
                 if Self.serverErrors.contains(error.code) { return .unresponsive(place: resolved) }
             }
             break
         }
         return .present
+    }
+
+    /// The automounter's entry that contains a path, if nothing is mounted there.
+    private func unmountedEntry(containing path: String) -> String? {
+        guard let mount = Self.mount(of: path, in: (try? readMounts()) ?? []), mount.fileSystem == "autofs"
+        else { return nil }
+        guard mount.superOptions.contains("indirect") else { return mount.mountPoint }
+        var entry = NodePath(path)
+        entry.names = Array(entry.names.prefix(NodePath(mount.mountPoint).names.count + 1))
+        return entry.text
     }
 
     /// The mount points in fstab.

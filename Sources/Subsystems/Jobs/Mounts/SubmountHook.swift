@@ -1,17 +1,35 @@
 import ClusterState
 import Containers
 import JobModel
+import Placement
+import ResourceSamples
 
 /// A host whose containers get the file systems below their mounts.
 protocol SubmountHost: Sendable {
     /// Finds them for a new container; nil if the job needs no search.
     func findSubmounts(of plan: ContainerPlan) async throws -> SubmountSearch.Findings?
+    /// Finds what does not work below a new container's recursive mounts; nil if it has none.
+    func inspectRecursiveMounts(of plan: ContainerPlan) async throws -> RecursiveMounts?
+    /// The folders of a container that lack some or all of the files that the node has there.
+    func placeholders(in key: ContainerKey) -> [String]
 }
 
 /// Adds the file systems below a job's mounts to its plan, and tells its owner which ones it does not get.
 struct SubmountHook: JobHook {
     /// How many paths a message names.
     private static let pathLimit = 4
+    private static let writableWarning =
+        "A file system below a read-only mount is writable on this node. Add a read-only mount for it: "
+    private static let emptyAutomounterWarning =
+        "An automounter's folder may look empty in the job. Mount the entries that the job needs instead of "
+    private static let automounterNote =
+        "It cannot trigger the automounter, so its command or environment must mention the paths that it needs below "
+    private static let unreachableWarning =
+        "A file system looks empty in the job, because root cannot reach its mount point. Mount it at another target: "
+    private static let failedAutomountWarning =
+        "The job mentions a path that the automounter did not mount. Check the name and the file server of "
+    private static let failureWarning =
+        "If the job missed a file, mention its path in the command or environment. It did not get all file systems at "
 
     let host: (any SubmountHost)?
     let monitor: MountMonitor
@@ -19,10 +37,11 @@ struct SubmountHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         let findings: SubmountSearch.Findings?
         do { findings = try await host?.findSubmounts(of: plan) } catch let hung as SubmountSearch.Unresponsive {
-            // Both keys belong to one user, so that the node still takes other users' jobs with the same mount.
-            let key: MountKey =
+            // The node's label has no space for a key for each job of a long queue.
+            let userKey: MountKey =
                 record.specification.mounts.contains { $0.source == hung.source }
                 ? .submounts(of: hung.source, for: record.submitter) : .openFolders(of: record.submitter)
+            let key = monitor.isHalfFull ? userKey : MountKey.mentions(of: record.mountFaultOwner)
             let fault = MountFault(
                 need: RequiredPath(key: key, path: hung.path, absence: .harmless, name: hung.path),
                 state: .unresponsive(place: hung.path),
@@ -31,18 +50,39 @@ struct SubmountHook: JobHook {
             monitor.remember(fault)
             throw fault
         }
+        if let recursive = try await host?.inspectRecursiveMounts(of: plan) {
+            await warn(Self.writableWarning, recursive.writable, in: context)
+            await warn(Self.emptyAutomounterWarning, recursive.automounters, in: context)
+        }
         guard let findings else { return }
         plan.submounts = findings.submounts
         if !findings.unresponsive.isEmpty {
             let text = "It cannot enter a file system that was not mounted or did not answer at its start: "
             await context.note(JobEvent(.warned, text + Self.list(findings.unresponsive)))
         }
-        if !findings.unreachable.isEmpty {
-            await context.warnAboutFiles(
-                "A file system looks empty in the job, because root cannot reach its mount point. "
-                    + "Mount it at another target: " + Self.list(findings.unreachable)
-            )
+        // A note for each task of an array would cost a write to the replicated log.
+        if !findings.automounters.isEmpty, record.arrayID == nil {
+            await context.note(JobEvent(.warned, Self.automounterNote + Self.list(findings.automounters)))
         }
+        await warn(Self.unreachableWarning, findings.unreachable, in: context)
+        await warn(Self.failedAutomountWarning, findings.failedAutomounts, in: context)
+    }
+
+    func exited(
+        _ key: ContainerKey,
+        with exit: ClusterModel.ContainerExit,
+        lastSample: CgroupSample?,
+        in context: HookContext
+    ) async -> [Command] {
+        guard case .exited(let code) = exit, code != 0, let record = await context.newestState.job(key.job),
+            record.state != .stopping, record.specification.touchesNodePaths
+        else { return [] }
+        await warn(Self.failureWarning, host?.placeholders(in: key) ?? [], in: context)
+        return []
+    }
+
+    private func warn(_ text: String, _ paths: [String], in context: HookContext) async {
+        if !paths.isEmpty { await context.warnAboutFiles(text + Self.list(paths)) }
     }
 
     private static func list(_ paths: [String]) -> String { paths.prefix(pathLimit).joined(separator: ", ") }

@@ -4,6 +4,8 @@ internal import JobModel
 /// The absolute paths that appear in a job's text, which decide what an automounter mounts for the job.
 struct MentionedPaths {
     private static let separators = Set(" \t\r\n\"'`=:;,()<>|&*?[]\\".utf8)
+    /// Variables that `sbatch` exports from a login shell, and whose paths a job does not need.
+    private static let ignoredVariables: Set = ["OLDPWD", "MANPATH", "INFOPATH"]
 
     /// The working directory and the home.
     let folders: [NodePath]
@@ -13,7 +15,7 @@ struct MentionedPaths {
     init(directory: String?, words: [String], environment: [JobSpecification.EnvironmentVariable]) {
         let values = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
         folders = [directory, values["HOME"]].compactMap { $0.map { NodePath($0) } }
-        let texts = words + environment.map(\.value)
+        let texts = words + environment.filter { !Self.ignoredVariables.contains($0.name) }.map(\.value)
         all = folders + texts.flatMap { Self.paths(in: $0, values) }
     }
 

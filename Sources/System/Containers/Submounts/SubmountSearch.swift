@@ -15,6 +15,10 @@ package struct SubmountSearch: Sendable {
         package var unresponsive: [String] = []
         /// The mount points that look empty, because runc cannot reach them as root.
         package var unreachable: [String] = []
+        /// The automounters' folders, of which the container gets only some entries.
+        package var automounters: [String] = []
+        /// The entries that the job mentions, and that an automounter has failed to mount.
+        package var failedAutomounts: [String] = []
     }
 
     /// A file system that the job needs does not answer.
@@ -86,12 +90,13 @@ package struct SubmountSearch: Sendable {
             let root = roots.first { $0.path.contains(NodePath(hung)) }
             throw Unresponsive(path: hung, source: root?.mount.source ?? hung)
         }
+        var findings = Findings()
         if try readTable().contains(where: \.isAutomounter) {
+            findings.failedAutomounts = try failedAutomounts(among: wanted)
             let linked = try onNode(mentioned.folders.flatMap(linkTargets), roots)
             _ = try await request(linked, roots)
             wanted += linked
         }
-        var findings = Findings()
         for root in roots { try await search(root, wanted: wanted, &findings) }
         if !findings.submounts.mounts.isEmpty { findings.submounts.mounts.append(Submounts.versionGuard) }
         return findings
@@ -181,6 +186,21 @@ package struct SubmountSearch: Sendable {
         return hung
     }
 
+    /// The automounters' entries that contain the paths, and that are not mounted although they were requested.
+    private func failedAutomounts(among paths: [NodePath]) throws -> [String] {
+        let table = try readTable()
+        let points = table.map { NodePath($0.mountPoint) }.sorted { $0.names.count > $1.names.count }
+        let entries = paths.compactMap { path -> String? in
+            guard var entry = points.first(where: { $0.contains(path) }), table.hasAutomounter(at: entry.text),
+                entry != path
+            else { return nil }
+            entry.names.append(path.names[entry.names.count])
+            // An entry may be only the parent folder of mounts.
+            return points.contains { entry.contains($0) } ? nil : entry.text
+        }
+        return Set(entries).sorted()
+    }
+
     private func unresponsive(among paths: [String]) async throws -> [String] {
         let answers = try await paths.concurrentMap(limit: Self.probeLimit, responds)
         return zip(paths, answers).filter { !$0.1 }.map(\.0)
@@ -207,6 +227,7 @@ package struct SubmountSearch: Sendable {
         var included = [root.path]
         var excluded: [NodePath] = []
         for point in points where !excluded.contains(where: { $0.contains(point) }) {
+            if table.hasAutomounter(at: point.text) { findings.automounters.append(point.text) }
             guard point != root.path else {
                 findings.submounts.mounts.append(MountPlaceholder.mount(at: root.mount.target))
                 continue
@@ -281,7 +302,7 @@ package struct SubmountSearch: Sendable {
 }
 
 extension MountEntry {
-    fileprivate var isAutomounter: Bool { fileSystem == "autofs" }
+    var isAutomounter: Bool { fileSystem == "autofs" }
 }
 
 extension [MountEntry] {

@@ -22,6 +22,11 @@ package struct Submounts: Sendable, Codable, Equatable {
     /// The paths on the node.
     package var sources: [String] { mounts.map(\.source).filter { $0 != MountPlaceholder.source } }
 
+    /// The folders in the container that replace an automounter's folder or an unavailable file system.
+    package var placeholders: [String] {
+        mounts.filter { $0.source == MountPlaceholder.source && $0 != Self.versionGuard }.map(\.target)
+    }
+
     /// All mounts of a container whose job has the mounts `outer`.
     package func added(to outer: [JobSpecification.Mount]) -> [JobSpecification.Mount] {
         outer.filter { !hasMount(at: $0.target) } + mounts

@@ -15,6 +15,13 @@ extension SystemContainerHost {
         if job.touchesNodePaths { try await ThreadExecutor.run(body) } else { try await body() }
     }
 
+    /// Disconnects and kills what a blocked start has created, so that its program does not run later.
+    func disableBlockedStart(of key: ContainerKey) async {
+        // Both fail if the start has not created the container yet.
+        try? await runtime.cutNetwork(of: id(key))
+        try? await runtime.kill(id(key))
+    }
+
     /// Waits up to ten minutes for the paths' file servers to respond; does not wait if the job is being stopped.
     func waitUntilResponsive(_ paths: [String], for job: JobRecord) async throws {
         let timeout = Duration.seconds(job.state == .stopping ? 0 : 600)

@@ -8,6 +8,15 @@ extension SystemContainerHost: SubmountHost {
         try await withSubmountSearch(for: plan) { try await $0.run() }
     }
 
+    func inspectRecursiveMounts(of plan: ContainerPlan) async throws -> RecursiveMounts? {
+        let job = plan.specification
+        guard plan.securityContext == nil || !Privileges.current.isRoot, job.runsOnNodeFiles || !job.mounts.isEmpty
+        else { return nil }
+        return try await ThreadExecutor.run { [self] in try runtime.inspectRecursiveMounts(mounts(of: plan)) }
+    }
+
+    func placeholders(in key: ContainerKey) -> [String] { (try? runtime.submounts(of: id(key)))?.placeholders ?? [] }
+
     /// The file systems below a container's mounts: those of its checkpoint, or else those that the node has.
     func submounts(of plan: ContainerPlan, images: String?) async throws -> Submounts {
         if let known = plan.submounts { return known }
