@@ -66,13 +66,19 @@ struct HeldPaths {
                 continue
             }
             let held = sources[Array(mount.source.utf8)]
-            guard let file = try held ?? (isRestore ? HeldFile(mount.source) : nil) else { continue }
+            let isReadOnly = mount.options.contains("ro")
+            // Without root, the mounts of the node's own software are recursive too.
+            let isNodeSoftware =
+                !Privileges.current.isRoot && isReadOnly && mount.source == mount.destination && mount.source != "/sys"
+            guard let file = try held ?? (isRestore || isNodeSoftware ? HeldFile(mount.source) : nil) else { continue }
             let includesSubmounts = isRecursive || held == nil && mount.options.contains("rbind")
             let source = try stage.add(file, as: "\(index)", isRecursive: includesSubmounts)
             // runc makes only the topmost mount read-only. On older kernels, `RecursiveMounts` causes a warning.
             if isRecursive, held != nil, mount.options.contains("ro"), Mounts.canMakeTreeReadOnly {
                 try Mounts.makeTreeReadOnly(source)
             }
+            // runc makes only the topmost mount read-only.
+            if includesSubmounts, isReadOnly, held != nil || isNodeSoftware { try Mounts.makeTreeReadOnly(source) }
             if isRestore { try Mounts.restrict(source, by: mount.options) }
             staged.mounts[index].source = source
         }
