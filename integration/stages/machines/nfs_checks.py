@@ -175,6 +175,24 @@ def trigger(setting: Setting) -> None:
     retry(lambda: server.run(f"grep -rx scanned {served}/out"), 180)
 
 
+def failed_automount(setting: Setting) -> None:
+    """A job waits while autofs cannot mount its home, and a job that misses another entry gets a warning."""
+    project, served = private_home(setting)
+    server, client = setting.nodes
+    home = served.removesuffix("/project")
+    server.run(f"mv {home} {home}.away")
+    waiting = with_homes(setting, "unmounted", "touch ran", workingDirectory=project, constraints={"node": client.name})
+    retry(lambda: server.run("godwit status -o json | grep 'automounter cannot mount'"), 120)
+    server.run(f"mv {home}.away {home}")
+    unmentioned = with_homes(setting, "unmentioned", f"cd {HOMES}; ls other")
+    unmentioned.expect_ended("failed", 120)
+    warnings = " ".join(unmentioned.summary().get("warnings", []))
+    expect(HOMES in warnings, f"the warning is {warnings!r}")
+    # autofs remembers a failure for a minute.
+    waiting.expect_ended("completed", 300)
+    server.run(f"test -e {served}/ran")
+
+
 def silent_server(setting: Setting) -> None:
     """While the server does not answer, a job in its home waits, and another user's job with the same mount runs."""
     project, served = private_home(setting)

@@ -2,9 +2,12 @@
 
 import contextlib
 import ctypes
+import errno
 import os
+import select
 import struct
 import subprocess
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,6 +19,7 @@ CLONE_NEWNS = 0x20000
 OPEN_TREE, MOVE_MOUNT, MOUNT_SETATTR = 428, 429, 442
 AT_FDCWD, AT_EMPTY_PATH = -100, 0x1000
 OPEN_TREE_CLONE, MOVE_MOUNT_F_EMPTY_PATH, MOUNT_ATTR_IDMAP = 1, 4, 0x100000
+FUSE_GETATTR, FUSE_STATFS, FUSE_INIT = 3, 17, 26
 PACKAGING = Path(__file__).parents[4] / "agents/packaging"
 # Without CAP_SYS_RESOURCE, CRIU cannot read the limits of another user's process. This answers with CRIU's own.
 OWN_LIMITS = """
@@ -78,13 +82,40 @@ def private_home(export: Path, home: Path) -> Path:
 
 
 @contextlib.contextmanager
-def silent(folder: Path) -> Iterator[None]:
+def silent(folder: Path) -> Iterator[int]:
     """FUSE without a server blocks as NFS without one does."""
     device = os.open("/dev/fuse", os.O_RDWR)
     options = f"fd={device},rootmode=40000,user_id=0,group_id=0,allow_other"
     subprocess.run(["mount", "-i", "-t", "fuse", "-o", options, "hung", folder], pass_fds=[device], check=True)
     try:
-        yield
+        yield device
     finally:
         os.close(device)
         run("umount", "--lazy", folder)
+
+
+@contextlib.contextmanager
+def silent_after_probe(folder: Path) -> Iterator[threading.Event]:
+    """A server that answers only statfs(2) while the context lasts; the event is set when a stat(2) waits."""
+    is_blocking, has_ended = threading.Event(), threading.Event()
+    answers = {FUSE_INIT: struct.pack("2I56x", 7, 31), FUSE_STATFS: bytes(80)}
+
+    def serve(device: int) -> None:
+        while not has_ended.is_set():
+            if not select.select([device], [], [], 0.2)[0]:
+                continue
+            _, operation, request = struct.unpack_from("2IQ", os.read(device, 1 << 20))
+            if operation == FUSE_GETATTR:
+                is_blocking.set()
+                continue
+            body = answers.get(operation, b"")
+            os.write(device, struct.pack("IiQ", 16 + len(body), 0 if body else -errno.ENOSYS, request) + body)
+
+    with silent(folder) as device:
+        server = threading.Thread(target=serve, args=[device])
+        server.start()
+        try:
+            yield is_blocking
+        finally:
+            has_ended.set()
+            server.join()

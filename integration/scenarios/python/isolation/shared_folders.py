@@ -8,9 +8,9 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-from cluster import NOBODY, USER, Cluster, user_folder
+from cluster import ADMINISTRATOR, NOBODY, USER, Cluster, user_folder
 from expectations import eventually, expect, expect_equal
-from isolation.file_servers import enter_namespace, packaged_criu, private_home, run, silent
+from isolation.file_servers import enter_namespace, packaged_criu, private_home, run, silent, silent_after_probe
 from isolation.node_faults import THERE, Job, await_problem, mounts
 
 NETWORK = False
@@ -180,4 +180,50 @@ def silent_server(cluster: Cluster) -> None:
     waiting.await_state("completed")
 
 
-CHECKS = [root_squash, restore_in_home, nested, nested_restore, silent_server]
+def recursive_read_only(cluster: Cluster) -> None:
+    """An administrator's job can write to a file system below its mount only if that mount is writable."""
+    folder = export(cluster, "recursive/a")
+    both = [*mounts(folder.parent), {"source": str(folder.parent), "target": "/fixed", "readOnly": True}]
+    script = "test -e /fixed/a/one; touch /data/a/allowed; touch /fixed/a/denied || true"
+    output(cluster, "recursive", script, user=ADMINISTRATOR, mounts=both)
+    expect_equal("the files", sorted(file.name for file in folder.iterdir()), ["allowed", "one", "two"])
+
+
+def hung_search_path(cluster: Cluster) -> None:
+    """A hung file system in one job's PATH holds up no other job of its user; one that fails there gets a warning."""
+    hung = export(cluster, "tools/hung")
+    keys = {"mounts": mounts(hung.parent), "constraints": THERE}
+    with silent(hung):
+        waiting = Job(cluster, "searching", "true", environment={"PATH": "/data/hung/bin:/bin"}, **keys)
+        await_problem(cluster, f"{hung} is not mounted or does not answer")
+        waiting.await_state("queued", saying="mentions")
+        Job(cluster, "sibling", "true", environment={"OLDPWD": "/data/hung"}, **keys).await_state("completed")
+        failed = Job(cluster, "unmentioned", "cd /data; ls hung", **keys).await_state("failed")
+        expect("/data/hung" in " ".join(failed.get("warnings", [])), f"no warning names the folder: {failed}")
+    waiting.await_state("completed")
+
+
+def cancel_blocked_start(cluster: Cluster) -> None:
+    """A job whose file server hangs after the probe can be cancelled, and does not run afterwards."""
+    hung, well = export(cluster, "late/hung"), export(cluster, "late/well")
+    both = [*mounts(hung), {"source": str(well), "target": "/well"}]
+    with silent_after_probe(hung) as is_blocking:
+        job = Job(cluster, "blocked", "echo ran >>/well/log", mounts=both, constraints=THERE)
+        expect(is_blocking.wait(60), "the start did not reach the file server")
+        job.await_state("starting")
+        job.command("cancel")
+        job.await_state("cancelled")
+    output(cluster, "later", "echo later >>/well/log", mounts=both, constraints=THERE)
+    expect_equal("the log", (well / "log").read_text(), "later\n")
+
+
+CHECKS = [
+    root_squash,
+    restore_in_home,
+    nested,
+    nested_restore,
+    silent_server,
+    recursive_read_only,
+    hung_search_path,
+    cancel_blocked_start,
+]
