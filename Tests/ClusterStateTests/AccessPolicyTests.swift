@@ -53,6 +53,18 @@ struct AccessPolicyTests {
         }
     }
 
+    @Test func `Nested containers need a job that runs as an ordinary Unix user`() throws {
+        var nested = job(mounting: "/data")
+        try nested.checkNesting(boundTo: nil)
+        nested.container.nestsContainers = true
+        try nested.checkNesting(boundTo: account)
+        for unixUser: UnixUser? in [nil, UnixUser(uid: 0, gid: 0), UnixUser.forOwnNodes] {
+            #expect(throws: AccessDenial.self) { try nested.checkNesting(boundTo: unixUser) }
+        }
+        nested.mounts = []
+        #expect(throws: AccessDenial.self) { try nested.checkNesting(boundTo: account) }
+    }
+
     @Test func `Only a job with paths is bound to the account`() throws {
         #expect(try state.access.admit(job(), of: bob) == nil)
         #expect(try state.access.admit(job(mounting: "/data/bob/out", writes: true), of: bob) == account)

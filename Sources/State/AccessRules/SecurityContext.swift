@@ -118,6 +118,17 @@ extension JobSpecification {
         constraints.labels.contains(Label(key: NodeOwner.labelKey, value: user.rawValue))
     }
 
+    /// Throws if the job has nested containers, and would not run as an ordinary Unix user when bound to `unixUser`.
+    package func checkNesting(boundTo unixUser: UnixUser?) throws(AccessDenial) {
+        guard nestsContainers else { return }
+        if let unixUser, !unixUser.isRoot, unixUser != .forOwnNodes, seesHostFiles { return }
+        throw AccessDenial(
+            "A job with `nestedContainers` must run as its owner's Unix user, and not as root.",
+            remedy: "Run Apptainer's image as the job's image, or use the node's programs (`image: {rootfs: /}`) with "
+                + "a Unix user, which an administrator gives with `godwit access unix-users set`."
+        )
+    }
+
     /// Whether the container sees host files directly, through a mount or its root folder.
     fileprivate var seesHostFiles: Bool {
         if case .rootFolder = image { true } else { !mounts.isEmpty }

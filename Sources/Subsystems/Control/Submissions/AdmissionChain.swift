@@ -135,8 +135,13 @@ package struct AdmissionChain: Sendable {
             case .access:
                 // Administrators are exempt, unless the job runs on the host's files, where root can read the agent's
                 // keys.
-                if call.peer.right == .admin, !job.runsOnNodeFiles { continue }
-                do { account = try await replica.state.access.admit(job, of: owner) } catch {
+                let isExempt = call.peer.right == .admin && !job.runsOnNodeFiles
+                // When an administrator restarts a user's job, it keeps its Unix user.
+                if isExempt, owner != call.user { continue }
+                do {
+                    if !isExempt { account = try await replica.state.access.admit(job, of: owner) }
+                    try job.checkNesting(boundTo: account)
+                } catch {
                     throw RPCFailure(.forbidden, "\(error)")
                 }
             case .isolation:
