@@ -50,6 +50,7 @@ extension ContainerRuntime {
             found.mayHaveRun = false
             return found
         }
+        watchFUSEConnections(of: id, folder)
         found.devices = (record.devices ?? []).compactMap { Int($0) }
         try await InterruptedDump(folder, runc: runc)?.end(by: dumpDeadline)
         try endCommands(in: id)

@@ -31,6 +31,7 @@ package final class ContainerRuntime: Sendable {
     /// The cached ID map for isolated containers; nil until the first one starts.
     let knownLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
     let disk = Mutex((watch: DiskMonitor(), inodes: DiskMonitor(), isRunning: false))
+    let deletedFileScans = DeletedFileScans()
 
     /// Creates missing folders and locates the executables, without touching any container.
     ///
@@ -206,6 +207,10 @@ package final class ContainerRuntime: Sendable {
                 ? try await settingUpNetwork(request.network, of: request.id, isHeld: false, during: run)
                 : try await run()
             if let cgroup = group as? Cgroup { try requireCgroup(of: running, in: cgroup) }
+            if specification.nestsContainers {
+                try FUSEConnections.recordInherited(by: running.process.pid, in: folder)
+                watchFUSEConnections(of: request.id, folder)
+            }
             if waitsForAgent { try await startInspected(running, as: inspected, specification.process.user) }
             // Set the weight again, because runc converts cgroup v1 shares to a v2 weight with a different formula.
             if (group as? Cgroup)?.hierarchy.mode == .v2 {
@@ -348,6 +353,7 @@ package final class ContainerRuntime: Sendable {
             disk.watch.remove(id)
             disk.inodes.remove(id)
         }
+        deletedFileScans.remove(id)
         bestEffort("remove the lease marker", of: id) { try FileSystem.removeAll(leaseMark(of: id)) }
         clearRunMark(of: id)
         watches.withLock { $0[id] = nil }

@@ -23,8 +23,12 @@ extension ContainerRuntime {
         let total = await DiskUse.bytes(of: [folder.upper, folder.logs])
         // The recorded stdout and stderr duplicate the log, so count only their size beyond the log's.
         let streams = max(.zero, folder.streams.size - Self.sizeOfFiles(in: folder.logs))
-        return await .bytes(total ?? 0) + streams + deletedBytes(in: [(id, "")])
+        let deleted = await deletedBytes(in: [(id, "")])
+        let unmeasured = freeSpace.map { deletedFileScans.unmeasuredBytes(of: id, free: $0) } ?? .zero
+        return .bytes(total ?? 0) + streams + deleted + unmeasured
     }
+
+    private var freeSpace: ByteCount? { try? FileSystem.space(at: configuration.containersFolder).available }
 
     /// The size of the deleted files that containers keep open in these mounts, counting each file once.
     package func deletedBytes(in mounts: [(container: ContainerID, target: String)]) async -> ByteCount {
@@ -37,7 +41,12 @@ extension ContainerRuntime {
                 if !specification.nestsContainers {
                     deleted.add(heldBy: processes, in: target)
                 } else if let first = container.readProcess()?.identity.pid {
-                    deleted.add(heldBy: processes, inCopiesOf: target, of: first)
+                    let found = try? deletedFileScans.result(for: id, target: target, free: freeSpace ?? .zero) {
+                        var files = DeletedFiles()
+                        files.add(heldBy: processes, inCopiesOf: target, of: first)
+                        return files
+                    }
+                    if let found { deleted.add(found) }
                 }
             }
             return deleted.size

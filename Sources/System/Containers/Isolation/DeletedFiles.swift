@@ -18,9 +18,9 @@ struct DeletedFiles {
         }
     }
 
-    /// Adds the open files of a job with ``NestedContainers``, whose namespaces have their own copies of the mount.
+    /// Adds the files of a job with ``NestedContainers``, whose namespaces have their own copies of the mount.
     ///
-    /// It follows none of the job's paths, and reads no memory map, which a FUSE server could keep locked.
+    /// It follows none of the job's paths, but can block; see ``DeletedFileScans``.
     mutating func add(heldBy processes: [Int32], inCopiesOf target: String, of first: Int32) {
         let mountPoint = target.isEmpty ? "/" : target
         guard let original = Self.mounts(of: first).first(where: { $0.mountPoint == mountPoint }) else { return }
@@ -30,8 +30,12 @@ struct DeletedFiles {
             let found = Self.mounts(of: process).filter { $0.device == original.device }
             copies.formUnion(found.filter { $0.root.hasPrefix(original.root) }.map(\.id))
         }
-        for process in processes { add(linksIn: "/proc/\(process)/fd", on: copies) }
+        for process in processes {
+            for folder in ["fd", "map_files"] { add(linksIn: "/proc/\(process)/\(folder)", on: copies) }
+        }
     }
+
+    mutating func add(_ other: DeletedFiles) { blocks.merge(other.blocks) { max($0, $1) } }
 
     private static func mounts(of process: Int32) -> [MountEntry] {
         guard let text = try? FileSystem.read("/proc/\(process)/mountinfo", limit: 1 << 20) else { return [] }
