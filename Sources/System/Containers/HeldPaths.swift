@@ -74,11 +74,9 @@ struct HeldPaths {
             let includesSubmounts = isRecursive || held == nil && mount.options.contains("rbind")
             let source = try stage.add(file, as: "\(index)", isRecursive: includesSubmounts)
             // runc makes only the topmost mount read-only. On older kernels, `RecursiveMounts` causes a warning.
-            if isRecursive, held != nil, mount.options.contains("ro"), Mounts.canMakeTreeReadOnly {
+            if isRecursive, held != nil || isNodeSoftware, isReadOnly, Mounts.canMakeTreeReadOnly {
                 try Mounts.makeTreeReadOnly(source)
             }
-            // runc makes only the topmost mount read-only.
-            if includesSubmounts, isReadOnly, held != nil || isNodeSoftware { try Mounts.makeTreeReadOnly(source) }
             if isRestore { try Mounts.restrict(source, by: mount.options) }
             staged.mounts[index].source = source
         }

@@ -90,16 +90,6 @@ package enum Mounts {
         _ = try retrying("make read-only", target) { unsafe godwit_make_tree_read_only(target) }
     }
 
-    /// Makes a bind mount and all mounts below it read-only.
-    package static func makeTreeReadOnly(_ target: String) throws {
-        if unsafe godwit_make_tree_read_only(target) == 0 { return }
-        // Before Linux 5.12, each mount must be changed separately.
-        let top = try HeldFile(target).realPath ?? target
-        for mount in try Machine.mounts() where "\(mount.mountPoint)/".hasPrefix(top + "/") {
-            if !mount.options.contains("ro") { try restrict(mount.mountPoint, by: ["ro"]) }
-        }
-    }
-
     /// Opens the file system that controls FUSE connections, by mounting it briefly on an empty folder.
     package static func openFUSEControl(at folder: String) throws(SystemError) -> HeldFile {
         try unmount(folder, isLazy: true)
