@@ -98,13 +98,7 @@ extension ContainerRuntime {
     package func run(_ arguments: [String], in id: ContainerID, terminal: TerminalSize?) throws -> ContainerCommand {
         let container = try existingFolder(of: id)
         let specification = try container.readSpecification()
-        if container.usesPRoot, arguments.starts(with: [InitProcess.path, "--signal-steps"]) {
-            throw ContainerError(
-                .settingInvalid,
-                "The steps of a job cannot be signalled on this node, which runs containers with PRoot.",
-                remedy: "Run `kill` with `godwit job exec`."
-            )
-        }
+        try container.refuseUnsupportedSignal(in: arguments)
         try specification.requireEnterable(else: .settingInvalid)
         var process = specification.process
         process.args = SIFLauncher.prefix(in: process.env) + arguments

@@ -72,6 +72,21 @@ extension ContainerFolder {
 
     /// Whether the container runs under Apptainer or PRoot; the shim then reports the PID of the init's parent.
     var hasForegroundEngine: Bool { FileSystem.exists(apptainerLayout) }
+
+    /// Throws for the commands of `scancel --signal` that would not reach the right processes.
+    ///
+    /// A command runs in the node's PID namespace here, where `kill -1` reaches the agent and all other jobs.
+    func refuseUnsupportedSignal(in command: [String]) throws {
+        let script = command.starts(with: ["/bin/sh", "-c"]) ? (command.last ?? "").split(separator: " ") : []
+        let needsNamespace = script.count == 3 && script[0] == "kill" && ["1", "-1"].contains(script[2])
+        let signalsSteps = command.starts(with: [InitProcess.path, "--signal-steps"])
+        guard needsNamespace && hasForegroundEngine || signalsSteps && usesPRoot else { return }
+        throw ContainerError(
+            .settingInvalid,
+            "This signal cannot be sent on a node that runs containers with \(usesPRoot ? "PRoot" : "Apptainer").",
+            remedy: "Run `kill` with `godwit job exec`, and name the processes by their IDs."
+        )
+    }
 }
 
 extension ContainerRuntime {
