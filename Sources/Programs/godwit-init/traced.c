@@ -30,11 +30,11 @@ static long tracer_of(const char *process) {
     return 0;
 }
 
+/* Debian 12's headers lack the newer parts of Landlock. */
+enum { TRUNCATE = 1 << 14, TRUNCATE_VERSION = 3, SCOPE_SIGNAL = 2, SCOPE_VERSION = 6 };
+
 /* Landlock keeps the shared image and read-only mounts unchanged, and protects the node's files when PRoot dies and paths are no longer rewritten. */
-static void confine_writes(char **paths, char **end, int confinesSignals) {
-    /* Debian 12's headers lack the newer ones. */
-    enum { TRUNCATE = 1 << 14, TRUNCATE_VERSION = 3, SCOPE_SIGNAL = 2, SCOPE_VERSION = 6 };
-    long version = require(call(landlock_create_ruleset, 0, 0, LANDLOCK_CREATE_RULESET_VERSION), "use ", "Landlock");
+static void confine_writes(long version, char **paths, char **end, int confinesSignals) {
     unsigned long onFiles = LANDLOCK_ACCESS_FS_WRITE_FILE | (version >= TRUNCATE_VERSION ? TRUNCATE : 0);
     /* The bits between these two are the rights to remove, make and move entries. */
     unsigned long onFolders = onFiles | (TRUNCATE - LANDLOCK_ACCESS_FS_REMOVE_DIR);
@@ -79,6 +79,27 @@ static void refuse_newer_calls(void) {
     require(call(seccomp, SECCOMP_SET_MODE_FILTER, 0, &filter), "use ", "seccomp");
 }
 
+#define REFUSED (SECCOMP_RET_ERRNO | EPERM)
+/* The access mode O_ACCMODE opens a file for neither reading nor writing. */
+#define REFUSE_TRUNCATING_OPEN(number, flags) \
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, 7), LOAD(args[flags]), BPF_STMT(BPF_ALU | BPF_AND | BPF_K, O_TRUNC | O_ACCMODE), \
+        RETURN_IF(BPF_JEQ, O_TRUNC | O_RDONLY, REFUSED), RETURN_IF(BPF_JEQ, O_TRUNC | O_ACCMODE, REFUSED), BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
+
+/* Before Linux 6.2, Landlock misses the calls that truncate a file without opening it for writing. seccomp sees no paths, so it refuses them everywhere. */
+static void refuse_unchecked_truncation(void) {
+    struct sock_filter steps[] = {
+        LOAD(nr),
+        RETURN_IF(BPF_JEQ, __NR_truncate, REFUSED),
+        REFUSE_TRUNCATING_OPEN(__NR_openat, 2),
+#ifdef __NR_open
+        REFUSE_TRUNCATING_OPEN(__NR_open, 1),
+#endif
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog filter = {sizeof steps / sizeof *steps, steps};
+    require(call(seccomp, SECCOMP_SET_MODE_FILTER, 0, &filter), "use ", "seccomp");
+}
+
 /* Returns in a child. The parent only waits, since the terminal and the agent signal the whole process group. */
 static void supervise_command(void) {
     block_signals(~0ul);
@@ -101,7 +122,9 @@ char **begin_traced(char **arguments) {
     call(prctl, PR_SET_NO_NEW_PRIVS, 1);
     /* A program of `job exec` runs under a second PRoot, and may signal the job's processes. */
     int isCommand = is("--exec", end[1]);
-    confine_writes(arguments + 1, end, !isCommand);
+    long version = require(call(landlock_create_ruleset, 0, 0, LANDLOCK_CREATE_RULESET_VERSION), "use ", "Landlock");
+    confine_writes(version, arguments + 1, end, !isCommand);
+    if (version < TRUNCATE_VERSION) refuse_unchecked_truncation();
     refuse_newer_calls();
     if (isCommand) supervise_command();
     else call(close, require(call(openat, AT_FDCWD, RUNNING_MARKER, O_WRONLY | O_CREAT, 0600), "create ", RUNNING_MARKER));

@@ -6,7 +6,9 @@ import ResourceSamples
 
 /// A host whose containers get the file systems below their mounts.
 protocol SubmountHost: Sendable {
-    /// Finds them for a new container; nil if the job needs no search.
+    /// Whether containers run under PRoot, which protects only the content of read-only files.
+    var usesPRoot: Bool { get }
+    /// Finds the file systems for a new container; nil if the job needs no search.
     func findSubmounts(of plan: ContainerPlan) async throws -> SubmountSearch.Findings?
     /// Finds what does not work below a new container's recursive mounts; nil if it has none.
     func inspectRecursiveMounts(of plan: ContainerPlan) async throws -> RecursiveMounts?
@@ -20,6 +22,8 @@ struct SubmountHook: JobHook {
     private static let pathLimit = 4
     private static let writableWarning =
         "A file system below a read-only mount is writable on this node. Add a read-only mount for it: "
+    private static let metadataWarning =
+        "This node uses PRoot, so the job can change the mode and times of read-only files, though not their content."
     private static let emptyAutomounterWarning =
         "An automounter's folder may look empty in the job. Mount the entries that the job needs instead of "
     private static let automounterNote =
@@ -49,6 +53,11 @@ struct SubmountHook: JobHook {
             )
             monitor.remember(fault)
             throw fault
+        }
+        let job = plan.specification
+        let hasReadOnlyMounts = job.mounts.contains(where: \.isReadOnly) || job.volumes.contains(where: \.isReadOnly)
+        if host?.usesPRoot == true, hasReadOnlyMounts || job.usesDatasets {
+            await context.warnAboutFiles(Self.metadataWarning)
         }
         if let recursive = try await host?.inspectRecursiveMounts(of: plan) {
             await warn(Self.writableWarning, recursive.writable, in: context)

@@ -17,7 +17,7 @@ package struct PRoot: ForegroundEngine {
             "namespaces",
             reason,
             cost: "PRoot is no security boundary: a job can act as the agent's user, read other jobs' files, "
-                + "and call chmod, or before Linux 6.2 truncate, on read-only files. "
+                + "and change the mode and times of read-only files. "
                 + "System calls are much slower, and there are no checkpoints, `ulimits` or 32-bit programs.",
             remedy: "Run only jobs that you trust here, or ask for user namespaces or Apptainer."
         )

@@ -4,6 +4,8 @@ import JobModel
 import LinuxSystem
 
 extension SystemContainerHost: SubmountHost {
+    var usesPRoot: Bool { if case .proot = runtime.configuration.engine { true } else { false } }
+
     func findSubmounts(of plan: ContainerPlan) async throws -> SubmountSearch.Findings? {
         try await withSubmountSearch(for: plan) { try await $0.run() }
     }
