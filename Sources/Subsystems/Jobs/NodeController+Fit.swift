@@ -15,7 +15,8 @@ extension NodeController {
             "\(job.name) is frozen whenever its memory limit grows, which can shorten a read from a device or pipe, "
                 + "so give `dd` the option `iflag=fullblock`"
         }
-        let warnings = [cpuWarning(job, state), network, gpus, job.needsHostAccess ? checkpoints : nil, freezes]
+        let shortReads = freezes ?? ShortReads.warning(for: job)
+        let warnings = [cpuWarning(job, state), network, gpus, job.needsHostAccess ? checkpoints : nil, shortReads]
             .compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
     }
