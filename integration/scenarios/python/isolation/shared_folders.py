@@ -194,10 +194,10 @@ def hung_search_path(cluster: Cluster) -> None:
     hung = export(cluster, "tools/hung")
     keys = {"mounts": mounts(hung.parent), "constraints": THERE}
     with silent(hung):
-        waiting = Job(cluster, "searching", "true", environment={"PATH": "/data/hung/bin:/bin"}, **keys)
+        waiting = Job(cluster, "searching", "true", env={"PATH": "/data/hung/bin:/bin"}, **keys)
         await_problem(cluster, f"{hung} is not mounted or does not answer")
         waiting.await_state("queued", saying="mentions")
-        Job(cluster, "sibling", "true", environment={"OLDPWD": "/data/hung"}, **keys).await_state("completed")
+        Job(cluster, "sibling", "true", env={"OLDPWD": "/data/hung"}, **keys).await_state("completed")
         failed = Job(cluster, "unmentioned", "cd /data; ls hung", **keys).await_state("failed")
         expect("/data/hung" in " ".join(failed.get("warnings", [])), f"no warning names the folder: {failed}")
     waiting.await_state("completed")
