@@ -7,15 +7,15 @@ private func mapping(_ pairs: [(String, DocumentNode)]) -> DocumentNode {
     DocumentNode(
         content: .mapping(
             pairs.enumerated().map {
-                (key: DocumentKey(text: $1.0, place: SourcePosition(line: $0 + 1, column: 1)), value: $1.1)
+                (key: DocumentKey(text: $1.0, position: SourcePosition(line: $0 + 1, column: 1)), value: $1.1)
             }
         ),
-        place: SourcePosition(line: 1, column: 1)
+        position: SourcePosition(line: 1, column: 1)
     )
 }
 
 private func scalar(_ text: String, line: Int = 7, isQuoted: Bool = false) -> DocumentNode {
-    DocumentNode(content: .scalar(text: text, isQuoted: isQuoted), place: SourcePosition(line: line, column: 9))
+    DocumentNode(content: .scalar(text: text, isQuoted: isQuoted), position: SourcePosition(line: line, column: 9))
 }
 
 private func problems(
@@ -59,15 +59,15 @@ struct AgentConfigurationTests {
     @Test func theNetworkOfContainersIsOfferedWhenItsKeysAgree() throws {
         let flags = ["network.bridge=br0", "network.subnet=10.42.0.0/16"]
         let whole = try AgentConfiguration.read(nil, role: .worker, flags: flags).network
-        #expect(whole.offered?.range.description == "10.42.0.1-10.42.255.254")
+        #expect(whole.nodeNetwork?.range.description == "10.42.0.1-10.42.255.254")
         let part = try AgentConfiguration.read(
             nil,
             role: .worker,
             flags: flags + ["network.range=10.42.1.0-10.42.1.9", "network.gateway=10.42.0.1"]
         ).network
-        #expect(part.offered?.range.count == 10)
-        #expect(part.offered?.gateway == IPv4Address("10.42.0.1"))
-        #expect(AgentConfiguration(role: .worker).network.offered == nil)
+        #expect(part.nodeNetwork?.range.count == 10)
+        #expect(part.nodeNetwork?.gateway == IPv4Address("10.42.0.1"))
+        #expect(AgentConfiguration(role: .worker).network.nodeNetwork == nil)
     }
 
     @Test(arguments: [
@@ -106,7 +106,7 @@ struct AgentConfigurationTests {
     @Test func keysAndVariablesAreUniqueAndDescribed() {
         let fields = ConfigurationField.all
         #expect(Set(fields.map(\.path)).count == fields.count)
-        #expect(Set(fields.map(\.variable)).count == fields.count)
+        #expect(Set(fields.map(\.environmentVariable)).count == fields.count)
         for field in fields {
             #expect(!field.helpText.isEmpty && !field.unit.isEmpty, "\(field.path)")
         }
@@ -134,7 +134,7 @@ struct AgentConfigurationTests {
         #expect(found[0].message.contains("did you mean 'listen'?"))
         #expect(found[1].message.contains("did you mean 'port'?"))
         #expect(found[2].message == "70000 is not between 0 and 65535")
-        #expect(found[2].place.line == 3)
+        #expect(found[2].position.line == 3)
         #expect(found[3].message.contains("write /var/lib"))
         #expect(found[6].message.contains("'parsecs' is not a unit of time"))
         #expect(found[7].message.contains("did you mean 'warning'?"))
@@ -160,7 +160,7 @@ struct AgentConfigurationTests {
 
     @Test func agentsToJoinAreAListOrATextWithCommas() throws {
         let nodes = [scalar("10.0.0.1"), scalar("knot.coast:7500"), scalar("[fe80::1]:7420"), scalar("fe80::2")]
-        let list = DocumentNode(content: .sequence(nodes), place: SourcePosition(line: 3, column: 3))
+        let list = DocumentNode(content: .sequence(nodes), position: SourcePosition(line: 3, column: 3))
         let file = mapping([("cluster", mapping([("join", list)]))])
         let fromFile = try AgentConfiguration.read(file, role: .worker).cluster.join
         #expect(
@@ -178,15 +178,15 @@ struct AgentConfigurationTests {
             scalar("0.0.0.0:7420", line: 5), scalar("[10.0.0.1]:1", line: 6), scalar("knot:99999", line: 7),
             scalar("spiffe://x", line: 8), scalar("", line: 9), scalar("good", line: 10),
         ]
-        let list = DocumentNode(content: .sequence(nodes), place: SourcePosition(line: 3, column: 3))
+        let list = DocumentNode(content: .sequence(nodes), position: SourcePosition(line: 3, column: 3))
         let found = problems(
             mapping([("cluster", mapping([("join", list), ("advertise", scalar("0.0.0.0", line: 11))]))])
         )
-        #expect(found.map(\.place.line) == [1, 2, 3, 4, 5, 6, 7, 8, 9, 11])
+        #expect(found.map(\.position.line) == [1, 2, 3, 4, 5, 6, 7, 8, 9, 11])
         #expect(found.prefix(9).allSatisfy { $0.path == "cluster.join" } && found.last?.path == "cluster.advertise")
         #expect(found.allSatisfy { $0.message.contains("write ") })
         let many = Array(repeating: scalar("10.0.0.1"), count: 65)
-        let long = DocumentNode(content: .sequence(many), place: SourcePosition(line: 3, column: 3))
+        let long = DocumentNode(content: .sequence(many), position: SourcePosition(line: 3, column: 3))
         #expect(problems(mapping([("cluster", mapping([("join", long)]))])).map(\.path) == ["cluster.join"])
     }
 

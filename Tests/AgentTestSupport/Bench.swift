@@ -91,7 +91,7 @@ final class Bench: Sendable {
     /// controller runs, `link` brings what the sources of moves have.
     func start(
         meanwhile: [Command] = [],
-        link: any MigrationLink = NoMigrations(),
+        link: any MigrationLink = NoMigrationLink(),
         host otherHost: (any ContainerHost)? = nil,
         hooks: [any JobHook]? = nil,
         replicaClock: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
@@ -102,23 +102,23 @@ final class Bench: Sendable {
         raft.persistTimeout = .seconds(3600)
         let replica = try await Replica(store: disk, raft: raft, metrics: metrics, logger: logger, clock: replicaClock)
         let hub = ChangeHub()
-        await replica.listen { jobs in hub.publish(jobs) }
+        await replica.setChangeListener { jobs in hub.publish(jobs) }
         let time = time
         let controller = NodeController(
             node: Self.node,
             replica: replica,
             host: otherHost ?? host,
-            images: images,
+            checkpointStore: images,
             qos: QoSConfiguration(),
             hub: hub,
             metrics: metrics,
             settings: settings,
-            unsealed: unsealed,
+            decryptedSpecification: unsealed,
             link: link,
             hooks: hooks,
             logger: logger,
             now: { time.now },
-            steady: { time.steady }
+            monotonicNow: { time.steady }
         )
         if await replica.state.node(Self.node) == nil { try await register(with: replica) }
         let leader = LeaderLoop(
@@ -134,7 +134,7 @@ final class Bench: Sendable {
             hub: hub,
             logger: logger
         )
-        try await controller.open()
+        try await controller.adoptContainers()
         if !meanwhile.isEmpty { try await replica.propose(meanwhile) }
         let run = Task(name: "bench.run") {
             async let leading: Void? = try? leader.run()
@@ -305,7 +305,7 @@ final class Bench: Sendable {
     func advance(_ seconds: Int) async {
         for _ in 0..<seconds {
             time.advance(.seconds(1))
-            await current.leader.pass()
+            await current.leader.runAllControllers()
             await controller.tick()
             await controller.writer.drain()
         }

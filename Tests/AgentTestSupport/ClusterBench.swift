@@ -128,8 +128,8 @@ final class ClusterBench: Sendable {
                 if status.membership.isVoter(agent.replica.member) { return true }
                 // The plan would wait a minute before it gives it a vote.
                 let (state, member) = (await leader.replica.state, agent.replica.member.rawValue)
-                guard state.sealingKey(of: member) != nil else { return false }
-                try await leader.replica.propose(leader.base.keys.commands(beforeVoteOf: [member], in: state))
+                guard state.publicEncryptionKey(of: member) != nil else { return false }
+                try await leader.replica.propose(leader.base.keys.commands(beforePromoting: [member], in: state))
                 _ = try? await leader.replica.changeMembership(MembershipChange([.voter(agent.replica.member)]))
                 return false
             }
@@ -193,7 +193,7 @@ final class ClusterAgent: Sendable {
     var replica: Replica { base.replica }
     var store: any StateStoring { base.store }
     var directory: PeerDirectory { base.directory }
-    var copies: CopyKeeper { assembly.keeper }
+    var copies: CheckpointReplicator { assembly.replicator }
     var leader: LeaderLoop { assembly.leader }
     var fence: LeaderFence { assembly.fence }
     var controller: NodeController { assembly.controller }
@@ -221,7 +221,7 @@ final class ClusterAgent: Sendable {
         base = try await AgentBase(
             Self.settings(node, bench, seeds, disk),
             store: store,
-            keys: try OwnKeys(folder: FileSystem.parent(of: leaseFile)),
+            keys: try NodeKeyring(folder: FileSystem.parent(of: leaseFile)),
             registry: MetricsRegistry(),
             logger: Logger(label: node.rawValue) { [log] _ in log },
             recentLines: RecentLines(),
@@ -245,7 +245,7 @@ final class ClusterAgent: Sendable {
             host: host,
             output: output,
             fileServices: fileServices,
-            images: images,
+            checkpointStore: images,
             link: link,
             address: try PeerAddress("\(node):7420"),
             signer: PlainSigner(identity: PeersInMemoryNetwork.identity(node)),
@@ -265,7 +265,7 @@ final class ClusterAgent: Sendable {
         _ seeds: [PeerAddress],
         _ disk: DiskTrouble
     ) -> AssemblySettings {
-        var facts = OwnNode(
+        var facts = LocalNodeInfo(
             cluster: ClusterID(rawValue: "flock"),
             site: PeersInMemoryNetwork.site(of: node),
             node: node,
@@ -276,7 +276,7 @@ final class ClusterAgent: Sendable {
         )
         facts.owner = node.owner
         var settings = AssemblySettings(
-            facts: facts,
+            nodeInfo: facts,
             seeds: seeds,
             controller: .init(capacity: 2, memory: .gibibytes(4))
         )
@@ -287,11 +287,11 @@ final class ClusterAgent: Sendable {
         settings.controller.writeRetry = Backoff(first: .milliseconds(10), maximum: .milliseconds(100))
         settings.controller.diskProblem = { disk.problem }
         settings.copies.sweepPeriod = .seconds(1)
-        settings.copies.retry = .milliseconds(100)
+        settings.copies.retryDelay = .milliseconds(100)
         settings.copies.retryTimeout = .milliseconds(500)
         settings.copies.earlyTimeout = ClusterBench.earlyTimeout
         settings.copies.requireSpace = ClusterBench.requireSpace
-        settings.copies.limits.pause = .milliseconds(20)
+        settings.copies.limits.retryDelay = .milliseconds(20)
         settings.copies.scrubPeriod = .milliseconds(500)
         return settings
     }
@@ -301,12 +301,12 @@ final class ClusterAgent: Sendable {
         network.attach(handler, as: node, member: replica.member)
         assembly.cluster.registrar.setAdvertisedAddress(try PeerAddress("\(node):7420"))
         run("intake") { [assembly] in await assembly.cluster.receiveMessages() }
-        if !base.isAlone { try await assembly.cluster.enter(within: .seconds(1)) }
-        assembly.gate.open()
+        if !base.isSingleNode { try await assembly.cluster.joinAndCatchUp(within: .seconds(1)) }
+        assembly.readiness.markReady()
         // Gossip needs sockets, and an agent that is killed writes no last snapshot.
         for service in assembly.services where !(service is GossipService || service is MaintenanceService) {
             run("\(type(of: service))") { [base, controller] in
-                if service is ControllerService, !base.isAlone { try? await controller.open() }
+                if service is ControllerService, !base.isSingleNode { try? await controller.adoptContainers() }
                 try? await service.run()
             }
         }
@@ -356,7 +356,7 @@ final class ClusterAgent: Sendable {
     ) async throws -> [Reply] {
         let answers = Answers()
         let payload = try method.payload(request, signedBy: PlainSigner(identity: peer))
-        let request = RPCRequest(method: method.facts.number, payload: payload, peer: peer, address: "192.0.2.7")
+        let request = RPCRequest(method: method.descriptor.number, payload: payload, peer: peer, address: "192.0.2.7")
         try await handler.handle(RPCCall(request: request, deadline: nil, sink: answers))
         return try answers.all.map(method.reply)
     }

@@ -31,7 +31,7 @@ final class ControlBench: Sendable {
         self.bench = bench
         let cluster = ClusterID(rawValue: "flock")
         authority = try CertificateAuthority.create(cluster: cluster, now: Self.wallClock)
-        let facts = OwnNode(
+        let facts = LocalNodeInfo(
             cluster: cluster,
             site: SiteID(rawValue: "coast"),
             node: Bench.node,
@@ -43,7 +43,7 @@ final class ControlBench: Sendable {
         let (replica, controller, time) = (bench.replica, bench.controller, bench.time)
         let now: @Sendable () -> Timestamp = { time.now }
         let lookup = JobLookup(replica: replica, hub: bench.hub)
-        let secrets = JobSecrets(replica: replica, keeper: nil)
+        let secrets = JobSecrets(replica: replica, secretManager: nil)
         checks = AdmissionChain(
             replica: replica,
             secrets: secrets,
@@ -64,7 +64,7 @@ final class ControlBench: Sendable {
             replica: replica,
             controller: controller,
             liveness: liveness,
-            others: nil,
+            otherNodes: nil,
             now: now
         )
         let resources = await ResourceMonitor(inventory: GPUInventory())
@@ -133,7 +133,7 @@ final class ControlBench: Sendable {
     /// Calls as a user; the connection is closed afterwards.
     func ask<Value: Sendable>(
         _ user: String = "ada",
-        _ right: UserRight = .admin,
+        _ right: AccessRole = .admin,
         _ body: (ControlClient) async throws -> Value
     ) async throws -> Value {
         let identity = try authority.issueUser(UserID(rawValue: user), right: right, now: Self.wallClock)
@@ -155,7 +155,7 @@ final class ControlBench: Sendable {
     /// The failure of a call that must fail.
     func failure(
         _ user: String = "ada",
-        _ right: UserRight = .admin,
+        _ right: AccessRole = .admin,
         _ body: (ControlClient) async throws -> Void
     ) async -> RPCFailure? {
         do {

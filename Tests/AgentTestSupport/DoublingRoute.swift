@@ -12,16 +12,16 @@ extension Method<WireEchoRequest, WireEchoReply> {
     /// Under a number that the benches have no other route for.
     static let doubling = Self(
         .checkpointImport,
-        place: .jobsNode(elseHere: false),
-        right: .user(.submit),
-        flow: .bothWays,
+        routing: .jobsNode(elseHere: false),
+        permission: .user(.submit),
+        streaming: .bidirectional,
         subject: { MethodSubject(String(decoding: $0.payload, as: UTF8.self)) }
     )
 }
 
 extension Route {
     /// Gives each further request back twice, and at the end says who asked.
-    static let doubling = Route(exchanging: .doubling) { _, requests, replies in
+    static let doubling = Route(bidirectional: .doubling) { _, requests, replies in
         for try await request in requests {
             try await replies.send(.with { $0.payload = request.payload + request.payload })
         }

@@ -45,8 +45,8 @@ final class InMemoryCheckpointStore: CheckpointStore {
 
     init(newestKey: @escaping @Sendable () async -> UInt64? = { nil }) { self.newestKey = newestKey }
 
-    private func seal(_ job: JobID, _ generation: CheckpointGeneration) async -> ImageSeal? {
-        await newestKey().map { ImageSeal(key: $0, digest: Self.digest(job, generation)) }
+    private func seal(_ job: JobID, _ generation: CheckpointGeneration) async -> ImageEncryptionInfo? {
+        await newestKey().map { ImageEncryptionInfo(key: $0, digest: Self.digest(job, generation)) }
     }
 
     // MARK: What a test plants and reads
@@ -136,7 +136,7 @@ final class InMemoryCheckpointStore: CheckpointStore {
         _ request: CheckpointRequest,
         folders: CheckpointFolders,
         hasLayer: Bool,
-        moment: CheckpointMoment,
+        moment: CheckpointTimes,
         onGrowing: @escaping @Sendable () -> Void
     ) async throws -> CheckpointRecord {
         let key = Key(job: request.job, generation: request.generation)
@@ -155,12 +155,12 @@ final class InMemoryCheckpointStore: CheckpointStore {
             job: request.job,
             incarnation: request.incarnation,
             generation: request.generation,
-            taken: moment.taken,
-            frozen: moment.frozen,
+            taken: moment.takenAt,
+            frozen: moment.freezeDuration,
             total: moment.elapsed,
             rawBytes: .mebibytes(64),
             storedBytes: .mebibytes(20),
-            ledger: moment.ledger,
+            ledger: moment.cpuTime,
             seal: seal
         )
         put(record, hasLayer: hasLayer)
@@ -237,20 +237,20 @@ final class InMemoryCheckpointStore: CheckpointStore {
         if record == nil { throw CopyProblem.notFound(reason: "its files are gone") }
     }
 
-    func examine(
+    func findDamage(
         job: JobID,
         generation: CheckpointGeneration,
         bytesPerSecond: Int64,
         progress: @escaping @Sendable (VerificationProgress) -> Void
     ) async throws -> ImageVerification {
-        progress(VerificationProgress(checked: 600_000, total: 600_000))
+        progress(VerificationProgress(checkedBytes: 600_000, totalBytes: 600_000))
         do {
             try await verify(job: job, generation: generation, bytesPerSecond: bytesPerSecond)
         } catch CopyProblem
             .damaged(let reason)
         {
             let region = DamagedRegion(file: "pages-1.img", region: 3, offset: 786_432, length: 262_144)
-            return ImageVerification(damaged: [region], damagedCount: 1, problem: reason)
+            return ImageVerification(damagedRegions: [region], damagedCount: 1, problem: reason)
         }
         return ImageVerification()
     }
@@ -326,7 +326,7 @@ final class InMemoryCheckpointStore: CheckpointStore {
     func isNearlyFull() async -> Bool { state.withLock { $0.isFull } }
 
     private struct Outgoing: OutgoingCopy {
-        let seal: ImageSeal
+        let seal: ImageEncryptionInfo
         let index: [UInt8]
         let dataLength: UInt64 = 600_000
         let store: InMemoryCheckpointStore
@@ -360,11 +360,11 @@ final class InMemoryCheckpointStore: CheckpointStore {
         }
     }
 
-    func growing(job: JobID, generation: CheckpointGeneration) -> (any CopyData)? {
+    func openGrowing(job: JobID, generation: CheckpointGeneration) -> (any CopyData)? {
         state.withLock { $0.growing[Key(job: job, generation: generation)] }
     }
 
-    func outgoing(
+    func openOutgoing(
         job: JobID,
         generation: CheckpointGeneration,
         held: [CheckpointGeneration]
@@ -373,7 +373,7 @@ final class InMemoryCheckpointStore: CheckpointStore {
         let (record, isForeign) = state.withLock { ($0.records[key], $0.foreign.contains(key)) }
         guard let seal = record?.seal else { throw CopyProblem.notFound(reason: "it is not here") }
         return Outgoing(
-            seal: isForeign ? ImageSeal(key: 1, digest: String(repeating: "f", count: 64)) : seal,
+            seal: isForeign ? ImageEncryptionInfo(key: 1, digest: String(repeating: "f", count: 64)) : seal,
             index: state.withLock { $0.indexLength }.map { Array(repeating: 0, count: $0) } ?? Array(seal.digest.utf8),
             store: self,
             key: key
@@ -386,7 +386,7 @@ final class InMemoryCheckpointStore: CheckpointStore {
         let localGenerations: [CheckpointGeneration] = []
         let reusedBytes: UInt64 = 0
         private let count = Mutex(UInt64(0))
-        private let begun = Mutex<(seal: ImageSeal?, kept: UInt64)>((nil, 0))
+        private let begun = Mutex<(seal: ImageEncryptionInfo?, kept: UInt64)>((nil, 0))
         var retainedBytes: UInt64 { begun.withLock(\.kept) }
 
         init(_ store: InMemoryCheckpointStore, _ key: Key) {
@@ -396,7 +396,7 @@ final class InMemoryCheckpointStore: CheckpointStore {
 
         deinit { store.state.withLock { _ = $0.coming.removeValue(forKey: key) } }
 
-        func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64 {
+        func begin(index: [UInt8], seal: ImageEncryptionInfo) async throws -> UInt64 {
             guard index == Array(seal.digest.utf8) else { throw CopyProblem.damaged(reason: "another index") }
             let early = count.withLock { $0 }
             begun.withLock { $0 = (seal, early) }
@@ -435,7 +435,7 @@ final class InMemoryCheckpointStore: CheckpointStore {
         }
     }
 
-    func incoming(
+    func openIncoming(
         job: JobID,
         generation: CheckpointGeneration,
         sharing: Bool

@@ -59,12 +59,12 @@ final class MembershipNetwork: GossipStreams {
     }
 
     @concurrent func probe(node: NodeID, endpoint: MemberEndpoint) async throws {
-        guard await (try shell(at: endpoint)).own.node == node else { throw Unreachable() }
+        guard await (try shell(at: endpoint)).localMember.node == node else { throw Unreachable() }
     }
 
     @concurrent func exchange(request: [UInt8], node: NodeID?, endpoint: MemberEndpoint) async throws -> [UInt8] {
         let shell = try shell(at: endpoint)
-        if let node, await shell.own.node != node { throw Unreachable() }
+        if let node, await shell.localMember.node != node { throw Unreachable() }
         return try await shell.answerExchange(request)
     }
 }

@@ -82,7 +82,7 @@ final class PeersBench: Sendable {
     }
 
     /// Connects as a user.
-    func user(_ name: String = "ada", _ right: UserRight = .submit, at agent: PeersAgent) async throws -> RPCClient {
+    func user(_ name: String = "ada", _ right: AccessRole = .submit, at agent: PeersAgent) async throws -> RPCClient {
         try await client(authority.issueUser(UserID(rawValue: name), right: right, now: Self.now), at: agent)
     }
 
@@ -273,14 +273,14 @@ final class RecordingDelegate: PeerDelegate {
         node.rawValue == "a" ? 42 + LogIndex(pause.components.seconds) : nil
     }
 
-    func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async -> ProposeAnswer {
+    func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async -> ProposeReply {
         if commands == [[0]] {
             return .notLeader(leader: NodeID(rawValue: "elsewhere"), address: try? PeerAddress("10.0.0.9:7420"))
         }
         return .appended(term: 0x0102_0304, index: UInt64(commands.joined().reduce(0, +)))
     }
 
-    func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer {
+    func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinReply {
         joined.withLock { $0.append((request, identity)) }
         let member = PeerMember(
             node: NodeID(rawValue: identity.commonName),
@@ -288,16 +288,16 @@ final class RecordingDelegate: PeerDelegate {
             address: request.address,
             isVoter: false
         )
-        return JoinAnswer(members: [member], leader: NodeID(rawValue: "a"), keyring: [1, 2, 3], index: 7)
+        return JoinReply(members: [member], leader: NodeID(rawValue: "a"), keyring: [1, 2, 3], index: 7)
     }
 
     func runtimeStatus() -> PeerRuntimeStatus {
         PeerRuntimeStatus(
             member: member,
             term: 3,
-            leads: true,
+            isLeader: true,
             leader: nil,
-            applied: 9,
+            appliedIndex: 9,
             version: "1.0.0",
             time: Timestamp(seconds: 1)
         )
@@ -308,7 +308,11 @@ final class RecordingDelegate: PeerDelegate {
             guard let issuer = issuer.withLock({ $0 }) else {
                 throw RPCFailure(.unavailable, "no issuer at the moment")
             }
-            let chain = try await issuer.answer([UInt8](request.request), from: call.peer, call.request.certificate)
+            let chain = try await issuer.signRenewal(
+                [UInt8](request.request),
+                from: call.peer,
+                call.request.certificate
+            )
             return .with { $0.certificates = Data(chain) }
         }
     }
@@ -326,15 +330,17 @@ final class RecordingService: Sendable {
 
     var routes: [Route] {
         let methods = [
-            Method.echo.facts, Method.status.facts, Method.nodeShow.facts, Method.jobSubmit.facts, Method.jobList.facts,
-            Method.jobShow.facts, Method.jobWatch.facts, Method.jobLogs.facts, Method.jobResize.facts,
-            Method.jobCancel.facts, Method.jobCheckpoint.facts,
+            Method.echo.descriptor, Method.status.descriptor, Method.nodeShow.descriptor, Method.jobSubmit.descriptor,
+            Method.jobList.descriptor,
+            Method.jobShow.descriptor, Method.jobWatch.descriptor, Method.jobLogs.descriptor,
+            Method.jobResize.descriptor,
+            Method.jobCancel.descriptor, Method.jobCheckpoint.descriptor,
         ]
         return methods.map { method in
             Route(
                 method: method,
-                answer: { call, _ in try await self.handle(call) },
-                atOnce: { _, _ in ByteBuffer(string: "at once") }
+                handler: { call, _ in try await self.handle(call) },
+                inlineHandler: { _, _ in ByteBuffer(string: "at once") }
             )
         }
     }
@@ -369,7 +375,7 @@ extension RouteTable {
 final class FixedRouting: CallRouting {
     private struct State {
         var leader = KnownLeader.unknown(votersAnswering: 1, voterCount: 3)
-        var holders: [String: JobHolder] = [:]
+        var holders: [String: JobLocation] = [:]
         var questionCount = 0
         var isDeposed = false
     }
@@ -378,7 +384,7 @@ final class FixedRouting: CallRouting {
     /// How often it was asked who leads.
     var questionCount: Int { state.withLock { $0.questionCount } }
     func lead(_ leader: KnownLeader) { state.withLock { $0.leader = leader } }
-    func hold(_ job: String, _ holder: JobHolder) { state.withLock { $0.holders[job] = holder } }
+    func hold(_ job: String, _ holder: JobLocation) { state.withLock { $0.holders[job] = holder } }
 
     func isUpToDate() async -> Bool { state.withLock { $0.leader == .here && !$0.isDeposed } }
     func require(version: Int) async throws {}
@@ -392,10 +398,10 @@ final class FixedRouting: CallRouting {
             return state.leader
         }
     }
-    func isCutOff(_ node: NodeID) -> Bool { false }
+    func isPartitioned(_ node: NodeID) -> Bool { false }
     func leaderlessTime() -> Duration? { nil }
     func requestRate() -> Int? { nil }
-    func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {
+    func holder(ofJob reference: String, for viewer: Viewer) async -> JobLocation {
         state.withLock { $0.holders[reference] ?? .unknown }
     }
 }

@@ -126,7 +126,7 @@ final class PeersInMemoryNetwork: Sendable {
             _ further: RPCIncoming = RPCIncoming()
         ) async throws {
             guard let handler = network.handler(of: node, for: self.node) else {
-                throw RPCFailure(.unavailable, "node \(node) cannot be reached: the way is cut", wasNotBegun: true)
+                throw RPCFailure(.unavailable, "node \(node) cannot be reached: the way is cut", isSafeToRetry: true)
             }
             if let answer = handler.answerInline(request) { return sink.reply(answer) }
             let reader = Reader(sink)
@@ -159,7 +159,7 @@ final class PeersInMemoryNetwork: Sendable {
         }
 
         func call(
-            _ method: MethodFacts,
+            _ method: MethodDescriptor,
             payload: ByteBuffer,
             on node: NodeID,
             until deadline: ContinuousClock.Instant?
@@ -174,7 +174,7 @@ final class PeersInMemoryNetwork: Sendable {
 
         /// The host of the address is the node's name.
         func call(
-            _ method: MethodFacts,
+            _ method: MethodDescriptor,
             payload: ByteBuffer,
             at address: PeerAddress,
             until deadline: ContinuousClock.Instant
@@ -185,7 +185,7 @@ final class PeersInMemoryNetwork: Sendable {
         }
 
         func exchange(
-            _ method: MethodFacts,
+            _ method: MethodDescriptor,
             payload: ByteBuffer,
             then further: RPCIncoming,
             with node: NodeID,
@@ -196,7 +196,7 @@ final class PeersInMemoryNetwork: Sendable {
         }
 
         func stream(
-            _ method: MethodFacts,
+            _ method: MethodDescriptor,
             payload: ByteBuffer,
             from node: NodeID,
             connectingWithin connectTimeout: Duration?,

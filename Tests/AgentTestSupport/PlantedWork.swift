@@ -28,7 +28,7 @@ struct PlantedWork {
         ]
     }
 
-    static func user(_ name: String, _ right: UserRight = .submit) -> PeerIdentity {
+    static func user(_ name: String, _ right: AccessRole = .submit) -> PeerIdentity {
         .user(cluster: ClusterID(rawValue: "flock"), user: UserID(rawValue: name), right: right)
     }
 

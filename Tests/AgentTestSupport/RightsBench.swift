@@ -55,14 +55,14 @@ struct RightsBench {
 
     /// Has the worker pass a request on in somebody's name; gives the refusal.
     func pass(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         _ payload: ByteBuffer,
         as peer: PeerIdentity = ClusterAgent.user,
         to agent: ClusterAgent? = nil,
         _ target: ForwardedCall.Target = .leader
     ) async -> RPCFailure? {
         let request = RPCRequest(method: method.number, payload: payload, peer: peer)
-        let call = ForwardedCall(request: request, flow: method.flow, target: target, deadline: nil)
+        let call = ForwardedCall(request: request, streaming: method.streaming, target: target, deadline: nil)
         return await failure { try await workersLink.forward(call, to: (agent ?? leader).node, answering: OneAnswer()) }
     }
 

@@ -29,21 +29,21 @@ struct OpenDoor: Authenticating {
 
     let auditsOnLeader = false
 
-    func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) -> RPCRequest { request }
+    func forwardable(_ request: RPCRequest, _ method: MethodDescriptor, to node: NodeID) -> RPCRequest { request }
 
     func caller(
         of request: RPCRequest,
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         from sender: PeerIdentity,
         isForHolder: Bool
-    ) -> (PeerIdentity, CallEvidence) {
+    ) -> (PeerIdentity, CallAuthentication) {
         (request.peer, .assertion(of: NodeID(rawValue: sender.commonName)))
     }
 
-    func record(
+    func runAudited(
         _ request: RPCRequest,
-        _ method: MethodFacts,
-        _ evidence: CallEvidence,
+        _ method: MethodDescriptor,
+        _ evidence: CallAuthentication,
         _ body: @Sendable () async throws -> Void
     ) async throws {
         try await body()

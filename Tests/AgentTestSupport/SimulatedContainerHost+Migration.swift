@@ -2,7 +2,7 @@ import Checkpointing
 import JobModel
 import ClusterState
 import struct Containers.ContainerAlarm
-import struct Containers.HeldFrames
+import struct Containers.BufferedFrames
 import struct Containers.PreparedImage
 import ImageStore
 import LinuxSystem
@@ -15,13 +15,13 @@ import Synchronization
 // Simulated containers have no network, and no memory that could follow them.
 extension SimulatedContainerHost {
     func image(for plan: ContainerPlan) async throws -> PreparedImage? { nil }
-    func supplies(for plan: ContainerPlan) async throws -> JobSupplies { ([], plan.specification.environment) }
+    func fetchInputs(for plan: ContainerPlan) async throws -> ContainerInputs { ([], plan.specification.environment) }
 
-    func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames { HeldFrames() }
+    func handOverNetwork(_ key: ContainerKey) async throws -> BufferedFrames { BufferedFrames() }
     func lockNetwork(_ key: ContainerKey) async throws {}
     func containerAddresses() async throws -> Set<IPv4Address> { [] }
-    func cutNetwork(_ key: ContainerKey) async throws {}
-    func inject(_ held: HeldFrames, into key: ContainerKey) async throws {}
+    func dropOutgoingFrames(_ key: ContainerKey) async throws {}
+    func inject(_ held: BufferedFrames, into key: ContainerKey) async throws {}
     func announce(_ key: ContainerKey) async throws {}
     func unlockNetwork(_ key: ContainerKey) async throws {}
 
@@ -43,7 +43,7 @@ extension SimulatedContainerHost {
         into folders: CheckpointFolders,
         specification: JobSpecification,
         whenReady: @escaping DumpPause
-    ) async throws -> any HeldMemory {
+    ) async throws -> any FrozenPageSource {
         throw RestoreProblem.unavailable(reason: postCopyBlocker ?? "it dumps all memory")
     }
 
@@ -51,10 +51,10 @@ extension SimulatedContainerHost {
     func lacksMemory(_ folders: CheckpointFolders) -> Bool { false }
 
     /// Containers in memory have no agent that comes after.
-    func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws {}
+    func markRetained(_ folders: CheckpointFolders, migration: UInt64) throws {}
 
     // They have no files.
-    func heldDumpsWithLocks() -> [ContainerKey] { [] }
+    func retainedDumpsWithLocks() -> [ContainerKey] { [] }
     func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool] { [:] }
     func holdsLocks(_ key: ContainerKey) -> Bool { false }
     func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool { false }

@@ -2,7 +2,7 @@ import Checkpointing
 import JobModel
 import ClusterState
 import struct Containers.ContainerAlarm
-import struct Containers.HeldFrames
+import struct Containers.BufferedFrames
 import struct Containers.PreparedImage
 import ImageStore
 import LinuxSystem
@@ -97,7 +97,7 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
     /// Makes a path one that the node does not have.
     func take(_ path: String) { state.withLock { _ = $0.absent.insert(path) } }
 
-    func missing(of paths: [String]) async -> String? {
+    func firstMissingPath(of paths: [String]) async -> String? {
         state.withLock { state in paths.first { state.absent.contains($0) } }
     }
 
@@ -302,7 +302,7 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
         }
     }
 
-    func forget(_ job: JobID) async throws {
+    func deleteJobData(_ job: JobID) async throws {
         try await perform(.forget)
         state.withLock { state in
             state.forgotten.append(job)
@@ -426,7 +426,7 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
         state.withLock { state in state.held = state.held.filter { $0.value.root != folders.root } }
     }
 
-    func heldFolders(_ key: ContainerKey) -> CheckpointFolders? { state.withLock { $0.held[key] } }
+    func retainedFolders(_ key: ContainerKey) -> CheckpointFolders? { state.withLock { $0.held[key] } }
 
     /// Leaves the dump of a move there, as an agent that was killed.
     func leaveHeld(_ key: ContainerKey) {

@@ -86,7 +86,7 @@ struct ArchiveTests {
         for (limit, days, kept) in [(2, 0, 2), (1, 0, 1), (1, 8, 0)] {
             service.archivedJobs = limit
             time.advance(.seconds(days * 86400))
-            await service.pass()
+            await service.runPass()
             #expect(try await bench.host.archivedJobs() == jobs.suffix(kept))
             #expect(try await bench.decisions(of: jobs[1]).isEmpty == (kept == 0))
         }

@@ -25,9 +25,9 @@ struct BackupTests {
     private static let value = "hunter2-of-the-coast"
 
     private static func backup(asking agent: ClusterAgent) async throws -> WireClusterBackup {
-        let secret = try SecureRandom.bytes(SealingKey.byteCount)
+        let secret = try SecureRandom.bytes(EncryptionKeyPair.byteCount)
         let request = try WireClusterBackupRequest.with {
-            $0.publicKey = Data(try SealingKey(secret: secret).publicKey)
+            $0.publicKey = Data(try EncryptionKeyPair(secret: secret).publicKey)
             $0.withRecords = true
         }
         let replies = try await ClusterBench.oncePossible { try await agent.listen(.clusterBackup, request) }
@@ -73,12 +73,12 @@ struct BackupTests {
             let backup = try await Self.backup(asking: agents[1])
             #expect(backup.content.stateBytes == backup.content.state.count && backup.content.warning.isEmpty)
             #expect(backup.content.state.range(of: Data(Self.value.utf8)) == nil, "an agent that forwards it sees this")
-            let recipient = try SealingKey(secret: [UInt8](backup.privateKey)).publicKey.base64
+            let recipient = try EncryptionKeyPair(secret: [UInt8](backup.privateKey)).publicKey.base64
             #expect(await agents[0].replica.state.checkpointKeys.allSatisfy { !$0.recipients.contains(recipient) })
             for agent in agents { await agent.kill() }
 
             let folder = "\(bench.folder)/a"
-            try FileSystem.removeAll("\(folder)/\(OwnKeys.fileName)")
+            try FileSystem.removeAll("\(folder)/\(NodeKeyring.fileName)")
             try await Self.restore(backup, as: "a", in: folder)
             let began = bench.clock.now
             let (store, _) = try await StateStore.open(folder: folder + "/state")
@@ -110,7 +110,7 @@ struct BackupTests {
             await agents[0].kill()
 
             let folder = "\(bench.folder)/a"
-            try FileSystem.removeAll("\(folder)/\(OwnKeys.fileName)")
+            try FileSystem.removeAll("\(folder)/\(NodeKeyring.fileName)")
             try await Self.restore(backup, as: "a", in: folder, probing: ["a"])
             let (store, _) = try await StateStore.open(folder: folder + "/state")
             #expect(try await store.records.search(AuditQuery()).entries.contains { $0.what.contains("'counted'") })
@@ -134,7 +134,7 @@ struct BackupTests {
             await agents[0].kill()
 
             let folder = "\(bench.folder)/a"
-            try FileSystem.removeAll("\(folder)/\(OwnKeys.fileName)")
+            try FileSystem.removeAll("\(folder)/\(NodeKeyring.fileName)")
             try await Self.restore(backup, as: "a", in: folder, probing: ["a"])
             let (store, _) = try await StateStore.open(folder: folder + "/state")
             let restored = try await bench.agent("a", store: store)

@@ -183,7 +183,7 @@ struct ClusterPromisesTests {
             // The founder leads unless the machine was slow.
             try await ClusterBench.until {
                 for agent in agents.dropFirst() where await agent.replica.status.isLeader {
-                    await agent.replica.handOver()
+                    await agent.replica.transferLeadership()
                 }
                 return await agents[0].replica.isUpToDate()
             }
@@ -226,7 +226,7 @@ struct ClusterPromisesTests {
             try await ClusterBench.until {
                 let status = await leader.replica.status
                 let peer = status.peers.first { $0.id == rest[0].replica.member }
-                return peer.map { $0.contact.duration(to: bench.clock.now) > .seconds(3) } ?? false
+                return peer.map { $0.lastContact.duration(to: bench.clock.now) > .seconds(3) } ?? false
             }
             let refusal = await failure { _ = try await revoke(rest[1], isForced: false) }
             #expect(refusal?.code == .conflict && refusal?.message.contains("--force") == true)

@@ -194,7 +194,7 @@ struct ClusterRecoveryTests {
             StateBatch(
                 member: member,
                 hardState: HardState(term: Term(rawValue: 1), vote: nil, commit: 10).encoded(),
-                snapshot: ReplicaDisk.stored(snapshot)
+                snapshot: ReplicaDisk.storedSnapshot(snapshot)
             )
         )
         return (store, member)
@@ -207,7 +207,7 @@ struct ClusterRecoveryTests {
         let other = RaftMemberID(rawValue: 99)
         let batch = try recovery.initialBatch(lineage: 3, member: other, keyring: .random(), now: now)
         let snapshot = try #require(batch.snapshot)
-        let persisted = try ReplicaDisk.persisted(
+        let persisted = try ReplicaDisk.persistedState(
             StoredState(member: batch.member, hardState: batch.hardState, snapshot: snapshot)
         )
         #expect(persisted.snapshot.metadata.membership == Raft.Membership(voters: [other]))

@@ -36,7 +36,7 @@ struct MaintenanceServiceTests {
         let bench = try await Bench.started()
         let before = await bench.replica.lastIndex
         bench.time.advance(.seconds(60))
-        await service(bench).pass()
+        await service(bench).runPass()
         #expect(await bench.replica.lastIndex == before)
         await bench.stop()
     }
@@ -54,7 +54,7 @@ struct MaintenanceServiceTests {
                 #expect(await bench.replica.state.job(ended) == nil)
             }
             bench.host.imageHolders.withLock { $0 = [ended, running, unheardOf] }
-            await service(bench).pass(sweeps: false)
+            await service(bench).runPass(sweeps: false)
             #expect(Set(bench.host.jobsWithImages()) == [running, unheardOf])
         }
         await bench.stop()
@@ -63,10 +63,10 @@ struct MaintenanceServiceTests {
     @Test func theOutputOfAJobThatIsForgottenGoesWithIt() async throws {
         let bench = try await Bench.started()
         let (ended, running) = try await ended(bench)
-        await service(bench).pass()
+        await service(bench).runPass()
         #expect(bench.host.forgottenJobs == [], "its time is not over")
         bench.time.advance(.seconds(30 * 86400))
-        await service(bench).pass()
+        await service(bench).runPass()
         #expect(bench.host.forgottenJobs == [ended])
         #expect(try await bench.host.archivedJobs() == [running])
         await bench.stop()
@@ -78,7 +78,7 @@ struct MaintenanceServiceTests {
         bench.host.plantOutput(of: JobID(rawValue: "strangeraaaa"))
         var service = service(bench)
         service.unknownJobs = { unknown }
-        await service.pass()
+        await service.runPass()
         #expect(bench.host.forgottenJobs == [])
         await bench.stop()
     }
@@ -90,12 +90,12 @@ struct MaintenanceServiceTests {
         bench.host.plantOutput(of: stranger)
         bench.host.failAlways(.forget, "read-only file system")
         bench.time.advance(.seconds(30 * 86400))
-        await service(bench).pass()
+        await service(bench).runPass()
         #expect(await bench.replica.state.job(ended) == nil)
         #expect(bench.log.text.contains("job.forget.failed"))
         #expect(bench.log.text.contains("read-only file system"))
         bench.host.heal(.forget)
-        await service(bench).pass()
+        await service(bench).runPass()
         #expect(bench.host.forgottenJobs.sorted() == [ended, stranger])
         #expect(try await bench.host.archivedJobs() == [running])
         await bench.stop()

@@ -80,7 +80,7 @@ struct MembershipIncidentTests {
                 deviceCount: 0,
                 version: "0.4.0"
             )
-            request.speaks = StateVersion.initial
+            request.supportedFormat = StateVersion.initial
             let old = PeersInMemoryNetwork.identity(NodeID(rawValue: "old"))
             let refusal = await #expect(throws: RPCFailure.self) {
                 try await agents[0].assembly.cluster.join(request, from: old)

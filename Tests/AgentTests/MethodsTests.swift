@@ -32,8 +32,8 @@ struct MethodsTests {
                 let line = try #require(
                     lines.first { $0.hasPrefix("  METHOD_") && $0.contains("= \(number.rawValue);") }
                 )
-                #expect((method.flow != .once) == line.contains("-> stream of"), "\(line)")
-                #expect((method.right == .node) == Self.ofAgents.contains(number.rawValue), "\(line)")
+                #expect((method.streaming != .unary) == line.contains("-> stream of"), "\(line)")
+                #expect((method.permission == .node) == Self.ofAgents.contains(number.rawValue), "\(line)")
             }
         }
     }
@@ -44,7 +44,7 @@ struct MethodsTests {
         let routes = RouteTable(
             inner.routes,
             directory: PeerDirectory(),
-            gate: gate,
+            readiness: gate,
             metrics: AgentMetrics(registry: MetricsRegistry())
         )
         let request = RPCRequest(method: .status, payload: ByteBuffer(), peer: ClusterAgent.user)
@@ -55,7 +55,7 @@ struct MethodsTests {
         #expect(refusal?.message.contains("has not found its cluster yet") == true)
         #expect(refusal?.message.contains("Node c refuses this agent") == true)
         #expect(inner.calls.isEmpty)
-        gate.open()
+        gate.markReady()
         #expect(routes.answerInline(request) != nil)
         try await routes.handle(call)
         #expect(inner.calls.count == 1)
@@ -63,23 +63,23 @@ struct MethodsTests {
 
     @Test func `What goes on for as long as somebody listens is known, also when it is passed on`() async throws {
         try await ClusterBench.with(["a"]) { _, agents in
-            func isEndless(_ method: WireMethod, _ message: some SwiftProtobuf.Message) throws -> Bool {
+            func isLongRunning(_ method: WireMethod, _ message: some SwiftProtobuf.Message) throws -> Bool {
                 let payload = ByteBuffer(bytes: try message.serializedBytes() as [UInt8])
-                return agents[0].handler.isEndless(
+                return agents[0].handler.isLongRunning(
                     RPCRequest(method: method, payload: payload, peer: ClusterAgent.user)
                 )
             }
             let (following, reading) = (WireJobLogsRequest.with { $0.follow = true }, WireJobLogsRequest())
-            #expect(try isEndless(.jobWatch, WireJobWatchRequest()))
-            #expect(try isEndless(.jobLogs, following))
-            #expect(try !isEndless(.jobLogs, reading))
-            #expect(try !isEndless(.jobCheckpoint, WireJobCheckpointRequest()))
+            #expect(try isLongRunning(.jobWatch, WireJobWatchRequest()))
+            #expect(try isLongRunning(.jobLogs, following))
+            #expect(try !isLongRunning(.jobLogs, reading))
+            #expect(try !isLongRunning(.jobCheckpoint, WireJobCheckpointRequest()))
             for logs in [following, reading] {
                 let forward = try WireForwardRequest.with {
                     $0.method = UInt32(WireMethod.jobLogs.rawValue)
                     $0.payload = try logs.serializedData()
                 }
-                #expect(try isEndless(.forward, forward) == logs.follow)
+                #expect(try isLongRunning(.forward, forward) == logs.follow)
             }
         }
     }

@@ -164,13 +164,13 @@ struct NodeRightsTests {
             for heir in heirs {
                 try await ClusterBench.until {
                     _ = try? await old.replica.changeMembership(MembershipChange([.voter(heir.replica.member)]))
-                    return await heir.replica.votes(heir.node)
+                    return await heir.replica.isVoter(heir.node)
                 }
             }
             // On a busy machine the old leader may win the election again.
             var news: JobID?
             try await ClusterBench.until {
-                await old.replica.handOver()
+                await old.replica.transferLeadership()
                 for heir in heirs where await heir.replica.isUpToDate() { news = try await heir.submit("news") }
                 return news != nil
             }

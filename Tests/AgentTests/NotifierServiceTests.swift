@@ -47,10 +47,10 @@ struct NotifierServiceTests {
             lastIndex: 0,
             peers: []
         )
-        #expect(status.awaited(from: seeds)?.contains("node1:7420 or 10.0.0.2:7420") == true)
+        #expect(status.waitDescription(from: seeds)?.contains("node1:7420 or 10.0.0.2:7420") == true)
         status.membership = Membership(voters: [status.member])
-        #expect(status.awaited(from: seeds)?.contains("quorum") == true)
+        #expect(status.waitDescription(from: seeds)?.contains("quorum") == true)
         status.leader = status.member
-        #expect(status.awaited(from: seeds) == nil)
+        #expect(status.waitDescription(from: seeds) == nil)
     }
 }

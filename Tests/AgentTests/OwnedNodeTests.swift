@@ -144,7 +144,7 @@ struct OwnedNodeTests {
             func pass(as user: PeerIdentity, isSigned: Bool) async throws -> RPCFailure? {
                 let signed = try Method.jobList.payload(.init(), signedBy: PlainSigner(identity: user))
                 let request = RPCRequest(method: .jobList, payload: isSigned ? signed : ByteBuffer(), peer: user)
-                let call = ForwardedCall(request: request, flow: .once, target: .leader, deadline: nil)
+                let call = ForwardedCall(request: request, streaming: .unary, target: .leader, deadline: nil)
                 return await failure { try await link.forward(call, to: scene.member.node, answering: OneAnswer()) }
             }
             // Members may then speak in anybody's name.
@@ -220,10 +220,10 @@ struct OwnedNodeTests {
                 let old = CertificateSummary(
                     identity: identity,
                     serial: "1",
-                    issued: now - .seconds(3000),
+                    issuedAt: now - .seconds(3000),
                     notAfter: now + .seconds(600)
                 )
-                let answer = try await issuer.answer(pending.request, from: identity, old)
+                let answer = try await issuer.signRenewal(pending.request, from: identity, old)
                 return try pending.completed(with: answer, now: now).identity
             }
             #expect(try await renew(Scene.identity) == Scene.identity)
@@ -237,7 +237,7 @@ struct OwnedNodeTests {
             var settings = ClassSettings(name: "bo--p", site: SiteID(rawValue: "coast"))
             (settings.owner, settings.provider, settings.via) = (UserID(rawValue: "bo"), "none", [Scene.name])
             (settings.vcpus, settings.memory, settings.maximum) = (VCPUCount(1), .gibibytes(1), 1)
-            let (name, by) = (settings.machine(0), UserID(rawValue: "bo"))
+            let (name, by) = (settings.machineName(0), UserID(rawValue: "bo"))
             try await member.replica.propose([
                 .machine(.setClass(settings, cluster: Scene.identity.cluster, draw: "00", by: by, time: now)),
                 .machine(.scale(.start, name: settings.name, count: 1, by: by, time: now)),
@@ -248,12 +248,17 @@ struct OwnedNodeTests {
                 member: member.replica.member,
                 directory: member.directory
             )
-            let (facts, logger) = (member.base.settings.facts, member.base.logger)
+            let (facts, logger) = (member.base.settings.nodeInfo, member.base.logger)
             let signer = PlainSigner(identity: PeersInMemoryNetwork.identity(member.node))
-            let certifier = Certifier(facts: facts, replica: member.replica, link: link, signer: signer, logger: logger)
-            { now }
+            let certifier = Certifier(
+                nodeInfo: facts,
+                replica: member.replica,
+                link: link,
+                signer: signer,
+                logger: logger
+            ) { now }
             var means = ScalingDependencies(
-                facts: facts,
+                nodeInfo: facts,
                 replica: member.replica,
                 link: link,
                 certifier: certifier,

@@ -62,7 +62,7 @@ struct PrivacyTests {
         try await ClusterBench.with(["a"]) { _, agents in
             let (agent, work) = (agents[0], try await PlantedWork(on: agents[0]))
             let methods = WireMethod.allCases.compactMap { try? agent.assembly.routes.route(of: $0).method }
-                .filter { [.user(.read), .user(.submit)].contains($0.right) }.map(\.number)
+                .filter { [.user(.read), .user(.submit)].contains($0.permission) }.map(\.number)
             // The same requests do show the work to an auditor, so this test can fail.
             var telling: Set<WireMethod> = []
             for method in methods {
@@ -98,10 +98,10 @@ struct PrivacyTests {
         try await RightsBench.with { rights in
             _ = try await PlantedWork(on: rights.leader)
             let request = WireJobShowRequest.with { $0.job.nameOrID = "zq7job" }
-            for right in [UserRight.read, .readOwn] {
+            for right in [AccessRole.read, .readOwn] {
                 let signer = PlainSigner(identity: PlantedWork.user("eve", right))
                 let payload = try Method.jobShow.payload(request, signedBy: signer)
-                let failure = await rights.pass(Method.jobShow.facts, payload, as: PlantedWork.user("eve", .read))
+                let failure = await rights.pass(Method.jobShow.descriptor, payload, as: PlantedWork.user("eve", .read))
                 #expect(failure?.code == (right == .read ? nil : .notFound))
             }
         }
@@ -111,7 +111,8 @@ struct PrivacyTests {
         try await ClusterBench.with(["a"]) { _, agents in
             let (agent, work) = (agents[0], try await PlantedWork(on: agents[0]))
             let methods = WireMethod.allCases.compactMap { try? agent.assembly.routes.route(of: $0).method }
-            for method in methods where [.anyJob, .ownJob, .output].contains(method.scope) && method.right != .node {
+            for method in methods
+            where [.anyJob, .ownJob, .jobOutput].contains(method.scope) && method.permission != .node {
                 for hidden in ["zq7job", "zq7ended", "zq7service", work.id, String(work.id.prefix(6))] {
                     let missing = String(repeating: "f", count: hidden.count)
                     for (one, other) in zip(Self.requests(naming: hidden), Self.requests(naming: missing)) {

@@ -26,7 +26,7 @@ struct RightsTableTests {
         try #require(parts.count == 2)
         try await ClusterBench.with(["a"]) { _, agents in
             // The router's own, and what only an agent with certificates has.
-            let apart = [Method.forward.facts, Method.renew.facts, Method.trustFetch.facts]
+            let apart = [Method.forward.descriptor, Method.renew.descriptor, Method.trustFetch.descriptor]
             let rows = try WireMethod.allCases.dropFirst().sorted { $0.rawValue < $1.rawValue }.map { number in
                 Self.row(try apart.first { $0.number == number } ?? agents[0].assembly.routes.route(of: number).method)
             }.joined()
@@ -37,7 +37,7 @@ struct RightsTableTests {
         }
     }
 
-    private static func row(_ method: MethodFacts) -> String {
+    private static func row(_ method: MethodDescriptor) -> String {
         let subject =
             switch method.scope {
             case .cluster: "the cluster"
@@ -45,23 +45,23 @@ struct RightsTableTests {
             case .ownNode: "own node; any for `admin`"
             case .anyJob: "any job"
             case .ownJob: "own job; any for `admin`"
-            case .own: "own secrets, files and invitations"
-            case .output: "any job's output"
+            case .ownResource: "own secrets, files and invitations"
+            case .jobOutput: "any job's output"
             case .caller: "the caller itself"
-            case .heldJob: "a job assigned to the caller"
-            case .sealedCopy: "encrypted checkpoint files"
-            case .byVoters: "an instruction from a voter"
-            case .content: "the request that it carries"
+            case .assignedJob: "a job assigned to the caller"
+            case .encryptedCheckpoint: "encrypted checkpoint files"
+            case .votersOnly: "an instruction from a voter"
+            case .wrappedContent: "the request that it carries"
             }
         let who =
-            switch method.right {
+            switch method.permission {
             // The transport returns the request's own bytes, before any role is checked.
             case _ where method.number == .echo: "anyone"
             case .node: method.number.isOpenToOwnedNodes ? "nodes, owned nodes" : "nodes"
-            case .newcomer: "newcomers"
+            case .unenrolled: "newcomers"
             case .user(let least):
-                UserRight.roles.filter { $0.satisfies(least) }.map { "`\($0)`" }.joined(separator: ", ")
-                    + (least != .read ? "" : method.scope == .output ? ", voters, the nodes of the job" : ", nodes")
+                AccessRole.roles.filter { $0.satisfies(least) }.map { "`\($0)`" }.joined(separator: ", ")
+                    + (least != .read ? "" : method.scope == .jobOutput ? ", voters, the nodes of the job" : ", nodes")
             }
         return
             "| `\(method.number)` | \(method.number.rawValue) | \(subject) | \(who) | \(method.effect == .read ? "" : "yes ")|\n"

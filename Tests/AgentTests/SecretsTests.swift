@@ -33,7 +33,7 @@ struct SecretsTests {
     private static let value = "hunter2-of-the-coast"
     private static let flock = ClusterID(rawValue: "flock")
 
-    private static func user(_ name: String, _ right: UserRight) -> PeerIdentity {
+    private static func user(_ name: String, _ right: AccessRole) -> PeerIdentity {
         .user(cluster: flock, user: UserID(rawValue: name), right: right)
     }
 
@@ -97,7 +97,7 @@ struct SecretsTests {
 
     private static func opens(_ job: JobID, _ agent: ClusterAgent) async -> Bool {
         let state = await agent.replica.state
-        return state.job(job).flatMap { agent.base.keys.values(of: $0, in: state) } == ["", value]
+        return state.job(job).flatMap { agent.base.keys.decryptValues(of: $0, in: state) } == ["", value]
     }
 
     @Test func `Only the node that runs a job is given its secrets`() async throws {
@@ -217,7 +217,7 @@ struct SecretsTests {
                 }
                 #expect(await failure { _ = try await a.ask(.sealingKey, request, as: Self.node(b)) }?.code == code)
             }
-            #expect(await a.replica.state.sealingKey(of: a.replica.member.rawValue) == a.base.keys.publicKey)
+            #expect(await a.replica.state.publicEncryptionKey(of: a.replica.member.rawValue) == a.base.keys.publicKey)
         }
     }
 
@@ -283,8 +283,8 @@ struct SecretsTests {
             try await ClusterBench.until { await b.replica.state.job(job)?.sealedEnvironment?.key ?? 0 > 1 }
             try await ClusterBench.until { await b.replica.state.secrets.all.first?.key ?? 0 > 1 }
             let state = await b.replica.state
-            #expect(state.secrets.all.map { a.base.keys.value(of: $0, in: state) } == [Array(Self.value.utf8)])
-            #expect(await b.replica.state.checkpointKeys.allSatisfy { b.base.keys.open($0) == nil })
+            #expect(state.secrets.all.map { a.base.keys.decryptValue(of: $0, in: state) } == [Array(Self.value.utf8)])
+            #expect(await b.replica.state.checkpointKeys.allSatisfy { b.base.keys.decrypt($0) == nil })
             #expect(try Self.files(of: "b", bench, hold: #""recipient":"\#(a.base.keys.publicKey)"#))
             #expect(try !Self.files(of: "b", bench, hold: #""recipient":"\#(b.base.keys.publicKey)"#))
             #expect(await Self.opens(job, a))
@@ -298,7 +298,7 @@ struct SecretsTests {
             try FileSystem.removeAll("\(bench.folder)/c/sealing.key")
             let c = try await bench.agent("c", seeds: ["a"], store: agents[2].store)
             #expect(c.base.keys.publicKey != agents[2].base.keys.publicKey)
-            await agents[0].replica.handOver(to: c.replica.member)
+            await agents[0].replica.transferLeadership(to: c.replica.member)
             try await ClusterBench.until { await Self.opens(job, c) }
         }
     }
@@ -386,7 +386,10 @@ struct SecretsTests {
             // What an administrator gets is what an old agent answers to everybody.
             let full = try await a.ask(.jobShow, .with { $0.job.nameOrID = "one" })
             let reader = RPCRequest(method: .jobShow, payload: ByteBuffer(), peer: Self.user("bo", .read))
-            let reviewed = try await b.assembly.routes.route(of: .jobShow).review?(ByteBuffer(message: full), reader)
+            let reviewed = try await b.assembly.routes.route(of: .jobShow).redactReply?(
+                ByteBuffer(message: full),
+                reader
+            )
             let text = String(buffer: try #require(reviewed))
             #expect(full.specificationJson.contains(Self.value) && text.contains("TOKEN") && !text.contains(Self.value))
 
@@ -396,7 +399,7 @@ struct SecretsTests {
                 try await ClusterBench.until { try await agent.store.lastErasure() == 2 }
                 for text in [Self.value, digits] { #expect(try !Self.files(of: name, bench, hold: text)) }
             }
-            #expect(a.base.keys.open(await a.replica.state.checkpointKey(key.number))?.secret == key.secret)
+            #expect(a.base.keys.decrypt(await a.replica.state.checkpointKey(key.number))?.secret == key.secret)
             #expect(try await Self.submit("one", to: a, on: "c") == job)
             let c = try await bench.agent("c", seeds: ["a"])
             try await Self.expectRunning(job, on: c)
@@ -451,7 +454,7 @@ struct SecretsTests {
             try await ClusterBench.until { try await a.store.lastErasure() > 0 }
             #expect(try !Self.files(of: "a", bench, hold: Self.value))
             var state = await a.replica.state
-            #expect(state.job(id).flatMap { a.base.keys.values(of: $0, in: state) } == [Self.value])
+            #expect(state.job(id).flatMap { a.base.keys.decryptValues(of: $0, in: state) } == [Self.value])
 
             _ = try await a.ask(.jobCancel, .with { $0.job.nameOrID = "old" })
             try await ClusterBench.until { await a.replica.state.job(id)?.state == .cancelled }
@@ -466,21 +469,21 @@ struct SecretsTests {
 
     @Test func `A ciphertext decrypts only unchanged, and for its recipient, purpose and job`() throws {
         let (own, other) = (
-            try SealingKey(secret: SecureRandom.bytes(32)), try SealingKey(secret: SecureRandom.bytes(32))
+            try EncryptionKeyPair(secret: SecureRandom.bytes(32)), try EncryptionKeyPair(secret: SecureRandom.bytes(32))
         )
-        let box = try SealingKey.seal([1, 2, 3], for: own.publicKey, purpose: "p")
-        #expect(own.open(box, purpose: "p") == [1, 2, 3])
-        #expect(own.open(box, purpose: "q") == nil && other.open(box, purpose: "p") == nil)
+        let box = try EncryptionKeyPair.encrypt([1, 2, 3], for: own.publicKey, purpose: "p")
+        #expect(own.decrypt(box, purpose: "p") == [1, 2, 3])
+        #expect(own.decrypt(box, purpose: "q") == nil && other.decrypt(box, purpose: "p") == nil)
         for index in box.indices {
             var changed = box
             changed[index] ^= 0x80
-            #expect(own.open(changed, purpose: "p") == nil && own.open(Array(box[..<index]), purpose: "p") == nil)
+            #expect(own.decrypt(changed, purpose: "p") == nil && own.decrypt(Array(box[..<index]), purpose: "p") == nil)
         }
         let key = DecryptedKey(number: 1, secret: SecretBytes(try SecureRandom.bytes(32)))
         for values in [[""], ["", "ü\n", ""]] {
-            let sealed = try key.seal(values, of: JobID(rawValue: "one"))
-            #expect(key.values(in: sealed, of: JobID(rawValue: "one")) == values)
-            #expect(key.values(in: sealed, of: JobID(rawValue: "two")) == nil)
+            let sealed = try key.encrypt(values, of: JobID(rawValue: "one"))
+            #expect(key.decryptValues(in: sealed, of: JobID(rawValue: "one")) == values)
+            #expect(key.decryptValues(in: sealed, of: JobID(rawValue: "two")) == nil)
         }
     }
 }

@@ -17,7 +17,7 @@ import Transport
 /// The leader takes an act from the user, not from the agent in between, and records it.
 @Suite(.timeLimit(.minutes(5)))
 struct SignedActsTests {
-    private let cordon = Method.nodeCordon.facts
+    private let cordon = Method.nodeCordon.descriptor
     private let ofWorker = ByteBuffer(message: WireNodeCordonRequest.with { $0.node = "w" })
     private let bo = PeerIdentity.user(
         cluster: ClusterID(rawValue: "flock"),
@@ -70,8 +70,8 @@ struct SignedActsTests {
             rights.bench.network.cut(from: rights.leader.node, to: rights.voters[2].node, true)
             let signer = PlainSigner(identity: ClusterAgent.user)
             let leave = try Method.nodeLeave.payload(.with { $0.node = "c" }, signedBy: signer)
-            let failure = try #require(await rights.pass(Method.nodeLeave.facts, leave))
-            #expect(failure.code == .unavailable && !failure.wasNotBegun, "\(failure)")
+            let failure = try #require(await rights.pass(Method.nodeLeave.descriptor, leave))
+            #expect(failure.code == .unavailable && !failure.isSafeToRetry, "\(failure)")
         }
     }
 
@@ -82,14 +82,14 @@ struct SignedActsTests {
             _ = try await rights.running("solver", on: rights.voters[1])
             let cancel = try Method.jobCancel.payload(.with { $0.job = .named("solver") }, signedBy: signer)
             #expect(await rights.pass(cordon, once) == nil)
-            #expect(await rights.pass(Method.jobCancel.facts, cancel) == nil)
+            #expect(await rights.pass(Method.jobCancel.descriptor, cancel) == nil)
             _ = try await rights.leader.ask(.nodeUndrain, .with { $0.node = "w" })
             await rights.leader.kill()
             let next = try await rights.bench.leader(among: Array(rights.voters[1...]))
             #expect(await rights.pass(cordon, once, to: next) == nil)
             #expect(await next.replica.state.node(rights.worker.node)?.isCordoned == false)
             #expect(
-                await rights.pass(Method.jobCancel.facts, cancel, to: next)?.message.contains("only once") == true
+                await rights.pass(Method.jobCancel.descriptor, cancel, to: next)?.message.contains("only once") == true
             )
         }
     }
@@ -100,7 +100,7 @@ struct SignedActsTests {
                 .document(ControlBench.job("twice", "env: {A: b}")),
                 signedBy: PlainSigner(identity: ClusterAgent.user)
             )
-            for _ in 1...2 { #expect(await rights.pass(Method.jobSubmit.facts, payload) == nil) }
+            for _ in 1...2 { #expect(await rights.pass(Method.jobSubmit.descriptor, payload) == nil) }
             #expect(await rights.leader.replica.state.jobCount == 1)
             #expect(try await rights.events { $0.job = "twice" }.count == 1)
         }
@@ -119,10 +119,11 @@ struct SignedActsTests {
         try await RightsBench.with { rights in
             _ = try await rights.running("theirs", on: rights.leader)
             let job = ByteBuffer(message: WireJobLogsRequest.with { $0.job = .named("theirs") })
-            #expect(await rights.pass(Method.jobShow.facts, job, .holder) == nil)
+            #expect(await rights.pass(Method.jobShow.descriptor, job, .holder) == nil)
             let voter = PeersInMemoryNetwork.identity(rights.leader.node)
             for method in [
-                Method.jobLogs.facts, Method.checkpointExport.facts, Method.jobResize.facts, Method.nodeLogs.facts,
+                Method.jobLogs.descriptor, Method.checkpointExport.descriptor, Method.jobResize.descriptor,
+                Method.nodeLogs.descriptor,
             ] {
                 for name in [ClusterAgent.user, rights.workersIdentity, voter] {
                     #expect(

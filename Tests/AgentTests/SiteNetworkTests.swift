@@ -24,8 +24,8 @@ struct SiteNetworkTests {
             metrics: AgentMetrics(registry: MetricsRegistry()),
             logger: logger
         )
-        await replica.listen { hub.publish($0) }
-        let own = OwnNode(
+        await replica.setChangeListener { hub.publish($0) }
+        let own = LocalNodeInfo(
             cluster: ClusterID(rawValue: "flock"),
             site: SiteID(rawValue: "here"),
             node: NodeID(rawValue: "a"),
@@ -34,10 +34,10 @@ struct SiteNetworkTests {
             capabilities: [],
             startedAt: .now
         )
-        let context = NetworkContext(own: own, replica: replica, kernel: kernel, folder: folder, logger: logger) {
+        let context = NetworkContext(nodeInfo: own, replica: replica, kernel: kernel, folder: folder, logger: logger) {
             WallClock.now()
         }
-        let service = NetworkService(context, hub: hub, guards: [], parts: []) { IPAddress("10.0.0.1") }
+        let service = NetworkService(context, hub: hub, firewalls: [], reconcilers: []) { IPAddress("10.0.0.1") }
         func expectTold(_ words: String) async throws {
             let before = kernel.content
             try await ClusterBench.until {
@@ -62,7 +62,7 @@ struct SiteNetworkTests {
         try await ClusterBench.until { await replica.state.network.offer(of: own.node) != nil }
         running.cancel()
         await running.value
-        #expect(kernel.links().count == 2 && context.unforwarded.contains("ipv4"))
+        #expect(kernel.links().count == 2 && context.familiesWithoutForwarding.contains("ipv4"))
         await service.remove()
         #expect(kernel.content == InMemoryNetwork().content)
     }
@@ -91,7 +91,7 @@ struct SiteNetworkTests {
                 try await NetworkNamespace.run(in: name) { () throws(SystemError) in
                     try kernel.removeLink("theirs")
                     try kernel.ensureLink("ours", .vxlan(local: near, port: 7419), mtu: 1420)
-                    try kernel.setRemotes([Neighbour(next, [2, 0, 0, 0, 0, 1])], on: "ours")
+                    try kernel.setVXLANEndpoints([Neighbour(next, [2, 0, 0, 0, 0, 1])], on: "ours")
                     try kernel.setRules([.to(IPPrefix(next)), .except(prefix), .forwarded(isIPv6: true)])
                     try kernel.setRoutes([KernelRoute(prefix, via: next, device: "ours")], of: .site)
                 }

@@ -196,20 +196,20 @@ struct CopyTransferTests {
 struct ByteRateTests {
     @Test("over any time the mean stays below the rate")
     func mean() {
-        var rate = ByteRate(bytesPerSecond: 1_000_000)
+        var rate = ByteRateLimiter(bytesPerSecond: 1_000_000)
         var now = ContinuousClock().systemEpoch
         let start = now
-        for _ in 0..<50 { now += rate.pause(after: 100_000, now: now) }
+        for _ in 0..<50 { now += rate.delay(after: 100_000, now: now) }
         let took = start.duration(to: now)
         #expect(took >= .milliseconds(4850) && took <= .milliseconds(5000))
     }
 
     @Test("the idle time follows from the bytes sent")
     func unused() {
-        var rate = ByteRate(bytesPerSecond: 1_000_000)
+        var rate = ByteRateLimiter(bytesPerSecond: 1_000_000)
         let start = ContinuousClock().systemEpoch
         #expect(rate.timeUntilIdle(for: .milliseconds(10), now: start) == .zero)
-        _ = rate.pause(after: 1_100_000, now: start)
+        _ = rate.delay(after: 1_100_000, now: start)
         let left = rate.timeUntilIdle(for: .milliseconds(10), now: start)
         #expect(left > .milliseconds(1009) && left < .milliseconds(1011))
         #expect(rate.timeUntilIdle(for: .milliseconds(10), now: start + .seconds(2)) == .zero)
@@ -217,8 +217,8 @@ struct ByteRateTests {
 
     @Test("no bound, no pause")
     func unbounded() {
-        var rate = ByteRate(bytesPerSecond: 0)
-        #expect(rate.pause(after: 1 << 40, now: ContinuousClock().systemEpoch) == .zero)
+        var rate = ByteRateLimiter(bytesPerSecond: 0)
+        #expect(rate.delay(after: 1 << 40, now: ContinuousClock().systemEpoch) == .zero)
         #expect(rate.timeUntilIdle(for: .seconds(1), now: ContinuousClock().systemEpoch) == .zero)
     }
 }

@@ -37,10 +37,10 @@ struct ImageIndexTests {
             job: JobID(rawValue: "abcdefghijkl"),
             incarnation: Incarnation(rawValue: 3),
             generation: CheckpointGeneration(rawValue: 9),
-            taken: Timestamp(rawValue: 1_700_000_000_000_000_001),
-            ledger: .seconds(90),
-            frozen: .milliseconds(350),
-            total: .milliseconds(1200),
+            takenAt: Timestamp(rawValue: 1_700_000_000_000_000_001),
+            cpuTime: .seconds(90),
+            frozenDuration: .milliseconds(350),
+            totalDuration: .milliseconds(1200),
             dataLength: 9321,
             files: [
                 ImageFile(
@@ -92,10 +92,10 @@ struct ImageIndexTests {
             job: JobID(rawValue: "job"),
             incarnation: Incarnation(rawValue: 1),
             generation: CheckpointGeneration(rawValue: 2),
-            taken: Timestamp(rawValue: 3),
-            ledger: .nanoseconds(4),
-            frozen: .nanoseconds(5),
-            total: .nanoseconds(6),
+            takenAt: Timestamp(rawValue: 3),
+            cpuTime: .nanoseconds(4),
+            frozenDuration: .nanoseconds(5),
+            totalDuration: .nanoseconds(6),
             dataLength: 129,
             files: [
                 ImageFile(
@@ -137,9 +137,9 @@ struct ImageIndexTests {
             DataSource(
                 generation: CheckpointGeneration(rawValue: 8),
                 incarnation: Incarnation(rawValue: 2),
-                taken: .epoch,
+                takenAt: .epoch,
                 dataLength: 5000,
-                key: 0,
+                keyID: 0,
                 salt: [UInt8](repeating: 3, count: DataSource.saltByteCount)
             )
         ]
@@ -156,13 +156,13 @@ struct ImageIndexTests {
             ImageRegion(rawOffset: number << 18, rawLength: 1 << 18, encoding: .composed, pages: 0xF00F)
         }
         regions[0].parts = [
-            RegionPart(extent: earlier, taken: 0x4007, pages: 0x100D),
-            RegionPart(extent: own, taken: 0b11, pages: 0xC000),
-            RegionPart(extent: earlier, taken: 0b11 << 20, pages: 0x2002),
+            RegionPart(extent: earlier, extentPages: 0x4007, pages: 0x100D),
+            RegionPart(extent: own, extentPages: 0b11, pages: 0xC000),
+            RegionPart(extent: earlier, extentPages: 0b11 << 20, pages: 0x2002),
         ]
         regions[1].parts = [
-            RegionPart(extent: earlier, taken: .max >> 57, pages: 0xF00E),
-            RegionPart(extent: own, taken: 0b10, pages: 1),
+            RegionPart(extent: earlier, extentPages: .max >> 57, pages: 0xF00E),
+            RegionPart(extent: own, extentPages: 0b10, pages: 1),
         ]
         index.files = [ImageFile(name: "a", kind: .image, mode: 0o600, size: 1 << 19, regions: regions)]
         return index
@@ -206,8 +206,8 @@ struct ImageIndexTests {
         refuses { $0.pages = 0 }
         refuses { $0.parts[0].pages = 0x110D }
         refuses { $0.parts[0].pages = 0x500C }
-        refuses { $0.parts[0].taken = 0x4005 }
-        refuses { $0.parts[1].taken = 0b110 }
+        refuses { $0.parts[0].extentPages = 0x4005 }
+        refuses { $0.parts[1].extentPages = 0b110 }
         refuses { $0.parts[1].extent.contentLength = 4096 }
         refuses { $0.parts[1].extent.checksum = 13 }
         refuses { $0.parts[1].extent.offset = 129 }
@@ -217,7 +217,7 @@ struct ImageIndexTests {
         refuses { $0.parts[0].extent.encoding = .composed }
         refuses { $0.parts[0].extent.encoding = .zero }
         refuses { $0.parts[0].extent.contentLength = 65 << 12 }
-        refuses { $0.parts.append(RegionPart(extent: $0.parts[0].extent, taken: 0, pages: 0)) }
+        refuses { $0.parts.append(RegionPart(extent: $0.parts[0].extent, extentPages: 0, pages: 0)) }
         refuses { $0.parts = [] }
         refuses { $0.parts = Array(repeating: $0.parts[0], count: 9) }
         refuses { $0.encoding = .lz4 }
@@ -325,9 +325,9 @@ struct ImageIndexTests {
         refuses { $0.files[4].regions[1].rawLength = .max }
         refuses { $0.files[4].regions[1].storedLength = 1 }
         refuses { $0.files[4].regions.removeLast() }
-        refuses { $0.ledger = .nanoseconds(-1) }
-        refuses { $0.ledger = .nanoseconds(Int64.max) }
-        refuses { $0.taken = Timestamp(rawValue: .min) }
+        refuses { $0.cpuTime = .nanoseconds(-1) }
+        refuses { $0.cpuTime = .nanoseconds(Int64.max) }
+        refuses { $0.takenAt = Timestamp(rawValue: .min) }
         refuses { $0.files[4].size = 1 << 57 }
         refuses { index in
             // As much as there may be in each, and too much in both.
@@ -363,7 +363,7 @@ struct DataFileHeaderTests {
         job: JobID(rawValue: "abcdefghijkl"),
         incarnation: Incarnation(rawValue: 3),
         generation: CheckpointGeneration(rawValue: 9),
-        taken: Timestamp(rawValue: -5)
+        takenAt: Timestamp(rawValue: -5)
     )
 
     @Test("a header is read back as it was written, and every changed bit is found")

@@ -24,7 +24,9 @@ struct MigrationOperationTests {
         return effects
     }
 
-    private static let untilMarked: [MigrationSourceEvent] = [.prepared, .frozen, .dumped, .layerCaptured, .marked]
+    private static let untilMarked: [MigrationSourceEvent] = [
+        .prepared, .frozen, .dumped, .layerCaptured, .markerWritten,
+    ]
 
     @Test func theSourceHandsOverAndReleasesItsContainer() {
         var operation = MigrationSourceOperation(Self.request, now: Self.start)
@@ -39,7 +41,7 @@ struct MigrationOperationTests {
 
     @Test func aLockThatAppearsAtTheFreezeTurnsPostCopyOff() {
         var request = Self.request
-        request.isLazy = true
+        request.usesPostCopy = true
         var operation = MigrationSourceOperation(request, now: Self.start)
         #expect(
             reportFailure(&operation, [.prepared, .frozenWithLocks]) == [
@@ -51,7 +53,7 @@ struct MigrationOperationTests {
         #expect(
             reportFailure(&operation, [.thawed, .prepared, .frozenWithLocks]) == [.prepare, .freeze, .liftQuota, .dump]
         )
-        #expect(!operation.request.isLazy)
+        #expect(!operation.request.usesPostCopy)
     }
 
     /// If any step before the hand-over fails or times out, the container is thawed and the abort is proposed.
@@ -68,7 +70,7 @@ struct MigrationOperationTests {
         #expect(effects.contains(.thaw) == (step > 0))
         let rest = reportFailure(&operation, step > 0 ? [.thawed] : [])
         #expect((effects + rest).contains { if case .giveUp = $0 { true } else { false } })
-        operation.receive(.isOurs(reason: "given up"), now: Self.start)
+        operation.receive(.ownershipRetained(reason: "given up"), now: Self.start)
         #expect(operation.isFinished && !operation.keepsFrozen)
     }
 
@@ -88,7 +90,7 @@ struct MigrationOperationTests {
             operation.tick(now: Self.start + .seconds(20_000))
             operation.receive(.cancelled(reason: "the agent stops"), now: Self.start)
             #expect(!operation.drainEffects().contains(.thaw) && operation.keepsFrozen)
-            operation.receive(.isOurs(reason: "the destination failed"), now: Self.start)
+            operation.receive(.ownershipRetained(reason: "the destination failed"), now: Self.start)
             #expect(operation.drainEffects() == [.stopServing, .restoreQuota, .thaw])
             operation.receive(.thawed, now: Self.start)
             #expect(
@@ -101,7 +103,7 @@ struct MigrationOperationTests {
 
     @Test func aThawIsTriedAsOftenAsItTakes() {
         var operation = MigrationSourceOperation(Self.request, now: Self.start)
-        _ = reportFailure(&operation, Self.untilMarked + [.isOurs(reason: "aborted")])
+        _ = reportFailure(&operation, Self.untilMarked + [.ownershipRetained(reason: "aborted")])
         var now = Self.start
         for _ in 0..<10 {
             operation.receive(.failed(during: .thawing, reason: "busy"), now: now)
@@ -159,7 +161,7 @@ struct MigrationOperationTests {
         for isKnownEarly in [true, false] {
             var operation = MigrationDestinationOperation(
                 isHandedOver: isKnownEarly,
-                isLazy: isKnownEarly,
+                usesPostCopy: isKnownEarly,
                 now: Self.start
             )
             operation.receive(.fetched(bytes: .mebibytes(1)), now: Self.start)
@@ -200,7 +202,8 @@ struct MigrationOperationTests {
             isResumed
             ? MigrationSourceOperation(resuming: Self.addressed, now: Self.start)
             : MigrationSourceOperation(Self.addressed, now: Self.start)
-        let events = (isResumed ? [] : Self.untilMarked + [.handedOver]) + [.isOurs(reason: "failed"), .thawed]
+        let events =
+            (isResumed ? [] : Self.untilMarked + [.handedOver]) + [.ownershipRetained(reason: "failed"), .thawed]
         #expect(
             reportFailure(&operation, events).suffix(5) == [
                 .restoreQuota, .thaw, .takeNetworkBack, .removeWorkFiles, .finished(.keptRunning(reason: "failed")),

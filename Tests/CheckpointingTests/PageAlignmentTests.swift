@@ -64,8 +64,8 @@ struct PageAlignmentTests {
         }
         var expected: [UInt64: UInt64] = [:]
         for page in 0..<400 as Range<UInt64> {
-            guard let here = now.processes[7]?.place(of: page * Self.page, pageCount: 1),
-                let there = earlier.processes[7]?.place(of: page * Self.page, pageCount: 1)
+            guard let here = now.processes[7]?.location(of: page * Self.page, pageCount: 1),
+                let there = earlier.processes[7]?.location(of: page * Self.page, pageCount: 1)
             else { continue }
             expected[here.offset / Self.page] = there.offset / Self.page
         }

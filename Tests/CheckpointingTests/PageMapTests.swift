@@ -65,14 +65,14 @@ struct PageMapTests {
             Self.encoded([(4 * page, 2, 4), (6 * page, 3, 2), (100 * page, 4, 6)]),
             pageBytes: page
         )
-        #expect(map.place(of: 3 * page, pageCount: 1) == nil)
-        #expect(map.place(of: 4 * page, pageCount: 9) ?? (0, 0) == (0, 2))
-        #expect(map.place(of: 5 * page, pageCount: 1) ?? (0, 0) == (page, 1))
+        #expect(map.location(of: 3 * page, pageCount: 1) == nil)
+        #expect(map.location(of: 4 * page, pageCount: 9) ?? (0, 0) == (0, 2))
+        #expect(map.location(of: 5 * page, pageCount: 1) ?? (0, 0) == (page, 1))
         // Lazy, and not in the file: what a lazy dump leaves out.
-        #expect(map.place(of: 6 * page, pageCount: 1) == nil)
-        #expect(map.place(of: 102 * page, pageCount: 9) ?? (0, 0) == (4 * page, 2))
-        #expect(map.place(of: 104 * page, pageCount: 1) == nil)
-        #expect(map.place(of: .max - page + 1, pageCount: 1) == nil)
+        #expect(map.location(of: 6 * page, pageCount: 1) == nil)
+        #expect(map.location(of: 102 * page, pageCount: 9) ?? (0, 0) == (4 * page, 2))
+        #expect(map.location(of: 104 * page, pageCount: 1) == nil)
+        #expect(map.location(of: .max - page + 1, pageCount: 1) == nil)
         #expect(map.fileLength == 6 * page)
         #expect(map.deferrableRanges == [2 * page..<6 * page])
     }
@@ -89,8 +89,8 @@ struct PageMapTests {
         let memory = try DumpedMemory(files: files, sizes: sizes, pageBytes: 4096)
         #expect(memory.processes.keys.sorted() == [1, 42])
         #expect(memory.deferrableRanges == ["pages-1.img": [0..<4096], "pages-3.img": [0..<8192]])
-        for name in files.keys where name != "inventory.img" { #expect(DumpedMemory.isWanted(name)) }
-        #expect(!DumpedMemory.isWanted("pages-1.img") && !DumpedMemory.isWanted("mm-1.img"))
+        for name in files.keys where name != "inventory.img" { #expect(DumpedMemory.needsFile(name)) }
+        #expect(!DumpedMemory.needsFile("pages-1.img") && !DumpedMemory.needsFile("mm-1.img"))
     }
 
     @Test("what does not fit the rest is refused, and the file named")
@@ -104,7 +104,7 @@ struct PageMapTests {
             let error = #expect(throws: CRIUImageError.self, sourceLocation: line) {
                 try DumpedMemory(files: files, sizes: sizes, pageBytes: 4096)
             }
-            #expect(error?.place.hasPrefix(place) == true, "\(error as Any)", sourceLocation: line)
+            #expect(error?.location.hasPrefix(place) == true, "\(error as Any)", sourceLocation: line)
         }
         let one = Self.encoded([(4096, 1, 6)])
         let inventory = Self.inventory
@@ -133,7 +133,7 @@ struct PageMapTests {
             let error = #expect(throws: CRIUImageError.self) {
                 try PageMap.decode(name: "m", Self.encoded(bad), pageBytes: page)
             }
-            #expect(error?.place == "m, entry \(bad[0].1 == 0 ? 2 : 3)")
+            #expect(error?.location == "m, entry \(bad[0].1 == 0 ? 2 : 3)")
         }
         #expect(throws: CRIUImageError.self) {
             try PageMap.decode(name: "m", Self.encoded(pages: 1 << 40, []), pageBytes: page)

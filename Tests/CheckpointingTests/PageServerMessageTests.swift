@@ -11,7 +11,7 @@ struct PageServerMessageTests {
                 == "0700000000000000" + "0100000000000000" + "00708c91ff7f0000" + "0100000000000000"
         )
         #expect(
-            hexadecimal(request.answer(pageCount: 1).encoded())
+            hexadecimal(request.reply(pageCount: 1).encoded())
                 == "0600040000000000" + "0100000000000000" + "00708c91ff7f0000" + "0100000000000000"
         )
     }

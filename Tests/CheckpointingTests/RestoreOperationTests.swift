@@ -9,7 +9,7 @@ struct RestoreOperationTests {
         let request = RestoreRequest(
             job: JobID(rawValue: "job"),
             candidates: generations.map { stored($0) },
-            startsOver: startsOver
+            fallsBackToRestart: startsOver
         )
         return RestoreOperation(request, now: origin)
     }

@@ -29,17 +29,17 @@ struct RetentionPolicyTests {
     @Test("the newest complete generations stay, whatever the order of the list")
     func keepsNewest() {
         let records = [3, 1, 4, 2].map { record($0) }
-        #expect(RetentionPolicy(generations: 2).retired(among: records).map(\.rawValue) == [1, 2])
-        #expect(RetentionPolicy(generations: 9).retired(among: records).isEmpty)
-        #expect(RetentionPolicy(generations: 0).retired(among: records).map(\.rawValue) == [1, 2, 3])
+        #expect(RetentionPolicy(generations: 2).generationsToDelete(among: records).map(\.rawValue) == [1, 2])
+        #expect(RetentionPolicy(generations: 9).generationsToDelete(among: records).isEmpty)
+        #expect(RetentionPolicy(generations: 0).generationsToDelete(among: records).map(\.rawValue) == [1, 2, 3])
     }
 
     @Test("damaged generations do not count as kept, and go once a newer good one exists")
     func damaged() {
         let records = [record(1), record(2), record(3, damaged: true), record(4), record(5, damaged: true)]
-        #expect(RetentionPolicy(generations: 2).retired(among: records).map(\.rawValue) == [1, 3])
+        #expect(RetentionPolicy(generations: 2).generationsToDelete(among: records).map(\.rawValue) == [1, 3])
         let none = [record(1, damaged: true), record(2, damaged: true)]
-        #expect(RetentionPolicy(generations: 1).retired(among: none).isEmpty)
+        #expect(RetentionPolicy(generations: 1).generationsToDelete(among: none).isEmpty)
     }
 
     @Test("a total bound takes the oldest first and never a job's newest good one")
@@ -49,7 +49,7 @@ struct RetentionPolicyTests {
             record(2, job: "b", taken: 3), record(1, job: "c", taken: 0),
         ]
         func gone(_ limit: Int64, arriving: Int64 = 0) -> [String] {
-            RetentionPolicy(generations: 2, totalLimit: .bytes(limit)).retired(
+            RetentionPolicy(generations: 2, totalLimit: .bytes(limit)).checkpointsToDelete(
                 amongAll: records,
                 arriving: .bytes(arriving)
             )
@@ -79,7 +79,7 @@ struct RetentionPolicyTests {
             generations: Int.random(in: 1...4, using: &generator),
             totalLimit: .bytes(Int64.random(in: 0...500, using: &generator))
         )
-        let gone = policy.retired(amongAll: records)
+        let gone = policy.checkpointsToDelete(amongAll: records)
         for job in ["a", "b", "c"] {
             let newest = records.filter { $0.job.rawValue == job && $0.state == .complete }.map(\.generation).max()
             #expect(!gone.contains { $0.job.rawValue == job && $0.generation == newest })

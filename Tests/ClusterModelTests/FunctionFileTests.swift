@@ -47,7 +47,7 @@ struct FunctionFileTests {
 
     @Test func aDirectCallHasNeitherTheTriggerNorTheOutputAndItsFileNamesArePrivate() throws {
         let function = try parse(Self.whole)
-        #expect(function.retries.limit == 2 && function.needs.contains { $0.path == "/home/oak.png" })
+        #expect(function.retries.limit == 2 && function.localFiles.contains { $0.path == "/home/oak.png" })
         let inputs = [FunctionCall.Input(name: "Ada Lovelace.png", size: .zero)]
         let direct = function.call(
             FunctionCall(inputs: inputs, caller: UserID(rawValue: "bo")),
@@ -65,7 +65,7 @@ struct FunctionFileTests {
     }
 
     @Test func aNameStaysBelowItsFolder() {
-        #expect(["a", "a b/$(c).png", "..a", "..."].allSatisfy(FunctionCall.Input.isName))
-        #expect(!["", ".", "..", "/a", "a/", "a//b", "a/../b", "a\0"].contains(where: FunctionCall.Input.isName))
+        #expect(["a", "a b/$(c).png", "..a", "..."].allSatisfy(FunctionCall.Input.isValidName))
+        #expect(!["", ".", "..", "/a", "a/", "a//b", "a/../b", "a\0"].contains(where: FunctionCall.Input.isValidName))
     }
 }

@@ -75,7 +75,7 @@ struct JobFilesTests {
                 ? .variables(["A", "B"].map { .init(name: $0, value: path) })
                 : .upload(digest: Self.digest, isFolder: path.hasSuffix("inputs"), isExecutable: false)
         }
-        #expect(job.missingAttachment == nil && job.files.uploads.count == 3)
+        #expect(job.missingAttachment == nil && job.files.uploadDigests.count == 3)
         #expect(job.environment.map(\.value) == ["own", "/home/ada/two.env"])
         #expect(job.files.inputs?.prefix(2).map { [$0.unpacks, $0.isExecutable] } == [[false, true], [true, false]])
         #expect(try parse(job.document) == job, "a restart needs nothing of the submitting machine")
@@ -84,7 +84,7 @@ struct JobFilesTests {
     @Test func aTemplateTakesOnlyVariablesInBraces() throws {
         func filled(_ text: String) throws -> String {
             let variables = ["A": "${B}", "LONG": String(repeating: "x", count: 1 << 20)]
-            return String(decoding: try InputFile.filled(Array(text.utf8), with: variables), as: UTF8.self)
+            return String(decoding: try InputFile.expandTemplate(Array(text.utf8), with: variables), as: UTF8.self)
         }
         #expect(try filled("${A} $A $${A} ${A:-x} ${} $$ ${A") == "${B} $A ${A} ${A:-x} ${} $$ ${A")
         #expect(#expect(throws: TemplateError.self) { try filled("${B}") }?.description.contains("variable B") == true)

@@ -28,17 +28,17 @@ indirect enum Sketch: Sendable, ExpressibleByStringLiteral, ExpressibleByArrayLi
         let place = SourcePosition(line: line, column: 1)
         switch self {
         case .scalar(let text, let isQuoted):
-            return DocumentNode(content: .scalar(text: text, isQuoted: isQuoted), place: place)
+            return DocumentNode(content: .scalar(text: text, isQuoted: isQuoted), position: place)
         case .list(let elements):
-            return DocumentNode(content: .sequence(elements.map { $0.node(&line) }), place: place)
+            return DocumentNode(content: .sequence(elements.map { $0.node(&line) }), position: place)
         case .mapping(let pairs):
             let pairs = pairs.map { key, value in
                 (
-                    key: DocumentKey(text: key, place: SourcePosition(line: line + 1, column: 1)),
+                    key: DocumentKey(text: key, position: SourcePosition(line: line + 1, column: 1)),
                     value: value.node(&line)
                 )
             }
-            return DocumentNode(content: .mapping(pairs), place: place)
+            return DocumentNode(content: .mapping(pairs), position: place)
         }
     }
 
@@ -171,7 +171,7 @@ struct JobSpecificationParserTests {
 
     @Test func problemsNameTheirPlace() {
         let found = problems(["name": "job", "image": "./i", "resources": ["cpus": "many"]])
-        #expect(found.map(\.place) == [SourcePosition(line: 5, column: 1)])
+        #expect(found.map(\.position) == [SourcePosition(line: 5, column: 1)])
         #expect(found[0].description.hasPrefix("line 5, column 1: resources.cpus: 'many' is not a number of vCPUs"))
     }
 
@@ -476,5 +476,5 @@ struct JobObjectiveTests {
 }
 
 extension JobSpecification {
-    fileprivate var deadlineSpan: Duration? { objective?.frame }
+    fileprivate var deadlineSpan: Duration? { objective?.timeToDeadline }
 }

@@ -22,21 +22,21 @@ struct ProgressTests {
     @Test(arguments: Self.reports)
     func theLastValidReportCounts(pattern: String?, output: String, fraction: Double?) throws {
         var scanner = try scanner(pattern)
-        let found = scanner.take(Array(output.utf8))
+        let found = scanner.scan(Array(output.utf8))
         #expect(found == fraction)
     }
 
     @Test func aSingleNumberCountsUpToTheTotal() throws {
         var scanner = try scanner(#"frame= *(\d+)"#, total: 800)
-        let found = scanner.take(Array("frame=  200 fps=25\r".utf8))
+        let found = scanner.scan(Array("frame=  200 fps=25\r".utf8))
         #expect(found == 0.25)
     }
 
     @Test func onlyARedrawnLineCountsBeforeItsEnd() throws {
         var scanner = try scanner(#"(\d+)/(\d+)"#)
-        _ = scanner.take(Array("start\n1/1".utf8))
+        _ = scanner.scan(Array("start\n1/1".utf8))
         #expect(scanner.unfinishedFraction == nil)
-        let found = scanner.take(Array("0\r2/10".utf8))
+        let found = scanner.scan(Array("0\r2/10".utf8))
         #expect(found == 0.1)
         #expect(scanner.unfinishedFraction == 0.2)
     }
@@ -54,7 +54,7 @@ struct ProgressTests {
         }
         output += bar(4, 4) + "\n"
         var scanner = try scanner("tqdm")
-        let fractions = output.utf8.compactMap { scanner.take([$0]) }
+        let fractions = output.utf8.compactMap { scanner.scan([$0]) }
         #expect(fractions == [0, 0.25, 0.5, 0.75, 1])
     }
 

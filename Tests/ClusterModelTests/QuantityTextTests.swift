@@ -108,12 +108,13 @@ struct QuantityTextTests {
         for text in ["2026-01-31 12:00", "2026-01-31T12:00:00"] {
             let written = try #require(ParsedDateTime(text: text))
             #expect(
-                written.clock.rawValue == 1_769_860_800_000_000_000 && written.offset == nil && written.moment == nil
+                written.localTime.rawValue == 1_769_860_800_000_000_000 && written.offset == nil
+                    && written.timestamp == nil
             )
             #expect(written.text == "2026-01-31T12:00:00")
         }
         for text in ["2026-01-31 12:00 UTC", "2026-01-31T12:00:00GMT"] {
-            #expect(ParsedDateTime(text: text)?.moment?.rawValue == 1_769_860_800_000_000_000)
+            #expect(ParsedDateTime(text: text)?.timestamp?.rawValue == 1_769_860_800_000_000_000)
         }
         for text in ["2026-01-31 12", "2026-01-31 12:00 ", "2026-01-31 12:00 CET", "31.01.2026 12:00"] {
             #expect(ParsedDateTime(text: text) == nil, "\(text)")

@@ -12,8 +12,8 @@ struct RegistryReferenceTests {
         "registry.example:443/a__b/c-d.e", "busybox:_x", "oci:1",
     ])
     func `A name as Docker reads it is looked for in a registry`(name: String) {
-        #expect(RegistryReference.complete(name) == "docker://\(name)")
-        #expect(RegistryReference.complete("\(name)@\(digest)") == "docker://\(name)@\(digest)")
+        #expect(RegistryReference.skopeoReference(name) == "docker://\(name)")
+        #expect(RegistryReference.skopeoReference("\(name)@\(digest)") == "docker://\(name)@\(digest)")
     }
 
     @Test(arguments: [
@@ -21,7 +21,7 @@ struct RegistryReferenceTests {
         "docker-daemon:a:latest", "containers-storage:a",
     ])
     func `A reference with a transport stays as it is`(reference: String) {
-        #expect(RegistryReference.complete(reference) == reference)
+        #expect(RegistryReference.skopeoReference(reference) == reference)
     }
 
     @Test(arguments: [
@@ -29,6 +29,6 @@ struct RegistryReferenceTests {
         "host:port/a", "oci:layout/a", "é", "image.tar", "images/a.sif",
     ])
     func `Anything else is none`(text: String) {
-        #expect(RegistryReference.complete(text) == nil)
+        #expect(RegistryReference.skopeoReference(text) == nil)
     }
 }

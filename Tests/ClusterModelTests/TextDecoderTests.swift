@@ -43,10 +43,10 @@ struct TextDecoderTests {
 
     @Test func whatIsNoTextIsRefusedWithItsPlace() {
         let legacy = problem(Array("a: 1\nname: caf".utf8) + [0xE9, 0x0A])
-        #expect(legacy?.place == SourcePosition(line: 2, column: 10))
+        #expect(legacy?.position == SourcePosition(line: 2, column: 10))
         #expect(legacy?.message == "the text is not UTF-8 here; save the file as UTF-8")
         #expect(problem([0xFF, 0xFE, 0x61])?.message.contains("not valid UTF-16") == true)
         #expect(problem([0xFF, 0xFE, 0x00, 0xD8, 0x61, 0x00])?.message.contains("not valid UTF-16") == true)
-        #expect(problem(Array("a: 1\nb: \0\n".utf8))?.place == SourcePosition(line: 2, column: 4))
+        #expect(problem(Array("a: 1\nb: \0\n".utf8))?.position == SourcePosition(line: 2, column: 4))
     }
 }

@@ -10,7 +10,7 @@ struct WorkEstimatorTests {
 
     @Test mutating func `Better evidence replaces weaker evidence`() {
         #expect(estimator.estimate == nil)
-        estimator.declared = .seconds(1)
+        estimator.declaredCPUTime = .seconds(1)
         #expect(estimator.estimate?.source == .file)
         estimator.earlierRuns = [Self.run(100)]
         estimator.siblings = [Self.run(10)]

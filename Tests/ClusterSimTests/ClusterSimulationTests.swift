@@ -21,9 +21,9 @@ struct ClusterSimulationTests {
             #expect(report.violations == [], "seed \(seed), \(report.profile)")
             total.jobs += report.statistics.jobs
             total.containers += report.statistics.containers
-            total.fenced += report.statistics.fenced
-            total.thawed += report.statistics.thawed
-            total.lost += report.statistics.lost
+            total.fencedContainers += report.statistics.fencedContainers
+            total.thawedContainers += report.statistics.thawedContainers
+            total.nodeLosses += report.statistics.nodeLosses
             total.terms += report.statistics.terms
             total.crashes += report.statistics.crashes
             total.snapshots += report.statistics.snapshots
@@ -33,9 +33,9 @@ struct ClusterSimulationTests {
         #expect(total.reads > 10 * count)
         #expect(total.terms > count)
         #expect(total.containers > total.jobs)
-        #expect(total.fenced > 0)
-        #expect(total.thawed > 0)
-        #expect(total.lost > 0)
+        #expect(total.fencedContainers > 0)
+        #expect(total.thawedContainers > 0)
+        #expect(total.nodeLosses > 0)
         #expect(total.crashes > 0)
         #expect(total.snapshots > 0)
     }
@@ -49,7 +49,7 @@ struct ClusterSimulationTests {
         for seed in 0..<count {
             let report = ClusterSimulation(seed: seed, options: options, origin: Self.origin).run()
             #expect(report.violations == [], "seed \(seed)")
-            lost += report.statistics.lost
+            lost += report.statistics.nodeLosses
         }
         #expect(lost > count * 2 / 5)
     }
@@ -61,9 +61,11 @@ struct ClusterSimulationTests {
         options.agents = agents
         let reports = seeds.map { ClusterSimulation(seed: $0, options: options, origin: Self.origin).run() }
         for report in reports { #expect(report.violations == [], "seed \(report.seed)") }
-        #expect(reports.map(\.statistics).contains { $0.cutOff > 0 && $0.lost > 0 && $0.fenced > 0 })
+        #expect(
+            reports.map(\.statistics).contains { $0.sitePartitions > 0 && $0.nodeLosses > 0 && $0.fencedContainers > 0 }
+        )
         // A raise waits for all nodes, and a hundred sites are seldom all there in one short run.
-        if agents == nil { #expect(reports.contains { $0.statistics.settled > 0 }) }
+        if agents == nil { #expect(reports.contains { $0.statistics.timeoutChanges > 0 }) }
     }
 
     /// A commit index on disk that was ahead of a torn write.

@@ -101,8 +101,8 @@ struct ElasticReplayTests {
         }
         let classes = try ClassTable(text: lines.joined(separator: "\n")).classes()
         let jobs = (0..<120).map { number in
-            var job = JobTrace.Job(name: "j\(number)", submitted: Double(number / 10 * 700), cpus: 1, length: 0)
-            job.length = 1 + 900 * random.unit()
+            var job = JobTrace.Job(name: "j\(number)", submitted: Double(number / 10 * 700), cpus: 1, runSeconds: 0)
+            job.runSeconds = 1 + 900 * random.unit()
             job.nodeClass = pick("any", "any", "a", "c")
             return job
         }
@@ -116,14 +116,14 @@ struct ElasticReplayTests {
             }
         #expect(report.done == jobs.count, "\(lines)")
         for (use, simulated) in zip(report.classes, classes) {
-            let floor = max(simulated.settings.minimum, simulated.settings.spare)
+            let floor = max(simulated.settings.minimum, simulated.settings.spareMachines)
             #expect(use.left <= floor && paid.count { $0.hasPrefix(use.name) } <= floor, "\(lines): \(use)")
             #expect(use.peak <= min(simulated.quota, 6) && use.busySeconds <= use.paidSeconds + 1e-6, "\(use)")
         }
     }
 
     @Test func aLongRunKeepsFewSamplesAndItsPeak() throws {
-        var jobs = (0..<6000).map { JobTrace.Job(name: "j\($0)", submitted: Double(10 * $0), cpus: 1, length: 5) }
+        var jobs = (0..<6000).map { JobTrace.Job(name: "j\($0)", submitted: Double(10 * $0), cpus: 1, runSeconds: 5) }
         for index in 100..<110 { jobs[index].submitted = 1000 }
         let classes = try ClassTable(text: "class,cpus,minimum,maximum,boot\nm,1,1,1,1").classes()
         let report = try ElasticReplay(JobTrace(jobs: jobs), classes: classes).run()

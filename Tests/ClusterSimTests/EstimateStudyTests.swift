@@ -19,7 +19,7 @@ struct EstimateStudyTests {
     @Test func theVariationIsThatOfTheShippedTrace() throws {
         let path = "../../../integration/fixtures/traces/hybrid-audio-3676-jobs.csv"
         let text = try String(contentsOf: URL(filePath: #filePath).appending(path: path).standardized, encoding: .utf8)
-        let lengths = try JobTrace(text: text, seed: 1).jobs.map(\.length)
+        let lengths = try JobTrace(text: text, seed: 1).jobs.map(\.runSeconds)
         let mean = lengths.reduce(0, +) / Double(lengths.count)
         let longest = try #require(lengths.max())
         #expect(abs(longest / mean - 1 - EstimateStudy.variationOfTraces) < 0.01)

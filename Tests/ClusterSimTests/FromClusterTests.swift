@@ -45,7 +45,7 @@ struct FromClusterTests {
         let plain = trace.jobs[0]
         let due = trace.jobs[1]
         let times: [Double?] = [
-            plain.submitted, plain.declared, plain.deadline, due.submitted, due.length, due.deadline,
+            plain.submitted, plain.declaredSeconds, plain.deadline, due.submitted, due.runSeconds, due.deadline,
         ]
         #expect(times.map { $0.map { Int($0 * 10) } } == [0, 600, nil, 4, 30, 600])
         let notes = ["Jobs that still wait or run are left out: 8.", "Jobs that never ran are left out: 1."]
@@ -86,12 +86,12 @@ struct FromClusterTests {
         try table.set("large.maximum=+2")
         let classes = try table.classes().map(\.settings)
         let found = classes.map {
-            "\($0.name) \($0.minimum)-\($0.maximum) \($0.capacity.milliCPUs) \($0.capacity.wholeGPUs) \($0.boot)"
+            "\($0.name) \($0.minimum)-\($0.maximum) \($0.capacity.milliCPUs) \($0.capacity.wholeGPUs) \($0.bootSeconds)"
         }
         #expect(found == ["own 2-2 2000 0 0.0", "own-2 1-1 4000 1 0.0", "large 0-2 8000 0 70.0"])
         let large = classes[2]
         let values: [Double?] = [
-            large.price, large.idle, large.wake, large.bootLimit, Double(large.capacity.memoryBytes),
+            large.price, large.idleTimeout, large.wakeSeconds, large.bootTimeout, Double(large.capacity.memoryBytes),
         ]
         #expect(values == [0.7, 300, 70, nil, 0x1p34])
         #expect(large.budgets.map(\.amount) == [20, 300])

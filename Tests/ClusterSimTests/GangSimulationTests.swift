@@ -5,13 +5,13 @@ import Testing
 struct GangSimulationTests {
     @Test(arguments: GangSimulation.Profile.allCases)
     func `No gang starts in part or starves, and admitted deadlines hold`(profile: GangSimulation.Profile) {
-        let report = GangSimulation(seed: 1, profile: profile, arrivalTime: 55).run()
+        let report = GangSimulation(seed: 1, profile: profile, arrivalPeriod: 55).run()
         #expect(report.violations == [] && report.attempts > report.gangs, "\(report)")
     }
 
     @Test(arguments: GangSimulation.Profile.allCases, Seeds.range(count: 1))
     func `The same holds with new seeds`(profile: GangSimulation.Profile, seed: UInt64) {
-        #expect(GangSimulation(seed: seed, profile: profile, arrivalTime: 55).run().violations == [])
+        #expect(GangSimulation(seed: seed, profile: profile, arrivalPeriod: 55).run().violations == [])
     }
 
     @Test func `Deadlines that wait for the same exclusive job hold`() {
@@ -27,7 +27,7 @@ struct GangSimulationTests {
         profile: GangSimulation.Profile,
         finding: String
     ) {
-        let report = GangSimulation(seed: 1, profile: profile, arrivalTime: 3, injectedBug: injectedBug).run()
+        let report = GangSimulation(seed: 1, profile: profile, arrivalPeriod: 3, injectedBug: injectedBug).run()
         #expect(report.violations.first?.hasPrefix(finding) == true, "\(report)")
     }
 }

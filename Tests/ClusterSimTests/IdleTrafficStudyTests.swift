@@ -27,6 +27,6 @@ struct IdleTrafficStudyTests {
             ClusterSimulation(seed: $0, options: options, origin: ClusterSimulationTests.origin).run()
         }
         for report in reports { #expect(report.violations == [], "seed \(report.seed)") }
-        #expect(reports.map(\.statistics).contains { $0.pauses > 0 && $0.lost > 0 })
+        #expect(reports.map(\.statistics).contains { $0.pauses > 0 && $0.nodeLosses > 0 })
     }
 }

@@ -20,9 +20,9 @@ struct IterativeTraceTests {
             """
         #expect(try IterativeTrace(text: text) == .linpack)
         for application in IterativeTrace.linpack.applications {
-            #expect(application.deadline == Double(application.iterations) * (application.declared + 45))
+            #expect(application.deadline == Double(application.iterations) * (application.declaredSeconds + 45))
         }
-        #expect(IterativeTrace.linpack.applications.count { ($0.published ?? 0) <= 0 } == 4)
+        #expect(IterativeTrace.linpack.applications.count { ($0.publishedLateness ?? 0) <= 0 } == 4)
     }
 
     @Test("Six of six deadlines are met with the 45 s of overhead kept")
@@ -49,7 +49,7 @@ struct IterativeTraceTests {
         var run = IterativeTraceRun(trace: .linpack, policy: .deadline)
         run.nodes = 6
         for (result, application) in zip(run.run().results, IterativeTrace.linpack.applications) {
-            #expect(abs(result.meanIteration - application.secondsAtTwo) < 0.5)
+            #expect(abs(result.meanIteration - application.secondsOnTwoVCPUs) < 0.5)
         }
     }
 

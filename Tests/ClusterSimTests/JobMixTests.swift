@@ -24,14 +24,14 @@ struct JobMixTests {
     @Test("Mixes of batch jobs that all arrive at once pass the exact test on their actual work", arguments: 0..<100)
     func feasible(seed: UInt64) {
         var shape = JobMix.Shape()
-        shape.iterative = 0
-        shape.late = 0
-        shape.uneven = 0
+        shape.iterativeFraction = 0
+        shape.lateArrivalFraction = 0
+        shape.unevenFraction = 0
         let demands = JobMix(seed: seed, shape: shape).jobs.compactMap { job in
             job.declared.deadline.map {
-                FluidDemand(work: job.cpuSeconds, deadline: $0.seconds, limit: job.declared.parallelism.rawValue)
+                FluidDemand(work: job.cpuSeconds, deadline: $0.seconds, maximumVCPUs: job.declared.parallelism.rawValue)
             }
         }.sorted { $0.deadline < $1.deadline }
-        #expect(FluidSchedule.latest(demands, capacity: shape.capacity).isFeasible)
+        #expect(FluidSchedule.latestSchedule(demands, capacity: shape.capacity).isFeasible)
     }
 }

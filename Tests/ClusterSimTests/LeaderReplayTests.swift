@@ -43,7 +43,7 @@ struct LeaderReplayTests {
     }
 
     @Test(arguments: [10, 20, 35, 50]) func manyMachinesAtOnceTakeAsLongAsOne(count: Int) throws {
-        let jobs = (0..<count).map { JobTrace.Job(name: "j\($0)", submitted: 0, cpus: 4, length: 1000) }
+        let jobs = (0..<count).map { JobTrace.Job(name: "j\($0)", submitted: 0, cpus: 4, runSeconds: 1000) }
         let classes = try ClassTable(text: "class,cpus,minimum,maximum,boot\ncloud,4,0,50,300s").classes()
         let report = try LeaderReplay(JobTrace(jobs: jobs), classes: classes).run()
         #expect(report.classes[0].starts == count && report.done == count)
@@ -99,9 +99,9 @@ struct LeaderReplayTests {
             b,8,3,\(seed % 2),200,15,20,0,3,,0.1,2h
             """
         let jobs = (0..<20).map { number in
-            var job = JobTrace.Job(name: "j[\(number)]", submitted: Double(number / 5 * 500), cpus: 2, length: 0)
-            job.length = 1 + 400 * random.unit()
-            if number % 3 > 0 { job.deadline = job.length * (0.9 + 3 * random.unit()) }
+            var job = JobTrace.Job(name: "j[\(number)]", submitted: Double(number / 5 * 500), cpus: 2, runSeconds: 0)
+            job.runSeconds = 1 + 400 * random.unit()
+            if number % 3 > 0 { job.deadline = job.runSeconds * (0.9 + 3 * random.unit()) }
             return job
         }
         let report = try JobTrace(jobs: jobs).replay(on: ClassTable(text: table).classes(), seed: seed)(nil)

@@ -29,7 +29,8 @@ struct MigrationSimulationTests {
                 return
             }
             (moved, kept, restarts, faults) = (
-                moved + report.moved, kept + report.keptRunning, restarts + report.restarts, faults + report.faults
+                moved + report.completedMigrations, kept + report.keptRunning, restarts + report.restarts,
+                faults + report.faults
             )
             completedPostCopies = completedPostCopies + report.completedPostCopies
             failedPostCopies = failedPostCopies + report.failedPostCopies
@@ -83,7 +84,7 @@ struct MigrationSimulationTests {
             let report = simulation.run()
             let isWhole = report.received == Array(0..<report.frames)
             #expect(report.violation == nil && isWhole, "seed \(seed): \(report)")
-            moved = moved + report.moved
+            moved = moved + report.completedMigrations
             frames = frames + report.frames
         }
         print("\(moved) moves, \(frames) frames")

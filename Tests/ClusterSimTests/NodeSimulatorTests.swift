@@ -18,8 +18,8 @@ struct NodeSimulatorTests {
         node.add(job("a", [.compute(cpuSeconds: 100, width: 2)]), allocation: 1.5)
         node.add(job("b", [.compute(cpuSeconds: 100, width: 2)]), allocation: 0.5)
         node.advance(10)
-        #expect(abs(node.residents[0].consumed - 15) < 1e-6)
-        #expect(abs(node.residents[1].consumed - 5) < 1e-6)
+        #expect(abs(node.hostedJobs[0].consumed - 15) < 1e-6)
+        #expect(abs(node.hostedJobs[1].consumed - 5) < 1e-6)
         #expect(node.stepIdle < 1e-9)
     }
 
@@ -29,8 +29,8 @@ struct NodeSimulatorTests {
         node.add(job("wide", [.compute(cpuSeconds: 100, width: 1)]), allocation: 1.9)
         node.add(job("narrow", [.compute(cpuSeconds: 100, width: 0.5)]), allocation: 0.1)
         node.advance(10)
-        #expect(abs(node.residents[0].consumed - 10) < 1e-6)
-        #expect(abs(node.residents[1].consumed - 5) < 1e-6)
+        #expect(abs(node.hostedJobs[0].consumed - 10) < 1e-6)
+        #expect(abs(node.hostedJobs[1].consumed - 5) < 1e-6)
         #expect(abs(node.stepIdle - 5) < 1e-6)
         #expect(node.stepWasted == 0)
     }
@@ -41,8 +41,8 @@ struct NodeSimulatorTests {
         node.add(job("short", [.compute(cpuSeconds: 1, width: 2)]), allocation: 1)
         node.add(job("long", [.compute(cpuSeconds: 100, width: 2)]), allocation: 1)
         node.advance(10)
-        #expect(abs((node.residents[0].ended ?? 0) - 1) < 1e-6)
-        #expect(abs(node.residents[1].consumed - 19) < 1e-6)
+        #expect(abs((node.hostedJobs[0].ended ?? 0) - 1) < 1e-6)
+        #expect(abs(node.hostedJobs[1].consumed - 19) < 1e-6)
     }
 
     @Test("The length of the caller's steps does not change the result")
@@ -54,8 +54,8 @@ struct NodeSimulatorTests {
                 allocation: 0.7
             )
             node.add(job("b", [.compute(cpuSeconds: 100, width: 2)]), allocation: 1.3)
-            while node.residents[0].ended == nil { node.advance(step) }
-            return node.residents[0].ended ?? 0
+            while node.hostedJobs[0].ended == nil { node.advance(step) }
+            return node.hostedJobs[0].ended ?? 0
         }
         #expect(abs(end(step: 1) - end(step: 0.13)) < 1e-6)
     }
@@ -66,7 +66,7 @@ struct NodeSimulatorTests {
         node.add(job("a", [.compute(cpuSeconds: 100, width: 2)]), allocation: 2)
         node.set(allocation: 0.5, of: 0, isCeiling: true)
         node.advance(10)
-        #expect(abs(node.residents[0].consumed - 5) < 1e-6)
+        #expect(abs(node.hostedJobs[0].consumed - 5) < 1e-6)
     }
 
     @Test("Iterations are measured: duration without the start, vCPUs that they could have used, CPU time")

@@ -54,7 +54,7 @@ struct PathTests {
             expected = ([0, 3], 0, "g2 is drained")
         }
         let outage = outage(during: fault == "loss" ? 10_000 : 6000)
-        let told = route.why + world.gateways[0].problems(now: world.now) { _ in "" }.joined()
+        let told = route.explanation + world.gateways[0].problems(now: world.now) { _ in "" }.joined()
         #expect(
             path == expected.path && outage <= expected.outage && told.contains(expected.words),
             "\(outage) \(route) \(told)"
@@ -75,7 +75,7 @@ struct PathTests {
     @Test mutating func aSiteWithoutARouteNamesThePort() {
         world.dead = [2, 3]
         world.run(milliseconds: 500)
-        #expect(route.path.isEmpty && route.why.contains("UDP port 7421 of 0.0.0.2"))
+        #expect(route.path.isEmpty && route.explanation.contains("UDP port 7421 of 0.0.0.2"))
     }
 
     @Test func aRelayFollowsOnlyTheLatestClaimToFreeIndices() {
@@ -91,7 +91,7 @@ struct PathTests {
             let claim = PathMessage.Claim(tunnel: id, version: version, path: path.map { nodes[$0] }, indices: [9])
             relay.receive(.claim(claim), from: nodes[sender], over: hop, now: world.now)
             let first = relay.drainEffects().first
-            #expect(first == (counts ? .steer(9, .onward(hop)) : nil), "\(claim)")
+            #expect(first == (counts ? .setForwardingRule(9, .forward(hop)) : nil), "\(claim)")
         }
     }
 

@@ -193,7 +193,7 @@ struct PlantedClusterBugTests {
         options.bugs = planted.bugs
         options.agents = planted.agents
         // A mistake of the shell can break what a correct node traps on; the checkers are to find it instead.
-        let raft = planted.bugs.isEmpty ? planted.raft : planted.raft.union(.ofShell)
+        let raft = planted.bugs.isEmpty ? planted.raft : planted.raft.union(.inCaller)
         options.prepare = { $0.plantedBugs = raft }
         for seed in planted.firstSeed..<(planted.firstSeed + Self.seedLimit) {
             let report = ClusterSimulation(seed: seed, options: options, origin: ClusterSimulationTests.origin).run()

@@ -129,7 +129,7 @@ private struct PlainRegister: RecordedOperation {
     var end: Int64?
     var answer: Answer
 
-    var isVoid: Bool { answer == .unknown && kind == .read }
+    var isIgnorable: Bool { answer == .unknown && kind == .read }
 
     func successors(of state: Int?) -> [Int?] {
         switch (kind, answer) {
@@ -158,7 +158,7 @@ private struct TextUnderKey: RecordedOperation {
     var end: Int64?
     var answer: Answer
 
-    var isVoid: Bool { answer == .unknown && kind == .get }
+    var isIgnorable: Bool { answer == .unknown && kind == .get }
 
     func successors(of state: String) -> [String] {
         switch kind {

@@ -17,8 +17,8 @@ struct TraceFileTests {
     ])
     func aTableMeansTheSameHoweverItIsSaved(text: String) throws {
         let wanted = [
-            JobTrace.Job(name: "a", submitted: 5, cpus: 0.5, length: 90),
-            JobTrace.Job(name: "b, \"c\"", submitted: 7, cpus: 2, length: 60),
+            JobTrace.Job(name: "a", submitted: 5, cpus: 0.5, runSeconds: 90),
+            JobTrace.Job(name: "b, \"c\"", submitted: 7, cpus: 2, runSeconds: 60),
         ]
         #expect(try JobTrace(text: text, seed: 1).jobs == wanted)
     }
@@ -35,7 +35,7 @@ struct TraceFileTests {
             seed: 1
         )
         #expect(
-            trace.jobs.map { [$0.submitted, $0.length, $0.megabytes, $0.declared] } == [
+            trace.jobs.map { [$0.submitted, $0.runSeconds, $0.megabytes, $0.declaredSeconds] } == [
                 [0, 90, 1000, nil], [10, 86401, 2048, 172_800],
             ]
         )
@@ -46,7 +46,7 @@ struct TraceFileTests {
         let text =
             "; Version: 2.2\n 1 0 5 100 10 -1 -1 10 300 1024 1 3 1 -1 1 -1 -1 -1\n2 9 -1 -1 -1 -1 -1 1 9 -1 5 3 1 -1 1 -1 -1 -1"
         let trace = try JobTrace(text: text, seed: 1)
-        #expect(trace.jobs.map { [$0.cpus, $0.length, $0.megabytes, $0.declared] } == [[10, 100, 10, 300]])
+        #expect(trace.jobs.map { [$0.cpus, $0.runSeconds, $0.megabytes, $0.declaredSeconds] } == [[10, 100, 10, 300]])
         let classes = try ClassTable(text: "class,cpus,maximum,boot\nm,4,9,10").classes()
         let report = try ElasticReplay(trace, classes: classes).run()
         #expect(report.done == 1 && report.classes[0].peak == 3 && report.end == 110 && report.notes.count == 2)
@@ -94,14 +94,14 @@ struct TraceFileTests {
         let line = "0 5 100 2 -1 -1 2 -300 -1 1 zoë 1 1 1 1 -1 -1 and some more"
         let jobs = try JobTrace(text: "1 \(line)\n2 \(line)", seed: 1).jobs
         #expect(jobs.map(\.name) == ["1", "2"])
-        #expect(jobs.allSatisfy { $0.length == 100 && $0.declared == nil && $0.account == "zoë" })
+        #expect(jobs.allSatisfy { $0.runSeconds == 100 && $0.declaredSeconds == nil && $0.account == "zoë" })
     }
 
     @Test func aWorkloadMayHaveTabsFractionsAndCommentsAnywhere() throws {
         let text = "1\t0.5 -1  1e2 2 -1 -1 2 0000000000000000300 -1 1 ada\n\n ; late\n2 7 -1 20 1 -1 -1 1 -1 -1 1 3\n"
         let jobs = try JobTrace(text: text, seed: 1).jobs
-        #expect(jobs.map(\.submitted) == [0.5, 7] && jobs.map(\.length) == [100, 20])
-        #expect(jobs.map(\.declared) == [300, nil] && jobs.map(\.account) == ["ada", "3"])
+        #expect(jobs.map(\.submitted) == [0.5, 7] && jobs.map(\.runSeconds) == [100, 20])
+        #expect(jobs.map(\.declaredSeconds) == [300, nil] && jobs.map(\.account) == ["ada", "3"])
         let problem = #expect(throws: TableProblem.self) {
             try JobTrace(text: text + "3 9x 1 1 1 1 1 1 1 1 1 1", seed: 1)
         }

@@ -31,9 +31,9 @@ struct VirtualTimeTests {
         for rate in [0.8, 0.98, 1, 1.02, 1.2] {
             let clock = SimulatedClock(origin: origin, offset: 12_345, rate: rate, wallError: 0)
             for time in stride(from: Int64(0), to: 100_000_000_000, by: 777_777_777) {
-                let due = clock.local(at: time)
-                let fires = clock.global(due)
-                #expect(clock.local(at: fires) >= due && fires - time < 3000)
+                let due = clock.monotonicTime(at: time)
+                let fires = clock.trueTime(due)
+                #expect(clock.monotonicTime(at: fires) >= due && fires - time < 3000)
             }
         }
     }

@@ -126,7 +126,7 @@ struct AccessPolicyTests {
         #expect(denial(script)?.contains("access scripts --on-nodes") == true)
         change(.setScripts(ScriptRules(runsOnNodes: true), by: ada, time: .epoch))
         #expect(denial(script) == nil)
-        let folders = state.access.securityContext(of: bob, boundTo: account).openFolders(beside: [])
+        let folders = state.access.securityContext(of: bob, boundTo: account).implicitMounts(inAdditionTo: [])
         #expect(folders.filter { !$0.isReadOnly }.map(\.source) == ["/data/bob"])
         #expect(!folders.contains { $0.source == "/ada" })
         change(.setGates([.paths], closed: false, by: ada, time: .epoch))

@@ -22,7 +22,7 @@ struct ConnectionRuleTests {
             #expect(!allows(address), "\(address)")
         }
         for address in ["192.0.2.1", "10.1.0.7", "2001:db8::1"] { #expect(allows(address), "\(address)") }
-        let open = OpenAddress(try #require(IPv4Prefix("127.0.0.2/32")), port: 80)
+        let open = AllowedAddress(try #require(IPv4Prefix("127.0.0.2/32")), port: 80)
         bench.apply(.access(.setAddress(open, isOpen: true, by: Bench.user, time: .epoch)))
         #expect(allows("127.0.0.2") && !allows("127.0.0.2", port: 81))
     }

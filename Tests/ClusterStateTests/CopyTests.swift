@@ -4,7 +4,7 @@ import Foundation
 import Testing
 
 extension Bench {
-    static let seal = ImageSeal(key: 1, digest: String(repeating: "ab", count: 32))
+    static let seal = ImageEncryptionInfo(key: 1, digest: String(repeating: "ab", count: 32))
 
     /// Takes an encrypted checkpoint on the node that runs job 1, and returns its generation.
     @discardableResult

@@ -4,14 +4,14 @@ import Testing
 
 struct ExitDiagnosisTests {
     private func sentence(_ exit: ContainerExit, memory: ByteCount? = nil) -> String {
-        ExitDiagnosis(exit, specification: Bench.specification(), memoryLimit: memory).sentence
+        ExitDiagnosis(exit, specification: Bench.specification(), memoryLimit: memory).message
     }
 
     @Test func failOnOOMDoesNotClaimThatTheWholeJobWasKilled() {
         var job = Bench.specification()
         job.extraKeys["failOnOOM"] = ExtraKey("true", version: 11, isPrivate: false)
         let diagnosis = ExitDiagnosis(.signalled(number: 9, isOutOfMemory: true), specification: job, memoryLimit: nil)
-        #expect(diagnosis.sentence.hasPrefix("The kernel killed a process of the job with SIGKILL"))
+        #expect(diagnosis.message.hasPrefix("The kernel killed a process of the job with SIGKILL"))
     }
 
     @Test func everyExitHasARemedy() {
@@ -42,11 +42,11 @@ struct ExitDiagnosisTests {
     }
 
     @Test func processesThatWereKilledForMemoryAreCounted() {
-        let own = OOMKills(killed: 3, node: nil, memoryLimit: .mebibytes(32)).sentence
+        let own = OOMKills(killedCount: 3, node: nil, memoryLimit: .mebibytes(32)).message
         #expect(
             own.hasPrefix("3 of its processes were killed because the job needed more than its memory limit of 32 MiB")
         )
-        let node = OOMKills(killed: 1, node: Bench.node, memoryLimit: .mebibytes(32)).sentence
+        let node = OOMKills(killedCount: 1, node: Bench.node, memoryLimit: .mebibytes(32)).message
         #expect(node.hasPrefix("Node n1 ran out of memory, so the kernel killed one of the job's processes."))
     }
 

@@ -67,9 +67,9 @@ struct GangCheckpointTests {
         bench.checkpoint(copying: [])
         bench.lose(3)
         bench.run()
-        #expect(bench.state.absentHolders(for: bench.gang) == [Bench.nodeID(3)])
+        #expect(bench.state.unavailableCheckpointNodes(for: bench.gang) == [Bench.nodeID(3)])
         bench.register(3)
-        #expect(bench.state.absentHolders(for: bench.gang).isEmpty && bench.resumptions == [1, 1, 1])
+        #expect(bench.state.unavailableCheckpointNodes(for: bench.gang).isEmpty && bench.resumptions == [1, 1, 1])
     }
 
     @Test(arguments: [false, true]) func oneFailedRestoreDecidesForAll(hasExternalCause: Bool) {

@@ -16,9 +16,11 @@ struct GatewayElectionTests {
             now += GatewayElection.period / 3
             _ = gateways[own].tick(rank: ranks[own] ?? 2, now: now)
             for other in live where other != own && live.contains(own) {
-                gateways[other].receive(gateways[own].own, now: now)
+                gateways[other].receive(gateways[own].localHeartbeat, now: now)
             }
-            if !live.contains(where: { gateways[$0].own.holds }) { gap += GatewayElection.period / 3 }
+            if !live.contains(where: { gateways[$0].localHeartbeat.holdsAddresses }) {
+                gap += GatewayElection.period / 3
+            }
         }
         return gap
     }
@@ -31,7 +33,7 @@ struct GatewayElectionTests {
         ]
         for step in story {
             let gap = gap(ranks: step.ranks)
-            let holders = gateways.indices.filter { gateways[$0].own.holds }
+            let holders = gateways.indices.filter { gateways[$0].localHeartbeat.holdsAddresses }
             #expect(
                 gap <= .milliseconds(step.milliseconds) && holders == step.holders,
                 "\(step.what): \(gap) \(holders)"

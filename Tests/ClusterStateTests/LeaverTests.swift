@@ -87,7 +87,7 @@ struct LeaverTests {
         #expect(bench.state.job(Bench.id(3))?.lock == .membershipEnded)
         _ = bench.refusal(.job(.begin(job: Bench.id(2), node: Bench.node, time: Self.time)))
         bench.apply(Self.members([Bench.user]))
-        #expect(bench.state.work { $0.isOnHold }.isEmpty)
+        #expect(bench.state.topLevelJobs { $0.isOnHold }.isEmpty)
     }
 
     @Test mutating func closingAQueueHoldsTheWorkOfOtherAccounts() {

@@ -97,11 +97,11 @@ struct NetworkPolicyTests {
         for denies in [false, true, false] {
             apply(Self.rule("10.208.16.9", "containers", denies ? [] : [.tcp(80...80)], denies: denies))
         }
-        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, unforwarded: [])
+        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, nonForwardingFamilies: [])
         let text = Firewall(
             try #require(state.networkPlan(of: Self.node)),
             rules: state.networkPolicy.rules,
-            expected: [],
+            incomingAddresses: [],
             on: machine
         ).text
         let ends = "ip6 saddr { fd67:6f64:7769::ad0:1009/128 } ip6 daddr @containers_ip6"
@@ -115,8 +115,13 @@ struct NetworkPolicyTests {
     }
 
     @Test func `A node's public address needs a rule`() throws {
-        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, unforwarded: [])
-        let text = Firewall(try #require(state.networkPlan(of: Self.node)), rules: [], expected: [], on: machine).text
+        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, nonForwardingFamilies: [])
+        let text = Firewall(
+            try #require(state.networkPlan(of: Self.node)),
+            rules: [],
+            incomingAddresses: [],
+            on: machine
+        ).text
         let guarded = text.split(separator: "\n").drop { $0 != "set guarded_ip {" }.prefix { $0 != "}" }
         #expect(guarded.joined().contains("192.0.2.1/32"))
     }
@@ -129,9 +134,9 @@ struct NetworkPolicyTests {
             (placed.account, placed.isIsolated) = (AccountID(rawValue: account), true)
             return placed
         }
-        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, unforwarded: [])
+        let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, nonForwardingFamilies: [])
         let rule = FirewallRule(from: .account(AccountID(rawValue: "other")), to: .guests)
-        let asks = Firewall(plan, rules: [rule], expected: [], on: machine).text.split(separator: "\n")
+        let asks = Firewall(plan, rules: [rule], incomingAddresses: [], on: machine).text.split(separator: "\n")
             .drop { $0 != "chain asks {" }.prefix { $0 != "}" }.filter { $0.hasPrefix("ip saddr { 10.208.16.") }
         let lab = "{ 10.208.16.1/32, 10.208.16.2/32 }"
         #expect(

@@ -93,7 +93,7 @@ struct NetworkTableTests {
         let bridge = NodeNetwork(subnet: subnet, range: IPv4Range(subnet.address, subnet.last))
         bench.apply(.node(.registerNode(Bench.registration(2) { $0.network = bridge })))
         bench.apply(try Self.report(2, "north"))
-        #expect(bench.state.nodes.map { $0.network?.keeps(address) } == [true, false, true])
+        #expect(bench.state.nodes.map { $0.network?.canKeep(address) } == [true, false, true])
         expectRefusals([(Self.set("south", subnet: "10.42.0.0/24"), "network.subnet of node n2")])
     }
 

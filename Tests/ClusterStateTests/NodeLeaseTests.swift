@@ -16,57 +16,57 @@ struct NodeLeaseTests {
 
     @Test func itCountsFromWhenTheRequestWasSent() {
         var authority = NodeLease(configuration: configuration)
-        authority.applied(through: 7)
+        authority.recordApplied(through: 7)
         // The answer may come as late as it likes.
-        authority.granted(index: 7, toRequestSentAt: at(10))
+        authority.recordGrant(index: 7, toRequestSentAt: at(10))
         #expect(authority.mayRun(at: at(39.9)))
         #expect(!authority.mayRun(at: at(40)))
     }
 
     @Test func anAnswerCountsWhenItsEntryIsApplied() {
         var authority = NodeLease(configuration: configuration)
-        authority.granted(index: 5, toRequestSentAt: at(0))
-        authority.granted(index: 9, toRequestSentAt: at(1))
-        authority.applied(through: 4)
+        authority.recordGrant(index: 5, toRequestSentAt: at(0))
+        authority.recordGrant(index: 9, toRequestSentAt: at(1))
+        authority.recordApplied(through: 4)
         #expect(!authority.mayRun(at: at(2)))
-        authority.applied(through: 5)
+        authority.recordApplied(through: 5)
         #expect(authority.deadline == at(30))
-        authority.applied(through: 12)
+        authority.recordApplied(through: 12)
         #expect(authority.deadline == at(31))
     }
 
     @Test func anAnswerBeforeTheDeadlineCountsAlthoughTheLogStandsStill() {
         var authority = NodeLease(configuration: configuration)
-        authority.granted(index: 0, toRequestSentAt: at(0), at: at(0))
-        authority.granted(index: 5, toRequestSentAt: at(20), at: at(29.9))
+        authority.recordGrant(index: 0, toRequestSentAt: at(0), at: at(0))
+        authority.recordGrant(index: 5, toRequestSentAt: at(20), at: at(29.9))
         #expect(authority.deadline == at(50))
         // The node may have been declared lost by now, and entry 9 would say so.
-        authority.granted(index: 9, toRequestSentAt: at(49), at: at(50))
+        authority.recordGrant(index: 9, toRequestSentAt: at(49), at: at(50))
         #expect(authority.deadline == at(50))
     }
 
     @Test func anEarlierAnswerThatComesLateTakesNothingAway() {
         var authority = NodeLease(configuration: configuration)
-        authority.granted(index: 0, toRequestSentAt: at(5))
-        authority.granted(index: 0, toRequestSentAt: at(2))
+        authority.recordGrant(index: 0, toRequestSentAt: at(5))
+        authority.recordGrant(index: 0, toRequestSentAt: at(2))
         #expect(authority.deadline == at(35))
     }
 
     @Test func aWithdrawalEndsItUntilALaterAnswer() {
         var authority = NodeLease(configuration: configuration)
-        authority.granted(index: 0, toRequestSentAt: at(5))
+        authority.recordGrant(index: 0, toRequestSentAt: at(5))
         authority.withdraw()
         #expect(!authority.mayRun(at: at(6)))
-        authority.granted(index: 0, toRequestSentAt: at(7))
+        authority.recordGrant(index: 0, toRequestSentAt: at(7))
         #expect(authority.mayRun(at: at(8)))
     }
 
     @Test func pendingGrantsAreBounded() {
         var authority = NodeLease(configuration: configuration)
         for number in 0..<10_000 {
-            authority.granted(index: UInt64(number + 1), toRequestSentAt: at(Double(number) / 1000))
+            authority.recordGrant(index: UInt64(number + 1), toRequestSentAt: at(Double(number) / 1000))
         }
-        authority.applied(through: 20_000)
+        authority.recordApplied(through: 20_000)
         // The first ones were kept; they are what can count soonest.
         #expect(authority.deadline.map { $0 < at(30.1) } == true)
     }
@@ -139,7 +139,7 @@ struct NodeLivenessTests {
                 liveness.recordContact(from: node, at: clock(1, time))
             }
             for request in requests where request.answered > time - 0.05 && request.answered <= time {
-                authority.granted(index: 0, toRequestSentAt: request.sent)
+                authority.recordGrant(index: 0, toRequestSentAt: request.sent)
             }
             if liveness.mayBeDeclaredLost(node, siteTimeout: .zero, at: clock(1, time)) { declared = true }
             // What was asked before the verdict counts no more when it is reached.

@@ -41,11 +41,11 @@ struct NodeLossTests {
                 == "Node n1 is lost: no answer for 40 s. Checkpoint 1 is on node n1 only, so the job waits; "
                 + "`godwit job restore job --from-beginning` restarts it. 3.0 s of CPU time is lost."
         )
-        #expect(bench.state.absentHolders(for: bench.job) == [Bench.nodeID(1)])
+        #expect(bench.state.unavailableCheckpointNodes(for: bench.job) == [Bench.nodeID(1)])
         let elsewhere = Command.job(.assign(job: Bench.id(1), node: Bench.nodeID(2), reason: "r.", time: Bench.at(71)))
         #expect(bench.refusal(elsewhere)?.message.contains("which is on node n1 alone") == true)
         bench.apply(.node(.registerNode(Bench.registration(1, at: 100))))
-        #expect(bench.state.absentHolders(for: bench.job).isEmpty)
+        #expect(bench.state.unavailableCheckpointNodes(for: bench.job).isEmpty)
         bench.assign(to: 1, at: 101)
         bench.begin(on: 1, at: 102)
         #expect(bench.job.task == .restore(Incarnation(rawValue: 2), from: CheckpointGeneration(rawValue: 1)))

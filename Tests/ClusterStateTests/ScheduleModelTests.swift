@@ -52,10 +52,13 @@ struct ScheduleModelTests {
         }
     }
 
-    @Test(arguments: JobSpecification.Schedule.Missed.allCases, JobSpecification.Schedule.Overlap.allCases)
+    @Test(
+        arguments: JobSpecification.Schedule.MissedRunPolicy.allCases,
+        JobSpecification.Schedule.OverlapPolicy.allCases
+    )
     func runsStartWhenTheModelSays(
-        missed: JobSpecification.Schedule.Missed,
-        overlap: JobSpecification.Schedule.Overlap
+        missed: JobSpecification.Schedule.MissedRunPolicy,
+        overlap: JobSpecification.Schedule.OverlapPolicy
     ) throws {
         var schedule = Schedule(when: "R//PT\(Self.period)S")
         (schedule.missed, schedule.overlap) = (missed, overlap)

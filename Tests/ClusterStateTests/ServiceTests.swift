@@ -178,7 +178,7 @@ struct ServiceTests {
         #expect(shop[1].sealedEnvironment?.job == next.id)
 
         addKey(2)
-        #expect(Set(shop.bench.state.jobs(notSealedUnder: 2).map(\.id)) == [shop.id, template, shop[1].id])
+        #expect(Set(shop.bench.state.jobs(notEncryptedWith: 2).map(\.id)) == [shop.id, template, shop[1].id])
         shop.run(.sealing(.sealEnvironment(job: template, environment: SealedEnvironment(key: 2, box: "second"))))
         // A new leader has nothing but the stored state.
         shop.bench.state = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(shop.bench.state))

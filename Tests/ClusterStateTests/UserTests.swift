@@ -124,7 +124,7 @@ struct UserTests {
             $0.sessionExpires = $0.expires
             $0.makerSeesAll = makerSeesAll
         }
-        let link = try #require(users.current(id))
+        let link = try #require(users.effectiveKey(id))
         let session = hash()
         bench.apply(.user(.openSession(link: link.hash, keyHash: session, time: Bench.at(3))))
         let expected: UserPermissions = makerSeesAll == true ? .read : .view
@@ -202,7 +202,7 @@ struct UserTests {
     func `Any name from a provider gives a valid user name`(wanted: String) {
         #expect(
             provider.userNames(for: wanted).prefix(2).allSatisfy {
-                isLabel($0.rawValue) && $0.rawValue.hasSuffix("-lab")
+                isDNSLabel($0.rawValue) && $0.rawValue.hasSuffix("-lab")
             }
         )
     }
@@ -215,10 +215,10 @@ struct UserTests {
         logIn()
         #expect(bench.state.shares.account(Self.physics)?.members == [Self.bo])
         #expect(bench.state.shares.account(AccountID(rawValue: "bo-lab"))?.quota.jobs == 2)
-        #expect(bench.state.access.account(of: Self.bo) == UnixUser(uid: 2000, gid: 2000))
+        #expect(bench.state.access.unixUser(of: Self.bo) == UnixUser(uid: 2000, gid: 2000))
         #expect(users[Self.bo]?.membership?.setup == .pending)
         bench.apply(.access(.setAccount(nil, user: Self.bo, by: Bench.user, time: Bench.at(1))))
-        #expect(logIn("2").flatMap { bench.state.access.account(of: $0.user) }?.uid == 2001)
+        #expect(logIn("2").flatMap { bench.state.access.unixUser(of: $0.user) }?.uid == 2001)
         let third = login("3")
         #expect(bench.refusal(.user(.logIn(third)))?.code == .exhausted)
     }
@@ -232,7 +232,7 @@ struct UserTests {
         }
         login.uid = 2345
         bench.apply(.user(.logIn(login)))
-        #expect(bench.state.access.account(of: Self.bo)?.uid == 2345)
+        #expect(bench.state.access.unixUser(of: Self.bo)?.uid == 2345)
     }
 
     @Test mutating func `An ID token works once, also after a snapshot`() throws {
@@ -248,13 +248,13 @@ struct UserTests {
     @Test mutating func `A token's role and accounts fall with its owner's groups`() {
         logIn(groups: ["physics", "ops"])
         let id = token()
-        #expect(users.current(id)?.role == .admin)
+        #expect(users.effectiveKey(id)?.role == .admin)
         configure { $0.mappings.removeLast() }
-        #expect(users.current(id)?.role == .submit)
-        #expect(logIn(groups: []) == nil && users.current(id) == nil)
+        #expect(users.effectiveKey(id)?.role == .submit)
+        #expect(logIn(groups: []) == nil && users.effectiveKey(id) == nil)
         #expect(bench.state.shares.account(Self.physics)?.members == [])
         logIn()
-        #expect(users.current(id) == nil)
+        #expect(users.effectiveKey(id) == nil)
     }
 
     @Test mutating func `A lapse ends tokens and holds schedules until the next login`() {
@@ -267,7 +267,7 @@ struct UserTests {
         bench.apply(.user(.lapseMemberships(time: Bench.at(100_001))))
         #expect(bench.state.job(job)?.hold != nil)
         logIn(at: 100_002)
-        #expect(bench.state.job(job)?.hold == nil && users.current(id) == nil)
+        #expect(bench.state.job(job)?.hold == nil && users.effectiveKey(id) == nil)
     }
 
     @Test mutating func `A disabled user has no keys and gets none`() {
@@ -276,7 +276,7 @@ struct UserTests {
         disable(true)
         #expect(logIn() == nil && users.keys(at: Bench.at(3)).isEmpty && bench.state.job(job)?.hold != nil)
         disable(false)
-        #expect(users.current(id) == nil && bench.state.job(job)?.hold == nil)
+        #expect(users.effectiveKey(id) == nil && bench.state.job(job)?.hold == nil)
         #expect(
             bench.refusal(.user(.disableUser(Bench.user, isDisabled: true, by: Bench.user, time: Bench.at(4)))) != nil
         )
@@ -304,7 +304,7 @@ struct UserTests {
         let other = token(of: Bench.user)
         let serial = Revocation(.certificate(serial: "1f", issuer: "ab"), by: Bench.user, time: Bench.at(3))
         bench.apply(.trust(.revoke(serial)))
-        #expect(users.current(ofCertificate) == nil && users.current(child) != nil)
+        #expect(users.effectiveKey(ofCertificate) == nil && users.effectiveKey(child) != nil)
         bench.apply(.user(.revokeKey(id: parent, by: Bench.user, time: Bench.at(3))))
         #expect(users.keys(at: Bench.at(3)).map(\.id) == [other])
         bench.apply(
@@ -318,7 +318,7 @@ struct UserTests {
             ($0.kind, $0.expires, $0.sessionExpires) = (.link, Bench.at(300), Bench.at(900))
         }
         let other = token(of: Bench.user)
-        let (link, plain) = (try #require(users.current(id)).hash, try #require(users.current(other)).hash)
+        let (link, plain) = (try #require(users.effectiveKey(id)).hash, try #require(users.effectiveKey(other)).hash)
         let (first, second) = (hash(), hash())
         #expect(bench.refusal(.user(.openSession(link: plain, keyHash: first, time: Bench.at(3)))) != nil)
         #expect(bench.refusal(.user(.openSession(link: link, keyHash: first, time: Bench.at(300)))) != nil)
@@ -331,6 +331,6 @@ struct UserTests {
         let first = logIn(at: 1)
         for _ in 0..<UserTable.keyLimitPerUser { logIn(at: 2) }
         #expect(users.keys(at: Bench.at(2)).count == UserTable.keyLimitPerUser)
-        #expect(users.current(try #require(first).id) == nil)
+        #expect(users.effectiveKey(try #require(first).id) == nil)
     }
 }

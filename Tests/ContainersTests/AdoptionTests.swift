@@ -100,7 +100,7 @@ import Testing
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "count"]) { $0.cpuLimit = 0.5 })
             _ = try await node.line(of: running.id) { $0 == "count 3" }
             var options = CheckpointOptions(folder: try node.memoryFolder())
-            options.afterwards = .stayFrozen
+            options.postDumpAction = .stayFrozen
             _ = try await node.runtime.checkpoint(running.id, options)
             let cgroup = try node.runtime.cgroup(of: running.id)
             #expect(try cgroup.isFrozen())
@@ -133,7 +133,7 @@ import Testing
             )
             var options = CheckpointOptions(folder: try node.memoryFolder())
             // The first runtime does nothing any more after the dump, as an agent that is gone.
-            options.afterwards = .stayFrozen
+            options.postDumpAction = .stayFrozen
             let inventory = "\(options.folder)/images/inventory.img"
             let dump = Task { [options] in try await first.checkpoint(running.id, options) }
             while !FileSystem.exists("\(hold).seen") {

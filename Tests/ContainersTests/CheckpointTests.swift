@@ -14,7 +14,10 @@ struct CheckpointTests {
             _ = try await node.line(of: running.id) { $0 == "count 3" }
             let dump = try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: try node.memoryFolder()))
             #expect(dump.imagesBytes > .zero && dump.layerBytes > .zero)
-            #expect(dump.frozen > dump.freezing && dump.frozen >= dump.dumping && dump.frozen < .seconds(5))
+            #expect(
+                dump.frozenTime > dump.freezeLatency && dump.frozenTime >= dump.dumpTime
+                    && dump.frozenTime < .seconds(5)
+            )
             let cgroup = try node.runtime.cgroup(of: running.id)
             #expect(try !cgroup.isFrozen())
             #expect(try cgroup.cpuQuota() == 0.5)
@@ -30,7 +33,7 @@ struct CheckpointTests {
             _ = try await node.line(of: running.id) { $0 == "count 3" }
             let cgroup = try node.runtime.cgroup(of: running.id)
             var options = CheckpointOptions(folder: try node.memoryFolder())
-            options.whenReady = {
+            options.beforeFreeze = {
                 #expect(try !cgroup.isFrozen() && cgroup.cpuQuota() == 0.5)
                 throw CancellationError()
             }
@@ -40,7 +43,7 @@ struct CheckpointTests {
             let log = (try? FileSystem.readText("\(work)/dump.log", limit: 8 << 20)) ?? ""
             #expect(!log.contains("Dumping processes"))
             #expect(try !cgroup.isFrozen() && cgroup.cpuQuota() == 0.5)
-            options.whenReady = {}
+            options.beforeFreeze = {}
             #expect(try await node.runtime.checkpoint(running.id, options).imagesBytes > .zero)
             #expect(try FileSystem.readText("\(work)/dump.log", limit: 8 << 20).contains("Dumping processes"))
         }
@@ -106,7 +109,7 @@ struct CheckpointTests {
             let first = try options(of: running)
             #expect(first.count { $0.hasPrefix("/given") && $0.contains(" ro,nosuid,nodev") } == 3)
             for name in ["a-2", "a-3"] {
-                let dump = CheckpointOptions(folder: try node.memoryFolder(), afterwards: .kill)
+                let dump = CheckpointOptions(folder: try node.memoryFolder(), postDumpAction: .kill)
                 _ = try await node.runtime.checkpoint(running.id, dump)
                 let id = ContainerID(rawValue: name)
                 running = try await node.runtime.restore(RestoreRequest(id: id, image: node.image, folder: dump.folder))
@@ -120,7 +123,7 @@ struct CheckpointTests {
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "count", "8"]))
             _ = try await node.line(of: first.id) { $0 == "count 5" }
             var options = CheckpointOptions(folder: try node.memoryFolder())
-            options.afterwards = .kill
+            options.postDumpAction = .kill
             let dump = try await node.runtime.checkpoint(first.id, options)
             #expect(dump.imagesBytes > .mebibytes(8))
             #expect(try await node.runtime.exit(of: first.id).cause == .signal(SIGKILL))
@@ -206,7 +209,7 @@ struct CheckpointTests {
                 }
                 let first = try await node.runtime.start(start).id
                 _ = try await node.line(of: first) { $0 == "flows" }
-                var options = CheckpointOptions(folder: try node.memoryFolder(), afterwards: .kill)
+                var options = CheckpointOptions(folder: try node.memoryFolder(), postDumpAction: .kill)
                 options.tcpEstablished = network.hasSuffix("CRIU")
                 _ = try await node.runtime.checkpoint(first, options)
                 try await node.runtime.remove(first)
@@ -252,7 +255,7 @@ struct CheckpointTests {
             _ = try await node.line(of: id) { $0 == "ready" }
             let began = ContinuousClock.now
             let command = try node.runtime.run(["/probe", "wait"], in: id, terminal: nil)
-            defer { command.end() }
+            defer { command.terminate() }
             async let waiting: Void = node.runtime.waitForCommands(in: id)
             for _ in 1...100 {
                 #expect(try await node.runtime.checkpointBlockers(of: id, tcpEstablished: false).isEmpty)

@@ -56,7 +56,7 @@ import Testing
             let running = try await node.runtime.start(
                 node.request("a-1", ["/probe", "wait"]) {
                     $0.memoryLimit = .mebibytes(64)
-                    $0.killOrder = .withDeadline
+                    $0.oomPriority = .withDeadline
                 }
             )
             let cgroup = try node.runtime.cgroup(of: running.id)

@@ -60,7 +60,7 @@ import Testing
             }
             #expect(result == 0)
             let folder = try node.memoryFolder()
-            _ = try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: folder, afterwards: .kill))
+            _ = try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: folder, postDumpAction: .kill))
             let second = try await node.runtime.restore(
                 Containers.RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)
             )
@@ -93,7 +93,7 @@ import Testing
             )
             _ = try await node.line(of: first.id) { $0 == "count 2" }
             let folder = try node.memoryFolder()
-            _ = try await node.runtime.checkpoint(first.id, CheckpointOptions(folder: folder, afterwards: .kill))
+            _ = try await node.runtime.checkpoint(first.id, CheckpointOptions(folder: folder, postDumpAction: .kill))
             let request = Containers.RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)
             try FileSystem.move("\(out)/result", to: "\(out)/moved")
             let missing = await failure(of: request, on: node)

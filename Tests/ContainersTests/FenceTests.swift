@@ -225,7 +225,7 @@ struct FenceTests {
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "count"]))
             _ = try await node.line(of: first.id) { $0 == "count 3" }
             var options = CheckpointOptions(folder: try node.memoryFolder())
-            options.afterwards = .kill
+            options.postDumpAction = .kill
             _ = try await node.runtime.checkpoint(first.id, options)
             #expect(try await !node.runtime.exit(of: first.id).isFenced, "a kill that was asked for is no fence")
             var request = RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: options.folder)

@@ -61,7 +61,7 @@ struct HostTests {
             let first = try await node.runtime.start(node.request("a-1", ["/probe", "count"]))
             _ = try await node.line(of: first.id) { $0 == "count 3" }
             var options = CheckpointOptions(folder: try node.memoryFolder())
-            options.afterwards = .kill
+            options.postDumpAction = .kill
             _ = try await node.runtime.checkpoint(first.id, options)
             let line = "pie: 7: Error (criu/pie/restorer.c:2292): BUG at criu/pie/restorer.c:2292"
             let runtime = try await runtime(

@@ -302,9 +302,9 @@ import Testing
 
             var access = ImageAccess()
             access.connectionRefusal = { _, port in port == 5000 ? "refused" : nil }
-            #expect(await cache.copy(of: reference, access) == nil)
+            #expect(await cache.lastPulledImage(of: reference, access) == nil)
             access.connectionRefusal = { _, port in port == 5000 ? nil : "refused" }
-            #expect(await cache.copy(of: reference, access)?.key == image.key)
+            #expect(await cache.lastPulledImage(of: reference, access)?.key == image.key)
         }
     }
 

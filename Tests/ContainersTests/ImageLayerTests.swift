@@ -127,12 +127,12 @@ import Testing
         }
         func offered(by cache: BlobCache) throws -> [String] {
             try FileSystem.removeAll(folder + "/layout")
-            _ = try cache.provide(in: folder + "/layout")
+            _ = try cache.linkKnownBlobs(in: folder + "/layout")
             return try FileSystem.list(folder + "/layout")
         }
         for name in ["private", "public"] { try FileSystem.writePlain([1], to: "\(folder)/\(name)") }
-        try cache("a.org", user: "ada").keep(folder + "/private")
-        try cache("a.org", user: nil).keep(folder + "/public")
+        try cache("a.org", user: "ada").store(folder + "/private")
+        try cache("a.org", user: nil).store(folder + "/public")
         #expect(try offered(by: cache("a.org", user: "ada")) == ["private", "public"])
         #expect(try offered(by: cache("a.org", user: "bob")) == ["public"])
         #expect(try offered(by: cache("b.org", user: "ada")).isEmpty)
@@ -142,8 +142,8 @@ import Testing
         var eviction = ImageEviction()
         eviction.sizes = ["base": .bytes(10), "a": .bytes(1), "b": .bytes(1), "orphan": .bytes(5)]
         eviction.entries = [
-            .init(parts: ["base", "b"], used: Timestamp(rawValue: 2), isKept: false),
-            .init(parts: ["base", "a"], used: Timestamp(rawValue: 1), isKept: false),
+            .init(parts: ["base", "b"], lastUsed: Timestamp(rawValue: 2), isKept: false),
+            .init(parts: ["base", "a"], lastUsed: Timestamp(rawValue: 1), isKept: false),
         ]
         #expect(eviction.unneededParts(limit: .bytes(12)) == ["orphan"])
         #expect(eviction.unneededParts(limit: .bytes(11)) == ["orphan", "a"])

@@ -33,7 +33,7 @@ import Testing
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "wait"]))
             _ = try await node.line(of: running.id) { $0 == "ready" }
             let folder = try node.memoryFolder()
-            let options = CheckpointOptions(folder: folder, afterwards: .kill)
+            let options = CheckpointOptions(folder: folder, postDumpAction: .kill)
             _ = try await node.runtime.checkpoint(running.id, options)
             try await node.runtime.remove(running.id)
             let again = RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)

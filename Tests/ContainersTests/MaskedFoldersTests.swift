@@ -45,7 +45,7 @@ struct MaskedFoldersTests {
             var packed: [Int] = []
             for (number, runtime) in [careful, node.runtime, careful].enumerated() {
                 #expect(try await node.line(of: running.id) { _ in true } == "read-only")
-                let options = CheckpointOptions(folder: try node.memoryFolder(), afterwards: .kill)
+                let options = CheckpointOptions(folder: try node.memoryFolder(), postDumpAction: .kill)
                 _ = try await runtime.checkpoint(running.id, options)
                 packed.append(try FileSystem.list("\(options.folder)/images").count { $0.hasPrefix("tmpfs-") })
                 try await node.runtime.remove(running.id)

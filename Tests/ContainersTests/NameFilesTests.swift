@@ -40,7 +40,9 @@ import Testing
         let targets = ["/data/in/deep", "/b", "/data//in/", "/a", "/data"]
         let mounts = targets.map { RuntimeSpecification.Mount(destination: $0, type: "bind", source: "/", options: []) }
         #expect(
-            BundleBuilder.nested(mounts).map(\.destination) == ["/b", "/a", "/data", "/data//in/", "/data/in/deep"]
+            BundleBuilder.sortedByDepth(mounts).map(\.destination) == [
+                "/b", "/a", "/data", "/data//in/", "/data/in/deep",
+            ]
         )
     }
 

@@ -79,7 +79,7 @@ struct NetworkTests {
                 try await client.flow()
                 let options = CheckpointOptions(
                     folder: try node.memoryFolder(),
-                    afterwards: .stayFrozen,
+                    postDumpAction: .stayFrozen,
                     tcpEstablished: true
                 )
                 _ = try await node.runtime.checkpoint(running.id, options)
@@ -103,7 +103,7 @@ struct NetworkTests {
         (nil, "not configured"), ("godwit-none", "no interface godwit-none"), ("lo", "lo is not a bridge"),
     ])
     func `An unusable bridge is reported with a remedy`(name: String?, detail: String) async {
-        let report = await ContainerBridge.capability(name)
+        let report = await ContainerBridge.prerequisiteReport(name)
         #expect(report.name == "network.bridge" && !report.isPresent && !report.isRequired)
         #expect(report.detail == detail)
         #expect(!report.remedy.isEmpty && report.cost.contains("go to other nodes"))
@@ -163,8 +163,8 @@ struct NetworkTests {
                 for _ in 0..<10 {
                     try await client.flow()
                     let dump = try await node.runtime.checkpoint(running.id, options)
-                    #expect(dump.held.dropped == 0)
-                    held += dump.held.frames
+                    #expect(dump.bufferedFrames.dropped == 0)
+                    held += dump.bufferedFrames.frames
                 }
                 #expect(held > 0)
                 let end = try await client.finish()
@@ -178,7 +178,7 @@ struct NetworkTests {
     {
         try await TestBridges.run { bridges in
             var bridge = bridges.first
-            bridge.holdLimit = .zero
+            bridge.frameBufferLimit = .zero
             try await TestNode.run(bridge: bridge) { node in
                 let running = try await node.runtime.start(
                     node.request("a-1", ["/probe", "echo"]) { $0.network = Self.network }
@@ -189,8 +189,8 @@ struct NetworkTests {
                 for _ in 0..<3 {
                     try await client.flow()
                     let dump = try await node.runtime.checkpoint(running.id, options)
-                    #expect(dump.held.frames == 0)
-                    dropped += dump.held.dropped
+                    #expect(dump.bufferedFrames.frames == 0)
+                    dropped += dump.bufferedFrames.dropped
                 }
                 #expect(dropped > 0)
                 let end = try await client.finish()
@@ -234,12 +234,12 @@ struct NetworkTests {
                     try await bridges.send(texts[...0], to: Self.network.address.address)
                     _ = try await one.line(of: id) { $0 == texts[0] }
                     let folder = try one.memoryFolder()
-                    let options = CheckpointOptions(folder: folder, afterwards: .stayFrozen, tcpEstablished: true)
+                    let options = CheckpointOptions(folder: folder, postDumpAction: .stayFrozen, tcpEstablished: true)
                     _ = try await one.runtime.checkpoint(id, options)
                     try await bridges.send(texts[1...10], to: Self.network.address.address)
                     var request = RestoreRequest(id: next, image: two.image, folder: folder)
                     request.network = Self.network
-                    request.staysLocked = true
+                    request.keepsNetworkLocked = true
                     _ = try await two.runtime.restore(request)
                     let held = try await one.runtime.handOverNetwork(of: id)
                     try await two.runtime.inject(held, into: next)
@@ -273,7 +273,7 @@ struct NetworkTests {
                         let folder = try from.memoryFolder()
                         var request = RestoreRequest(id: next, image: to.image, folder: folder)
                         request.network = Self.network
-                        request.staysLocked = true
+                        request.keepsNetworkLocked = true
                         var memory: FrozenMemory?
                         if isLazy {
                             memory = try await from.runtime.dumpLazily(id, folder: folder, tcpEstablished: true).memory
@@ -281,7 +281,7 @@ struct NetworkTests {
                         } else {
                             let options = CheckpointOptions(
                                 folder: folder,
-                                afterwards: .stayFrozen,
+                                postDumpAction: .stayFrozen,
                                 tcpEstablished: true
                             )
                             _ = try await from.runtime.checkpoint(id, options)
@@ -293,7 +293,7 @@ struct NetworkTests {
                         try await to.runtime.announce(next)
                         try await to.runtime.unlockNetwork(of: next)
                         if let memory {
-                            let arrival = await to.runtime.postCopyServer(of: next)?.end()
+                            let arrival = await to.runtime.postCopyServer(of: next)?.waitForEnd()
                             if case .complete? = arrival?.0 {} else { Issue.record("\(String(describing: arrival))") }
                             try await memory.complete()
                         }

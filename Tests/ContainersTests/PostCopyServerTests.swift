@@ -23,7 +23,7 @@ final class FilePages: PageSource {
         var (files, sizes): ([String: [UInt8]], [String: UInt64]) = ([:], [:])
         for name in try FileSystem.list(images) {
             sizes[name] = UInt64(FileSystem.status("\(images)/\(name)")?.size.rawValue ?? 0)
-            if DumpedMemory.isWanted(name) { files[name] = try FileSystem.read("\(images)/\(name)") }
+            if DumpedMemory.needsFile(name) { files[name] = try FileSystem.read("\(images)/\(name)") }
         }
         memory = try DumpedMemory(files: files, sizes: sizes, pageBytes: 4096)
         try FileSystem.createFolder(folder)
@@ -56,7 +56,7 @@ final class FilePages: PageSource {
             return limit < 0
         }
         guard !isOver, let map = memory.processes[process],
-            let found = map.place(of: address, pageCount: min(pageCount, 64))
+            let found = map.location(of: address, pageCount: min(pageCount, 64))
         else { throw Gone() }
         // Background requests are delayed; page faults are served immediately.
         if pageCount > 1, isHeldUp.load(ordering: .relaxed) { _ = poll(nil, 0, 50) }
@@ -81,7 +81,7 @@ final class FilePages: PageSource {
         let first = try await node.runtime.start(node.request("a-1", ["/probe", "remember", "\(megabytes)"]))
         _ = try await node.line(of: first.id) { $0 == "count 3" }
         var options = CheckpointOptions(folder: try node.memoryFolder())
-        options.afterwards = .kill
+        options.postDumpAction = .kill
         _ = try await node.runtime.checkpoint(first.id, options)
         try await node.runtime.remove(first.id)
         let pages = try FilePages(
@@ -125,8 +125,8 @@ final class FilePages: PageSource {
                 if said.count == 2 { break }
             }
             #expect(said == ["parent 0 wrong", "child 0 wrong"])
-            guard case .complete = await arrival.end().result else {
-                Issue.record("\(await arrival.end())")
+            guard case .complete = await arrival.waitForEnd().result else {
+                Issue.record("\(await arrival.waitForEnd())")
                 return
             }
             #expect(pages.isClosed && arrival.hasEnded)
@@ -177,7 +177,7 @@ final class FilePages: PageSource {
             }
             #expect(sleepingCount == 10, "run install-criu, which updates userfaultfd.so")
             pages.release()
-            _ = await node.runtime.postCopyServer(of: running.id)?.end()
+            _ = await node.runtime.postCopyServer(of: running.id)?.waitForEnd()
         }
     }
 
@@ -206,7 +206,7 @@ final class FilePages: PageSource {
             let exit = try await node.runtime.exit(of: running.id)
             #expect(exit.cause == .code(7) && !exit.isMemoryLost)
             let arrival = try #require(node.runtime.postCopyServer(of: running.id))
-            if case .failed(let error) = await arrival.end().result { Issue.record(error) }
+            if case .failed(let error) = await arrival.waitForEnd().result { Issue.record(error) }
             #expect(pages.isClosed)
         }
     }
@@ -258,8 +258,8 @@ final class FilePages: PageSource {
                 if said.count == 2 { break }
             }
             #expect(said == ["parent 0 wrong", "child 0 wrong"])
-            guard case .complete = await arrival.end().result else {
-                Issue.record("\(await arrival.end())")
+            guard case .complete = await arrival.waitForEnd().result else {
+                Issue.record("\(await arrival.waitForEnd())")
                 return
             }
             try await memory.complete()

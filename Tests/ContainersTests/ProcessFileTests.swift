@@ -26,7 +26,7 @@ final class ProcessFileTests {
 
     private func open(
         _ path: String,
-        in place: ProcessFile.Place,
+        in place: ProcessFile.Backing,
         flags: Int32 = O_RDWR,
         content: [UInt8] = header
     ) throws -> ProcessFile {
@@ -37,7 +37,7 @@ final class ProcessFileTests {
             process: getpid(),
             descriptor: descriptor,
             path: path,
-            place: place,
+            backing: place,
             flags: flags,
             locks: FileLock.parse(Self.ownLock)
         )
@@ -82,11 +82,11 @@ final class ProcessFileTests {
             try open("/db", in: .layer), try open("/new", in: .layer, flags: O_RDWR | O_NOFOLLOW, content: []),
             try open("/read", in: .layer, flags: O_RDONLY), try open("/text", in: .layer, content: [1]),
         ]
-        let kept = try await KeptInodes.find(among: files, in: folder).files
+        let kept = try await PreservedInodes.find(among: files, in: folder).files
         #expect(kept.map(\.path) == ["/db", "/new"] && kept.map(\.isRequired) == [true, false])
         #expect(FileSystem.hardLink(folder.upper + "/twin", to: folder.upper + "/db"))
         for file in [files[0], try open("/shm", in: .memory)] {
-            await #expect(throws: ContainerError.self) { try await KeptInodes.find(among: [file], in: folder) }
+            await #expect(throws: ContainerError.self) { try await PreservedInodes.find(among: [file], in: folder) }
         }
     }
 
@@ -98,10 +98,10 @@ final class ProcessFileTests {
         }
         try FileSystem.link(folder.upper + "/link", to: "..")
         let listed = numbers.merging(["/../outside": 8, "/link/outside": 9]) { $1 }
-        try KeptInodes(files: listed.map { .init(path: $0.key, inode: $0.value, isRequired: true) }).write(
+        try PreservedInodes(files: listed.map { .init(path: $0.key, inode: $0.value, isRequired: true) }).write(
             in: folder.path
         )
-        let held = try await KeptInodes.restore(from: folder.path, in: folder) {
+        let held = try await PreservedInodes.restore(from: folder.path, in: folder) {
             try folder.mountLayers(over: folder.path + "/image", mappedBy: nil)
         }
         for (path, number) in numbers {

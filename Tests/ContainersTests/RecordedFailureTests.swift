@@ -75,7 +75,7 @@ import Testing
     @Test func `Every known CRIU error appears in a recorded log`() throws {
         let lines = try Self.logs("criu").flatMap { CRIULog.errors(in: try FileSystem.readText($0.path)) }
         for cause in CRIULog.causes {
-            #expect(lines.contains { cause.meaning(of: $0) != nil }, "\(cause.patterns) is never said")
+            #expect(lines.contains { cause.diagnosis(of: $0) != nil }, "\(cause.patterns) is never said")
         }
     }
 

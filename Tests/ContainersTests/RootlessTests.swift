@@ -15,7 +15,7 @@ struct RootlessTests {
             _ = try await node.line(of: first.id) { $0 == "count 3" }
             let dump = try await node.runtime.checkpoint(
                 first.id,
-                CheckpointOptions(folder: try node.memoryFolder(), afterwards: .kill)
+                CheckpointOptions(folder: try node.memoryFolder(), postDumpAction: .kill)
             )
             let last = try node.runtime.logs(of: first.id).tail(1).lines.last?.text.split(separator: " ").last
             var restore = request("a-2")

@@ -77,7 +77,7 @@ import Testing
                 "printf '44:x:45:\\n1235:x:46:1234\\n' >\(root)/etc/group && echo 1234:x:0:0::/: >\(root)/etc/passwd"
             )
             let command = try node.runtime.run(["/probe", "environment"], in: running.id, terminal: nil)
-            defer { command.end() }
+            defer { command.terminate() }
             var said = ""
             while let bytes = await command.program.output.read() { said += String(decoding: bytes, as: UTF8.self) }
             #expect(said.contains("cwd /out\nuser 1234 1235\n"), "\(said)")
@@ -90,7 +90,7 @@ import Testing
             try await node.shell("mkdir in && touch in/checked")
             let image = try await node.images.prepare(.rootFolder(path: node.allowed + "/in"))
             let request = node.confinedRequest([]) { $0.mounts[0].source += "/in" }
-            let paths = try HeldPaths(
+            let paths = try MountSources(
                 image: image,
                 mounts: request.mounts,
                 by: node.runtime.userFiles.pathGuard(request.securityContext)
@@ -196,7 +196,7 @@ import Testing
             request.mounts = start.mounts
             _ = try await node.runtime.checkpoint(
                 first.id,
-                CheckpointOptions(folder: request.folder, afterwards: .kill)
+                CheckpointOptions(folder: request.folder, postDumpAction: .kill)
             )
             try await node.shell("cd .. && mv allowed moved && ln -s other allowed")
             await refused("may not use") { try await node.runtime.restore(request) }

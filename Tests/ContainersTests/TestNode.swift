@@ -96,7 +96,7 @@ struct TestNode {
         return folder
     }
 
-    /// Reads a container's output until a line satisfies `isWanted`.
+    /// Reads a container's output until a line satisfies `needsFile`.
     func line(
         of id: ContainerID,
         after position: LogPosition = .beginning,

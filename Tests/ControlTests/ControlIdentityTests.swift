@@ -110,7 +110,7 @@ struct ControlIdentityTests {
             let user = try own.issueUser(UserID(rawValue: "ada"), right: .read, now: moment)
             for (pem, site) in [
                 (try stranger.certificate.pem, ""), (try user.certificate.pem, ""), ("", ""),
-                (try own.delegate(now: moment).certificate.pem, ""), (try expired.certificate.pem, ""),
+                (try own.issueIntermediate(now: moment).certificate.pem, ""), (try expired.certificate.pem, ""),
                 (try own.certificate.pem, "Not A Site"), (try own.certificate.pem + stranger.certificate.pem, ""),
             ] {
                 let refusal = await control.failure { client in

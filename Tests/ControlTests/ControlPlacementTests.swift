@@ -73,7 +73,7 @@ struct ControlPlacementTests {
             for _ in 0..<5 {
                 for agent in agents {
                     await agent.controller.tick()
-                    await agent.leader.pass()
+                    await agent.leader.runAllControllers()
                 }
             }
             let why = "it needs 100 GiB; the largest node, a, has 4 GiB. Ask for less, or add a node that has more."

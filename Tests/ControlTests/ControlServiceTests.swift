@@ -125,7 +125,7 @@ struct ControlServiceTests {
             let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(text)) }
             #expect(failure?.code == .invalid)
             #expect(failure?.message == "job.yaml has 2 problems")
-            #expect(failure?.problems.map(\.place.line) == [1, 3])
+            #expect(failure?.problems.map(\.position.line) == [1, 3])
             #expect(failure?.problems.last?.message.contains("'memory'") == true)
             let plan = await control.failure { _ = try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             #expect(plan?.problems.count == 2)
@@ -183,7 +183,7 @@ struct ControlServiceTests {
             async let second = control.failure {
                 _ = try await $0.call(.jobSubmit, .document(ControlBench.job("b", more)))
             }
-            try await Bench.wait { control.bench.controller.submissions.waitingCount > 0 }
+            try await Bench.wait { control.bench.controller.admissionLock.waitingCount > 0 }
             gate.open()
             let failures = await [first, second]
             #expect(failures[0] == nil)

@@ -15,7 +15,7 @@ struct DeadlineDocumentTests {
     private static let program = "image: {rootfs: /r}, command: [work]"
 
     private func read(_ text: String) throws -> JobFileContents {
-        try Control.DocumentReader().work(Array(text.utf8), baseFolder: "/")
+        try Control.DocumentReader().jobFile(Array(text.utf8), baseFolder: "/")
     }
 
     @Test(arguments: [

@@ -24,7 +24,7 @@ struct DocumentReaderTests {
             _ = try Self.shell.jobSpecification(Array(text.utf8), name: "j.yaml", baseFolder: "/")
             Issue.record("it was accepted")
         } catch let problems as DocumentProblems {
-            #expect(problems.problems.map(\.place.line) == [4, 5])
+            #expect(problems.problems.map(\.position.line) == [4, 5])
             #expect(problems.problems[0].message.contains("'cpus'"))
         } catch {
             Issue.record("not a list of problems: \(error)")

@@ -83,7 +83,7 @@ struct LargeFilesTests {
     @Test func onlyTheFirstWrongKeysGetAdvice() {
         let text = "name: a\nimage: alpine\n" + (0..<15_000).map { "key\($0): v\n" }.joined()
         let error = #expect(throws: DocumentProblems.self) {
-            try DocumentReader().work(Array(text.utf8), baseFolder: "/")
+            try DocumentReader().jobFile(Array(text.utf8), baseFolder: "/")
         }
         let problems = error?.problems ?? []
         let advised = problems.filter { $0.message.contains(";") }

@@ -98,8 +98,8 @@ struct WireJobsTests {
         status.allocation = 0.75
         status.usage = 0.5
         status.memory = .mebibytes(12)
-        status.consumed = .seconds(10)
-        status.desired = .seconds(20)
+        status.consumedCPUTime = .seconds(10)
+        status.targetCPUTime = .seconds(20)
         status.predictedEnd = Self.start + .seconds(90)
         let summary = record.wireSummary(status: status, now: Self.start + .seconds(50))
         #expect(summary.state == "running")
@@ -262,6 +262,6 @@ struct WireJobsTests {
         (.fenced, "ended by its node, which had lost contact with the cluster"),
     ])
     func anExitIsASentence(exit: ContainerExit, sentence: String) {
-        #expect(exit.sentence == sentence)
+        #expect(exit.message == sentence)
     }
 }

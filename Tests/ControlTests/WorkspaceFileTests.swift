@@ -37,6 +37,6 @@ struct WorkspaceFileTests {
         let error = #expect(throws: DocumentProblems.self) {
             try service("workspace: lab\nimage: lab\nport: 80\n" + line)
         }
-        #expect(error?.problems.map(\.place.line) == [4])
+        #expect(error?.problems.map(\.position.line) == [4])
     }
 }

@@ -28,9 +28,9 @@ struct YAMLDocumentTests {
             Issue.record("not the expected shape: \(node)")
             return
         }
-        #expect(pairs[0].key == DocumentKey(text: "name", place: SourcePosition(line: 1, column: 1)))
-        #expect(pairs[0].value.place == SourcePosition(line: 1, column: 7))
-        #expect(inner[0].key.place == SourcePosition(line: 3, column: 3))
+        #expect(pairs[0].key == DocumentKey(text: "name", position: SourcePosition(line: 1, column: 1)))
+        #expect(pairs[0].value.position == SourcePosition(line: 1, column: 7))
+        #expect(inner[0].key.position == SourcePosition(line: 3, column: 3))
         #expect(inner[0].value.content == .scalar(text: "2", isQuoted: false))
         #expect(tags.map(\.content) == [.scalar(text: "x", isQuoted: false), .scalar(text: "no", isQuoted: true)])
     }
@@ -53,13 +53,13 @@ struct YAMLDocumentTests {
                 == .sequence([
                     DocumentNode(
                         content: .scalar(text: "a", isQuoted: true),
-                        place: SourcePosition(line: 1, column: 68)
+                        position: SourcePosition(line: 1, column: 68)
                     ),
                     DocumentNode(
                         content: .scalar(text: "é\n", isQuoted: true),
-                        place: SourcePosition(line: 1, column: 73)
+                        position: SourcePosition(line: 1, column: 73)
                     ),
-                ]) || pairs[2].value.place.line == 1
+                ]) || pairs[2].value.position.line == 1
         )
     }
 
@@ -113,7 +113,7 @@ struct YAMLDocumentTests {
 struct YAMLProblemTests {
     @Test func tabsAreNamed() {
         let found = problem("name: a\nresources:\n\tcpus: 2\n")
-        #expect(found?.place.line == 3)
+        #expect(found?.position.line == 3)
         #expect(found?.message.contains("replace it by spaces") == true)
     }
 
@@ -127,16 +127,16 @@ struct YAMLProblemTests {
 
     @Test func indentationIsNamed() {
         let found = problem("name: a\n  image: b\n")
-        #expect(found?.place.line == 2)
+        #expect(found?.position.line == 2)
         #expect(found?.message.contains("indentation") == true)
         let block = problem("a:\n  b: 1\n c: 2\n")
-        #expect(block?.place.line == 3)
+        #expect(block?.position.line == 3)
         #expect(block?.message.contains("same column") == true)
     }
 
     @Test func colonsInTextsAreExplained() {
         let found = problem("command: echo a: b\n")
-        #expect(found?.place.line == 1)
+        #expect(found?.position.line == 1)
         #expect(found?.message.contains("quotes") == true)
     }
 
@@ -147,7 +147,7 @@ struct YAMLProblemTests {
 
     @Test func aKeyThatOccursTwiceIsRefusedAtTheSecond() {
         let found = problem("name: a\nresources:\n  cpus: 1\n  memory: 1GiB\n  cpus: 2\n")
-        #expect(found?.place == SourcePosition(line: 5, column: 3))
+        #expect(found?.position == SourcePosition(line: 5, column: 3))
         #expect(found?.message.contains("'cpus' occurs twice") == true)
         #expect(problem(#"{"a": 1, "a": 2}"#)?.message.contains("'a' occurs twice") == true)
     }
@@ -169,10 +169,10 @@ struct YAMLProblemTests {
 
     @Test func otherBytesAreRefusedWithTheirPlace() {
         let found = problem(Array("a: 1\nb: x".utf8) + [0xFF, 0x0A])
-        #expect(found?.place == SourcePosition(line: 2, column: 5))
+        #expect(found?.position == SourcePosition(line: 2, column: 5))
         #expect(found?.message.contains("UTF-8") == true)
         let cut = problem(Array("a: ".utf8) + [0xE2, 0x82])
-        #expect(cut?.place == SourcePosition(line: 1, column: 4))
+        #expect(cut?.position == SourcePosition(line: 1, column: 4))
         #expect(problem(Array("a: \0\n".utf8))?.message.contains("zero byte") == true)
         #expect(problem("a: \u{1}\n")?.message.contains("remove the character") == true)
     }

@@ -8,7 +8,7 @@ struct FleetFixture {
     var fleet: Fleet
     var queue = SchedulingQueue()
     var upcoming: [(entry: QueueEntry, time: Double)] = []
-    private(set) var plan = Plan()
+    private(set) var plan = FleetPlan()
     private var count = 0
 
     /// A class of machines with one vCPU by default.
@@ -21,7 +21,7 @@ struct FleetFixture {
             name: name,
             capacity: ResourceVector(milliCPUs: 1000, jobs: 100),
             maximum: maximum,
-            boot: 100
+            bootSeconds: 100
         )
         change(&settings)
         return settings
@@ -59,26 +59,26 @@ struct FleetFixture {
     mutating func adopt(_ name: String, busyFor seconds: Double? = nil) {
         let machine = number(name)
         fleet.adopt(machine, now: 0)
-        queue.open(machine, to: [0])
+        queue.openNode(machine, to: [0])
         guard let seconds else { return }
         let job = entry(runs: seconds)
-        queue.run(job, on: [machine], since: 0)
-        fleet.hold(job.size, on: machine, now: 0)
+        queue.markRunning(job, on: [machine], since: 0)
+        fleet.recordAllocation(job.size, on: machine, now: 0)
     }
 
     @discardableResult
-    mutating func receive(_ event: Machine.Event, _ name: String, at now: Double) -> Order.Action? {
+    mutating func receive(_ event: Machine.Event, _ name: String, at now: Double) -> ScalingOrder.Action? {
         let machine = number(name)
         let order = fleet.receive(event, of: machine, now: now)
-        if fleet.machines[machine].power == .on { queue.open(machine, to: [0]) } else { queue.close(machine) }
+        if fleet.machines[machine].power == .on { queue.openNode(machine, to: [0]) } else { queue.closeNode(machine) }
         return order?.action
     }
 
     /// The orders, such as `start a-1, destroy b-2`.
     mutating func reconcile(at now: Double = 0) -> String {
-        let demand = Demand(queue: queue, pools: fleet.classes.map { _ in [0] }, upcoming: upcoming)
+        let demand = Demand(queue: queue, pools: fleet.classes.map { _ in [0] }, upcomingJobs: upcoming)
         plan = fleet.reconcile(at: demand, now: now)
-        for order in plan.orders where fleet.machines[order.machine].power != .on { queue.close(order.machine) }
+        for order in plan.orders where fleet.machines[order.machine].power != .on { queue.closeNode(order.machine) }
         return plan.orders.map { "\($0.action) \(fleet.machines[$0.machine].name)" }.joined(separator: ", ")
     }
 }

@@ -8,7 +8,7 @@ struct FleetTests {
     @Test func idleMachinesGoDownToTheMinimum() {
         var fixture = FleetFixture(FleetFixture.machineClass("a") { $0.minimum = 1 })
         for name in ["a-1", "a-2", "a-3"] { fixture.adopt(name) }
-        #expect(fixture.reconcile(at: 99) == "" && fixture.plan.deadline == 100)
+        #expect(fixture.reconcile(at: 99) == "" && fixture.plan.nextPassTime == 100)
         #expect(fixture.reconcile(at: 100) == "destroy a-3, destroy a-2")
     }
 
@@ -23,7 +23,9 @@ struct FleetTests {
     }
 
     @Test func suspendedMachinesAreWokenAndBrokenOnesRecreated() {
-        var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 1) { ($0.wake, $0.idle) = (10, 5) })
+        var fixture = FleetFixture(
+            FleetFixture.machineClass("a", maximum: 1) { ($0.wakeSeconds, $0.idleTimeout) = (10, 5) }
+        )
         fixture.adopt("a-1")
         #expect(fixture.reconcile(at: 5) == "suspend a-1")
         fixture.receive(.stopped, "a-1", at: 6)
@@ -36,7 +38,7 @@ struct FleetTests {
     }
 
     @Test func spareCapacityIsKeptBesideTheJobs() {
-        var machines = FleetFixture(FleetFixture.machineClass("a") { $0.spare = 1 })
+        var machines = FleetFixture(FleetFixture.machineClass("a") { $0.spareMachines = 1 })
         machines.adopt("a-1", busyFor: 1000)
         machines.submit()
         #expect(machines.reconcile() == "start a-2, start a-3")
@@ -46,7 +48,7 @@ struct FleetTests {
         )
         slots.adopt("a-1")
         #expect(slots.reconcile(at: 500) == "")
-        slots.fleet.hold(ResourceVector(milliCPUs: 1000), on: 0, now: 500)
+        slots.fleet.recordAllocation(ResourceVector(milliCPUs: 1000), on: 0, now: 500)
         #expect(slots.reconcile(at: 500) == "start a-2")
     }
 
@@ -58,8 +60,8 @@ struct FleetTests {
             #expect(fixture.reconcile(at: now) == "start a-1, start a-2")
             for name in ["a-1", "a-2"] { fixture.receive(.refused, name, at: now) }
             #expect(fixture.reconcile(at: now + 1) == "")
-            pauses.append(fixture.plan.deadline - now)
-            now = fixture.plan.deadline
+            pauses.append(fixture.plan.nextPassTime - now)
+            now = fixture.plan.nextPassTime
         }
         #expect(pauses == [30, 60, 120, 240, 480, 900, 900])
         _ = fixture.reconcile(at: now)
@@ -76,8 +78,8 @@ struct FleetTests {
             #expect(fixture.reconcile(at: now) == "start a-1")
             for event in [Machine.Event.joined, .lost, .stopped] { fixture.receive(event, "a-1", at: now + 1) }
             _ = fixture.reconcile(at: now + 1)
-            pauses.append(fixture.plan.deadline - now - 1)
-            now = fixture.plan.deadline
+            pauses.append(fixture.plan.nextPassTime - now - 1)
+            now = fixture.plan.nextPassTime
         }
         #expect(pauses == [30, 60, 120])
     }
@@ -96,7 +98,7 @@ struct FleetTests {
     @Test func aMachineThatJoinsTooLateIsDestroyedWithRetries() {
         var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 1) { $0.minimum = 1 })
         #expect(fixture.reconcile() == "start a-1")
-        #expect(fixture.reconcile(at: 599) == "" && fixture.plan.deadline == 600)
+        #expect(fixture.reconcile(at: 599) == "" && fixture.plan.nextPassTime == 600)
         #expect(fixture.reconcile(at: 600) == "destroy a-1")
         fixture.receive(.joined, "a-1", at: 601)
         #expect(fixture.reconcile(at: 899) == "")
@@ -113,8 +115,8 @@ struct FleetTests {
             FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (3600, [Budget(amount: 1000, period: 5000)]) }
         )
         fixture.adopt("a-1", busyFor: 9000)
-        #expect(fixture.reconcile() == "" && fixture.plan.deadline == 800)
-        #expect(fixture.reconcile(at: 800) == "" && fixture.plan.deadline == 1000)
+        #expect(fixture.reconcile() == "" && fixture.plan.nextPassTime == 800)
+        #expect(fixture.reconcile(at: 800) == "" && fixture.plan.nextPassTime == 1000)
         #expect(
             fixture.plan.warnings.map(\.message) == [
                 "a has spent 800.00 of its budget of 1000.00, which has to last 1 h 10 min more."
@@ -133,12 +135,12 @@ struct FleetTests {
                 FleetFixture.machineClass("a") { ($0.price, $0.budgets) = (1, [Budget(amount: 1e6, period: nil)]) }
             )
             fixture.adopt("a-1", busyFor: 2e9)
-            #expect(fixture.reconcile(at: now) == "" && fixture.plan.deadline == end)
+            #expect(fixture.reconcile(at: now) == "" && fixture.plan.nextPassTime == end)
         }
     }
 
     @Test func aDayWithoutALeaderIsNotLearntAsTheTimeOfABoot() {
-        var fixture = FleetFixture(FleetFixture.machineClass("a") { ($0.minimum, $0.bootLimit) = (1, 400) })
+        var fixture = FleetFixture(FleetFixture.machineClass("a") { ($0.minimum, $0.bootTimeout) = (1, 400) })
         #expect(fixture.reconcile() == "start a-1")
         fixture.receive(.joined, "a-1", at: 86400)
         #expect(fixture.fleet.startupTime(of: 0, isSuspended: false) == 200)
@@ -147,11 +149,11 @@ struct FleetTests {
     @Test func aClassThatIsAlwaysOnIsFixedOnlyWhileAllItsMachinesAre() {
         var fixture = FleetFixture(FleetFixture.machineClass("a", maximum: 2) { $0.minimum = 2 })
         for name in ["a-1", "a-2"] { fixture.adopt(name) }
-        #expect(fixture.fleet.isFixed && fixture.reconcile(at: 5000) == "")
+        #expect(fixture.fleet.isFixedSize && fixture.reconcile(at: 5000) == "")
         #expect(fixture.receive(.lost, "a-2", at: 5001) == .destroy)
         fixture.receive(.stopped, "a-2", at: 5002)
-        #expect(!fixture.fleet.isFixed && fixture.reconcile(at: 5003) == "start a-2")
+        #expect(!fixture.fleet.isFixedSize && fixture.reconcile(at: 5003) == "start a-2")
         fixture.receive(.joined, "a-2", at: 5100)
-        #expect(fixture.fleet.isFixed)
+        #expect(fixture.fleet.isFixedSize)
     }
 }

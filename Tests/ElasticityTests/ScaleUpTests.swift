@@ -58,7 +58,7 @@ struct ScaleUpTests {
     ])
     func aCostlierMachineStartsOnlyToMeetADeadline(deadline: Double, orders: String) {
         var fixture = FleetFixture(
-            FleetFixture.machineClass("quick") { ($0.boot, $0.price) = (10, 2) },
+            FleetFixture.machineClass("quick") { ($0.bootSeconds, $0.price) = (10, 2) },
             FleetFixture.machineClass("slow") { $0.price = 1 }
         )
         fixture.submit(deadline: deadline)
@@ -68,7 +68,7 @@ struct ScaleUpTests {
 
     @Test func noSlowMachineStartsForWorkThatFastOnesFinishFirst() {
         var fixture = FleetFixture(
-            FleetFixture.machineClass("quick") { ($0.boot, $0.price) = (10, 2) },
+            FleetFixture.machineClass("quick") { ($0.bootSeconds, $0.price) = (10, 2) },
             FleetFixture.machineClass("slow", maximum: 1) { $0.price = 1 }
         )
         fixture.submit(3, runs: 5)
@@ -80,7 +80,7 @@ struct ScaleUpTests {
         let scheduled = fixture.entry(runs: 10)
         fixture.upcoming = [(scheduled, 500)]
         #expect(fixture.reconcile() == "")
-        let due = fixture.plan.deadline
+        let due = fixture.plan.nextPassTime
         #expect((399...400).contains(due))
         #expect(fixture.reconcile(at: due) == "start a-1")
     }
@@ -90,8 +90,8 @@ struct ScaleUpTests {
         #expect(fixture.reconcile() == "start a-1")
         fixture.receive(.joined, "a-1", at: 400)
         let job = fixture.entry(runs: 199)
-        fixture.queue.run(job, on: [0], since: 400)
-        fixture.fleet.hold(job.size, on: 0, now: 400)
+        fixture.queue.markRunning(job, on: [0], since: 400)
+        fixture.fleet.recordAllocation(job.size, on: 0, now: 400)
         fixture.submit()
         // A third of the way from 100 s to 400 s.
         #expect(fixture.reconcile(at: 400) == "")

@@ -47,11 +47,11 @@ struct CallPlannerTests {
     @Test func `A burst has only a window of jobs, oldest first, with deadlines from their arrival`() {
         var world = FunctionWorld()
         let files = (0..<25_000).map { world.write("file-\(24_999 - $0)") }
-        let arrived = world.source["file-24999"]?.arrived
+        let arrived = world.source["file-24999"]?.arrivalTime
         world.list()
         world.pass()
         world.pass()
-        #expect(world.called == Array(files.prefix(4)) && world.planner.pending == 24_996)
+        #expect(world.called == Array(files.prefix(4)) && world.planner.pendingCount == 24_996)
         #expect(world.live.map(\.isGated) == [false, false, true, true] && world.function.function?.backlog == 24_996)
         #expect(
             world.live[0].specification.name == "classify[1]"
@@ -135,7 +135,7 @@ struct CallPlannerTests {
                     name: "file-\($0)",
                     version: "1",
                     size: .zero,
-                    arrived: Timestamp(seconds: Double($0 / 700))
+                    arrivalTime: Timestamp(seconds: Double($0 / 700))
                 )
             )
         }.sorted()

@@ -57,7 +57,7 @@ struct FunctionWorld {
     mutating func write(_ name: String) -> String {
         versions += 1
         now = now + .milliseconds(1)
-        source[name] = SourceObject(name: name, version: "\(versions)", size: .zero, arrived: now)
+        source[name] = SourceObject(name: name, version: "\(versions)", size: .zero, arrivalTime: now)
         return "\(name) \(versions)"
     }
 
@@ -122,7 +122,7 @@ struct FunctionWorld {
     /// Lists, plans and runs until nothing is left.
     mutating func drain(exitCode: Int32 = 0) {
         repeat {
-            if planner.pending == 0 || live.isEmpty { list() }
+            if planner.pendingCount == 0 || live.isEmpty { list() }
             pass()
         } while runNext(exitCode: exitCode)
     }

@@ -38,7 +38,7 @@ private actor SimulatedDriver: CUDADriver {
 
     nonisolated func take(to goal: GPUTransition.Goal, members: [Int32] = [1, 2, 3]) async throws {
         let transition = GPUTransition([3, 1, 2], to: goal, timeouts: GPUTimeouts(call: .seconds(1), memory: .zero))
-        try await carryOut(transition, isMember: { members.contains($0) })
+        try await perform(transition, isMember: { members.contains($0) })
     }
 }
 

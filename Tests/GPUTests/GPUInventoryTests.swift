@@ -20,7 +20,7 @@ import Testing
     @Test func `a machine without GPUs has none, and says what that costs`() async throws {
         let inventory = inventory(library: "/absent/libnvidia-ml.so.1")
         #expect(try await inventory.devices().isEmpty)
-        let report = await inventory.capability()
+        let report = await inventory.prerequisiteReport()
         #expect(!report.isPresent && report.name == "gpu" && report.cost.hasSuffix("."))
     }
 
@@ -30,7 +30,7 @@ import Testing
         let inventory = try inventory(library: folder.stub())
         let devices = try await inventory.devices()
         #expect(devices.map(\.vendor) == [.nvidia, .nvidia, .amd] && devices.map(\.index) == [0, 1, 2])
-        let report = await inventory.capability()
+        let report = await inventory.prerequisiteReport()
         #expect(report.isPresent && report.detail.contains("driver 580.95.05"))
     }
 
@@ -43,7 +43,7 @@ import Testing
         let devices = try await inventory.devices()
         #expect(devices.map(\.vendor) == [.nvidia, .amd] && devices.map(\.index) == [0, 1])
         #expect(devices[0].problem != nil && devices[1].problem == nil)
-        let report = await inventory.capability()
+        let report = await inventory.prerequisiteReport()
         #expect(report.isPresent && report.detail.contains("AMD GPU") && report.detail.contains("not usable: "))
     }
 
@@ -56,7 +56,7 @@ import Testing
     @Test func `a library that cannot start is a fault, not a machine without GPUs`() async throws {
         let inventory = try inventory(library: folder.stub("INIT_RESULT=9"))
         await #expect(throws: GPUError.self) { try await inventory.devices() }
-        #expect(await inventory.capability().detail.contains("Driver Not Loaded"))
+        #expect(await inventory.prerequisiteReport().detail.contains("Driver Not Loaded"))
     }
 
     @Test func `a hung driver blocks one thread and is reported within the timeout`() async throws {
@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test func `a node whose only device is lost cannot take GPU jobs, and says why`() async throws {
-        let report = try await inventory(library: folder.stub("DEVICES=1", "LOST=0")).capability()
+        let report = try await inventory(library: folder.stub("DEVICES=1", "LOST=0")).prerequisiteReport()
         #expect(!report.isPresent && report.remedy.contains("fell off the bus"))
     }
 }

@@ -22,7 +22,7 @@ struct BackupTests {
         let bytes = try BackupEnvelope.unwrap(FileSystem.read(file), name: file, passphrase: nil)
         let backup = try WireClusterBackup(serializedBytes: bytes)
         #expect(backup.content.state == Data([1, 2, 3, 4]))
-        let publicKey = try SealingKey(secret: [UInt8](backup.privateKey)).publicKey
+        let publicKey = try EncryptionKeyPair(secret: [UInt8](backup.privateKey)).publicKey
         #expect(agent.requests(WireClusterBackupRequest.self).map(\.publicKey) == [Data(publicKey)])
     }
 

@@ -306,7 +306,7 @@ struct CommandTests {
         }
         let lines = [line(1, "a"), line(2, "b"), line(2, "b"), line(2, "c"), line(3, "d")]
         var place = LogCursor()
-        #expect(!place.isKnown && place.unseenLines(Array(lines.prefix(3))).count == 3)
+        #expect(!place.hasPosition && place.unseenLines(Array(lines.prefix(3))).count == 3)
         place.begin()
         #expect(place.unseenLines(Array(lines.prefix(2))).isEmpty)
         #expect(place.unseenLines(Array(lines.dropFirst(2))).map(\.text) == [Data("c".utf8), Data("d".utf8)])

@@ -33,7 +33,7 @@ struct FigureTests {
         let text = drawing(Scene.finished)
         let circles = text.split(separator: "\n").filter { $0.hasPrefix("<circle") }.count
         #expect(circles == 2 * steps.count)
-        for step in steps { #expect(text.contains(step.sentence.split(separator: " ")[0])) }
+        for step in steps { #expect(text.contains(step.message.split(separator: " ")[0])) }
     }
 
     @Test func namesCannotLeaveTheirElement() {
@@ -49,9 +49,9 @@ struct FigureTests {
         let scale = TimeScale(reply: Scene.finished, now: noon, left: 72, right: 936)
         let times = (0..<24).map { noon + 60 + Double($0) * 0.01 } + [noon + 90]
         let layout = MarkLayout(times: times, scale: scale, spacing: 19)
-        for (index, mark) in layout.places.enumerated() {
+        for (index, mark) in layout.positions.enumerated() {
             #expect(mark.x <= 936 + 9.5)
-            for other in layout.places[..<index] where other.lane == mark.lane {
+            for other in layout.positions[..<index] where other.lane == mark.lane {
                 #expect(abs(other.x - mark.x) >= 18.99)
             }
         }

@@ -77,7 +77,7 @@ struct ForeignSecretsTests {
         #expect(job.document.jsonText.contains("hunter2") && !visible.document.jsonText.contains("hunter2"))
         #expect(!run.output.contains("differs"), "\(run.output)")
 
-        try job.start(with: job.environment + [.init(name: "GODWIT_TASK_INDEX", value: "7")])
+        try job.applyEnvironment(with: job.environment + [.init(name: "GODWIT_TASK_INDEX", value: "7")])
         let (process, pipe) = (Process(), Pipe())
         (process.executableURL, process.arguments) = (URL(filePath: "/usr/bin/env"), job.command + job.arguments)
         process.environment = Dictionary(uniqueKeysWithValues: job.environment.map { ($0.name, $0.value) })

@@ -123,7 +123,7 @@ enum FuzzedSIF {
     }
 
     static func read(_ bytes: [UInt8], at path: String) throws -> Bool {
-        let file = try HeldFile(path)
+        let file = try PathDescriptor(path)
         guard SIFFile.isSIF(file) else { return false }
         do {
             let image = try SIFFile(file, name: "a.sif")

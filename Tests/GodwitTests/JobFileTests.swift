@@ -36,7 +36,7 @@ struct JobFileTests {
     /// The article with the table below each heading that has one.
     private func withTables(_ article: String) -> String {
         var tables = ["Value formats": ["| kind | written as |", "|---|---|"]]
-        tables["Value formats"]? += JobKey.values.map { "| \($0) | \($1) |" }
+        tables["Value formats"]? += JobKey.valueSyntaxHelp.map { "| \($0) | \($1) |" }
         for topic in JobKey.Topic.allCases {
             let keys = topic.keys
             tables[topic.rawValue] =

@@ -55,7 +55,7 @@ final class JoiningTests {
         )
         #expect(request.keyHash == token.key.hash && request.lifetimeSeconds == 7200 && request.role == "gateway")
         #expect(token.holder == .node(site: SiteID(rawValue: "west"), role: .gateway) && token.addresses == ["gw:443"])
-        #expect(token.authority == authority.certificate.fingerprintDigits)
+        #expect(token.caFingerprint == authority.certificate.fingerprintDigits)
     }
 
     @Test func `A token that is cut or mistyped is refused, and a wrapped one is read`() throws {
@@ -76,7 +76,7 @@ final class JoiningTests {
         let enrolment = try Enrolment(token, for: bo, file: folder.path + "/bo.pem")
         let pending = try PendingCertificate(of: token.key.bundle(in: token.cluster), for: bo)
         func answer(_ issuer: CertificateAuthority) throws -> [UInt8] {
-            try issuer.answer(
+            try issuer.signRequest(
                 pending.request,
                 from: bo,
                 allowsUsers: true,
@@ -89,7 +89,7 @@ final class JoiningTests {
             #expect(throws: TLSError.self) { try enrolment.complete(pending, with: pem) }
         }
         let bundle = try enrolment.complete(pending, with: answer(authority) + forged)
-        #expect(bundle.identity == bo && bundle.authorities.map(\.fingerprintDigits) == [token.authority])
+        #expect(bundle.identity == bo && bundle.authorities.map(\.fingerprintDigits) == [token.caFingerprint])
     }
 
     @Test func `Join reads a file or standard input, and never repeats a token`() async throws {

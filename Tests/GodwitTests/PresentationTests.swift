@@ -7,18 +7,18 @@ import Testing
 struct PresentationTests {
     @Test func distancesAreToldInWordsAndDoNotFlicker() {
         let style = Presentation.reader(now: noon)
-        #expect(style.distance(to: noon + 0.2) == "now")
-        #expect(style.distance(to: noon + 8.7) == "in 9 s")
-        #expect(style.distance(to: noon - 8.2) == "8 s ago")
-        #expect(style.distance(to: noon + 200) == "in 3 min 20 s")
-        #expect(style.distance(to: noon - 7500) == "2 h 5 min ago")
+        #expect(style.relativeTime(to: noon + 0.2) == "now")
+        #expect(style.relativeTime(to: noon + 8.7) == "in 9 s")
+        #expect(style.relativeTime(to: noon - 8.2) == "8 s ago")
+        #expect(style.relativeTime(to: noon + 200) == "in 3 min 20 s")
+        #expect(style.relativeTime(to: noon - 7500) == "2 h 5 min ago")
     }
 
     @Test func pointsInTimeHaveOneForm() {
         let style = Presentation.reader(now: noon)
-        #expect(style.clock(noon + 5) == "2026-11-21 12:00:05")
-        #expect(style.clock(noon - 86_400) == "2026-11-20 12:00:00")
-        #expect(style.clock(noon - 400 * 86_400) == "2025-10-17 12:00:00")
+        #expect(style.absoluteTime(noon + 5) == "2026-11-21 12:00:05")
+        #expect(style.absoluteTime(noon - 86_400) == "2026-11-20 12:00:00")
+        #expect(style.absoluteTime(noon - 400 * 86_400) == "2025-10-17 12:00:00")
     }
 
     @Test func timesInMessagesOfAgentsTakeThatFormAndTheReadersZone() {
@@ -33,8 +33,8 @@ struct PresentationTests {
     @Test func momentsThatNoCalendarHoldsDoNotTrap() {
         let style = Presentation.reader()
         for value in [Double.nan, .infinity, -.infinity, 1e300, -1e300, 9.5e9] {
-            _ = style.moment(value)
-            #expect(style.length(value) == "–")
+            _ = style.timeText(value)
+            #expect(style.durationText(value) == "–")
         }
         #expect(style.vcpus(.nan) == "–" && style.percent(.infinity) == "–")
     }

@@ -51,7 +51,7 @@ struct ScriptKeysTests {
     func aMistakeNamesItsLine(words: String, message: String) throws {
         let error = #expect(throws: DocumentProblems.self) { try convert("#SBATCH -c 2\n#GODWIT \(words)") }
         let problem = try #require(error?.problems.first)
-        #expect(problem.place.line == 3 && problem.message.contains(message), "\(problem)")
+        #expect(problem.position.line == 3 && problem.message.contains(message), "\(problem)")
     }
 
     @Test func aDeadlineAloneIsEnough() throws {

@@ -22,7 +22,7 @@ struct SiteScriptTests {
             submitter.image = .rootFolder("/")
             submitter.environmentNames = Array(variables.keys)
             submitter.environment = { variables[$0] }
-            submitter.files.stamp = { _ in "1.1" }
+            submitter.files.modificationStamp = { _ in "1.1" }
         }
     }
 

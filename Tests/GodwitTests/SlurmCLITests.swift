@@ -61,7 +61,7 @@ struct SlurmCLITests {
         ("", ""),
     ])
     func timesAreReadInTheUsersZone(text: String, expected: String) {
-        #expect(Self.clock.moment(text).map(Self.clock.text) ?? "" == expected)
+        #expect(Self.clock.parseTime(text).map(Self.clock.text) ?? "" == expected)
     }
 
     @Test func hostListsAreBounded() {
@@ -117,9 +117,9 @@ struct SlurmCLITests {
             job(0, "running") { ($0.job.id, $0.indices) = (id + "-000001r2", "1") },
             job(0, "queued") { ($0.job.id, $0.indices, $0.isGroup) = (id, "2-9", true) },
         ]
-        #expect(tasks[2].shownID == id + "_[2-9]")
+        #expect(tasks[2].displayID == id + "_[2-9]")
         for task in tasks {
-            let targets = try Scancel([task.shownID], caller: caller).targets(among: tasks)
+            let targets = try Scancel([task.displayID], caller: caller).targets(among: tasks)
             #expect(Array(targets.joined()) == [task.reference])
         }
     }

@@ -147,8 +147,9 @@ final class ScriptedAgent: AgentConnection {
     }
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
-        #expect(method.facts.flow == .once)
-        while method.facts.number == .jobCancel, state.withLock(\.isHeldUp), requests(WireJobShowRequest.self).count < 2
+        #expect(method.descriptor.streaming == .unary)
+        while method.descriptor.number == .jobCancel, state.withLock(\.isHeldUp),
+            requests(WireJobShowRequest.self).count < 2
         { await Task.yield() }
         return try reply(to: request)
     }
@@ -165,7 +166,7 @@ final class ScriptedAgent: AgentConnection {
         _ request: Request,
         while receive: (Reply) throws -> Bool
     ) async throws {
-        #expect(method.facts.flow == .replies)
+        #expect(method.descriptor.streaming == .serverStream)
         // What the script does not end is cut off, as when the agent restarts.
         let cut = CommandFailure(.unreachable, "the agent closed the connection")
         let (messages, failure) = try state.withLock { state -> ([any Message], CommandFailure?) in
@@ -244,7 +245,7 @@ func execute(
             return agent
         },
         onInterrupt: { _ in },
-        ask: { _ in width == nil ? nil : input }
+        prompt: { _ in width == nil ? nil : input }
     )
     let status = await Program.execute(arguments, in: context)
     return Run(status: status, output: output.text, diagnostics: diagnostics.text)

@@ -89,7 +89,7 @@ struct TableTests {
             }
         }
         #expect(
-            HistoryStep.steps(checkpoints, style: .reader()).map(\.sentence) == [
+            HistoryStep.steps(checkpoints, style: .reader()).map(\.message) == [
                 "5 checkpoints were taken within 40 s. The last: Checkpoint 5."
             ]
         )
@@ -107,7 +107,7 @@ struct TableTests {
         let refusal = Scene.decision(2, 40.1, .warned, "It keeps its limit.", limits)
         let undo = Scene.decision(3, 40.1, .resized, "Resized by node1.", ["memoryBytes": gibibyte])
         var wish = Scene.decision(1, 40, .resized, "Resized by bob.", ["memoryBytes": 50 * mebibyte])
-        #expect(HistoryStep.steps([wish, refusal, undo], style: .reader()).map(\.sentence) == ["It keeps its limit."])
+        #expect(HistoryStep.steps([wish, refusal, undo], style: .reader()).map(\.message) == ["It keeps its limit."])
         let later = Scene.decision(3, 99, .resized, "Resized by bob.", ["memoryBytes": 2 * gibibyte])
         #expect(HistoryStep.steps([wish, refusal, later], style: .reader()).map(\.decisions[0].sequence) == [2, 3])
         // What else was changed with it is done.

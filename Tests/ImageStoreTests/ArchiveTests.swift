@@ -201,7 +201,10 @@ struct ArchiveTests {
         for number in [0, 2] { bytes[Int(regions[number].storedOffset) + 5] ^= 1 }
         try Data(bytes).write(to: URL(filePath: path))
         let found = try await store.examine(job, generation(1))
-        #expect(found.damaged.map(\.region) == [0, 2] && found.damagedCount == 2)
-        #expect(found.damaged.allSatisfy { $0.file == "a.img" } && found.problem?.contains("region 0 of a.img") == true)
+        #expect(found.damagedRegions.map(\.region) == [0, 2] && found.damagedCount == 2)
+        #expect(
+            found.damagedRegions.allSatisfy { $0.file == "a.img" }
+                && found.problem?.contains("region 0 of a.img") == true
+        )
     }
 }

@@ -38,7 +38,7 @@ struct GrowingImageTests {
 
         /// Reads what there is of a generation until it is whole; `enough` bytes let the writer go on.
         func begin(_ store: ImageStore, enough: Int) {
-            let image = store.growing(job, generation(1))
+            let image = store.growingImage(job, generation(1))
             let task = Task {
                 do {
                     var hasSignalled = false
@@ -80,21 +80,21 @@ struct GrowingImageTests {
             reading.begin(home, enough: 3_000_000)
         }
         #expect(await reading.end() == nil)
-        #expect(home.growing(job, generation(1)) == nil, "it is a checkpoint like others now")
+        #expect(home.growingImage(job, generation(1)) == nil, "it is a checkpoint like others now")
         let early = reading.bytes.withLock { $0 }
         let data = try Data(contentsOf: URL(filePath: scratch("home/\(job)/1/data")))
         #expect(early.count >= 3_000_000 && data.starts(with: early))
 
-        let incoming = try await away.incoming(job, generation(1))
+        let incoming = try await away.openIncoming(job, generation(1))
         try await incoming.write(Array(early.prefix(1_000_000)), at: 0)
         try await incoming.write(Array(early.dropFirst(1_000_000)), at: 1_000_000)
         let gap = await storeError { try await incoming.write([1], at: UInt64(early.count + 1)) }
         #expect(gap?.code == .damaged)
-        let outgoing = try await home.outgoing(job, generation(1), held: incoming.held)
+        let outgoing = try await home.openOutgoing(job, generation(1), held: incoming.localGenerations)
         let seal = try #require(record.seal)
         #expect(try await incoming.begin(index: outgoing.index, seal: seal) == outgoing.dataLength)
-        #expect(incoming.kept == UInt64(early.count))
-        var offset = incoming.kept
+        #expect(incoming.keptBytes == UInt64(early.count))
+        var offset = incoming.keptBytes
         while case let piece = try await outgoing.read(from: offset, limit: 100_000), !piece.isEmpty {
             try await incoming.write(piece, at: offset)
             offset += UInt64(piece.count)
@@ -108,15 +108,15 @@ struct GrowingImageTests {
     func room() async throws {
         let (home, away) = (try store("home"), try store("away"))
         let seal = try #require(try await home.store(source(3, images: scratch("images"))).seal)
-        let outgoing = try await home.outgoing(job, generation(3))
+        let outgoing = try await home.openOutgoing(job, generation(3))
         let limit = ByteCount.bytes(Int64(outgoing.dataLength) + 1000)
-        let first = try await away.incoming(job, generation(1), spaceLimit: limit)
+        let first = try await away.openIncoming(job, generation(1), spaceLimit: limit)
         try await first.write([UInt8](repeating: 1, count: 800), at: 0)
-        var second: IncomingImage? = try await away.incoming(job, generation(2), spaceLimit: limit)
+        var second: IncomingImage? = try await away.openIncoming(job, generation(2), spaceLimit: limit)
         try await second?.write([UInt8](repeating: 2, count: 200), at: 0)
         do {
             // One whose index is here is not bounded so, and counts in full.
-            let whole = try await away.incoming(job, generation(3), spaceLimit: .zero)
+            let whole = try await away.openIncoming(job, generation(3), spaceLimit: .zero)
             #expect(try await whole.begin(index: outgoing.index, seal: seal) == outgoing.dataLength)
             for incoming in [first, second] {
                 let error = await storeError { try await incoming?.write([1], at: incoming === first ? 800 : 200) }
@@ -143,19 +143,19 @@ struct GrowingImageTests {
     func foreign() async throws {
         let (home, away) = (try store("home"), try store("away"))
         let seal = try #require(try await home.store(source(1, images: scratch("images"))).seal)
-        let outgoing = try await home.outgoing(job, generation(1))
+        let outgoing = try await home.openOutgoing(job, generation(1))
         do {
-            let incoming = try await away.incoming(job, generation(1))
+            let incoming = try await away.openIncoming(job, generation(1))
             try await incoming.write(noise(20_000, seed: 4), at: 0)
             #expect(try await incoming.begin(index: outgoing.index, seal: seal) == outgoing.dataLength)
-            var offset = incoming.kept
+            var offset = incoming.keptBytes
             while case let piece = try await outgoing.read(from: offset, limit: 1 << 20), !piece.isEmpty {
                 try await incoming.write(piece, at: offset)
                 offset += UInt64(piece.count)
             }
             #expect(await storeError { try await incoming.finish() }?.code == .damaged)
         }
-        let incoming = try await away.incoming(job, generation(1))
+        let incoming = try await away.openIncoming(job, generation(1))
         try await incoming.write(noise(Int(outgoing.dataLength) + 1, seed: 4), at: 0)
         let error = await storeError { try await incoming.begin(index: outgoing.index, seal: seal) }
         #expect(error?.code == .damaged, "it has more data than its index says")
@@ -167,13 +167,13 @@ struct GrowingImageTests {
         _ = try await home.store(source(1, images: scratch("images")))
         try scratch.write(text(800_000), to: "images/b.img")
         let record = try await home.store(source(2, images: scratch("images")), sharing: true)
-        let outgoing = try await home.outgoing(job, generation(2))
+        let outgoing = try await home.openOutgoing(job, generation(2))
         let own = try Data(contentsOf: URL(filePath: scratch("home/\(job)/2/data")))
-        let incoming = try await away.incoming(job, generation(2))
+        let incoming = try await away.openIncoming(job, generation(2))
         try await incoming.write(Array(own.prefix(2000)), at: 0)
         let length = try await incoming.begin(index: outgoing.index, seal: try #require(record.seal))
         #expect(length > UInt64(own.count), "the earlier generation's data is to come, too")
-        #expect(incoming.kept == 0)
+        #expect(incoming.keptBytes == 0)
     }
 
     @Test("a reader of an aborted checkpoint gets an error")
@@ -189,7 +189,7 @@ struct GrowingImageTests {
         }
         #expect(error?.code == .noSpace)
         #expect((await reading.end() as? ImageStoreError)?.code == .notFound)
-        #expect(home.growing(job, generation(1)) == nil)
+        #expect(home.growingImage(job, generation(1)) == nil)
     }
 
     @Test("an unencrypted checkpoint is not streamed")

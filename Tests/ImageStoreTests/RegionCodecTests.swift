@@ -25,7 +25,7 @@ struct RegionCodecTests {
             guard present.count == ImageRegion.presentBytes(pages: region.pages, rawLength: region.rawLength) else {
                 return false
             }
-            unsafe restored.withUnsafeMutableBytes { unsafe region.spread(present, over: $0) }
+            unsafe restored.withUnsafeMutableBytes { unsafe region.scatter(present, over: $0) }
             return true
         }
         return (encoded, isWhole ? restored : nil)

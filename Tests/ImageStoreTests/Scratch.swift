@@ -61,9 +61,9 @@ func source(
         job: owner,
         incarnation: Incarnation(rawValue: 2),
         generation: generation(number),
-        taken: Timestamp(seconds: 1_700_000_000 + Double(number)),
-        ledger: .seconds(Int64(number)),
-        frozen: .milliseconds(350),
+        takenAt: Timestamp(seconds: 1_700_000_000 + Double(number)),
+        cpuTime: .seconds(Int64(number)),
+        frozenTime: .milliseconds(350),
         elapsed: .milliseconds(500),
         imagesFolder: images,
         layerArchive: layer

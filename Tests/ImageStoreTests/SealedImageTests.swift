@@ -24,11 +24,11 @@ struct SealedImageTests {
         _ number: UInt32,
         from: ImageStore,
         to: ImageStore,
-        seal: ImageSeal,
+        seal: ImageEncryptionInfo,
         change: (inout [UInt8], UInt64) -> Void = { _, _ in }
     ) async throws -> CheckpointRecord {
-        let outgoing = try await from.outgoing(job, generation(number))
-        let incoming = try await to.incoming(job, generation(number))
+        let outgoing = try await from.openOutgoing(job, generation(number))
+        let incoming = try await to.openIncoming(job, generation(number))
         let length = try await incoming.begin(index: outgoing.index, seal: seal)
         #expect(length == outgoing.dataLength)
         var offset: UInt64 = 0
@@ -50,7 +50,7 @@ struct SealedImageTests {
         let (keeper, next) = (try store("keeper", keys: [:]), try store("next", keys: [:]))
         keeper.keychain.replace(with: [:], withheld: [1])
         let key = CheckpointKeychain.Key(number: 1, bytes: Self.key, isPerJob: true)
-        let record = try await home.keychain.lending(key, to: job) {
+        let record = try await home.keychain.withTemporaryKey(key, for: job) {
             _ = try await home.store(source(1, images: scratch("images")))
             try scratch.write(noise(5000, seed: 6), to: "images/d.img")
             return try await home.store(source(2, images: scratch("images")), sharing: true)
@@ -66,12 +66,12 @@ struct SealedImageTests {
         #expect(
             try await keeper.verify(job, generation(2)).files.flatMap(\.regions).allSatisfy { $0.contentHash == nil }
         )
-        let refusal = await keeper.keychain.lending(key, to: JobID(rawValue: "another")) {
+        let refusal = await keeper.keychain.withTemporaryKey(key, for: JobID(rawValue: "another")) {
             await storeError { try await keeper.extract(job, generation(2), to: scratch("no"), layerArchive: nil) }
         }
         #expect(refusal?.code == .unsuitable, "which is no damage")
         _ = try await copy(2, from: keeper, to: next, seal: seal)
-        _ = try await next.keychain.lending(key, to: job) {
+        _ = try await next.keychain.withTemporaryKey(key, for: job) {
             try await next.extract(job, generation(2), to: scratch("out"), layerArchive: nil)
         }
         #expect(try Tree(scratch("out")) == Tree(scratch("images")))
@@ -217,17 +217,17 @@ struct SealedImageTests {
         let store = try store("store", keys: [:])
         let record = try await store.store(source(1, images: scratch("images")))
         #expect(record.seal == nil)
-        #expect(await storeError { try await store.outgoing(job, generation(1)) }?.code == .unsuitable)
+        #expect(await storeError { try await store.openOutgoing(job, generation(1)) }?.code == .unsuitable)
     }
 
     @Test("a checkpoint cannot be removed while it is read, or received twice at once")
     func uses() async throws {
         let (one, two) = (try store("one"), try store("two"))
         _ = try await one.store(source(1, images: scratch("images")))
-        var outgoing: OutgoingImage? = try await one.outgoing(job, generation(1))
+        var outgoing: OutgoingImage? = try await one.openOutgoing(job, generation(1))
         #expect(await storeError { try await one.remove(job, generation(1)) }?.code == .busy)
-        var incoming: IncomingImage? = try await two.incoming(job, generation(1))
-        #expect(await storeError { try await two.incoming(job, generation(1)) }?.code == .busy)
+        var incoming: IncomingImage? = try await two.openIncoming(job, generation(1))
+        #expect(await storeError { try await two.openIncoming(job, generation(1)) }?.code == .busy)
         #expect(outgoing != nil && incoming != nil)
         outgoing = nil
         incoming = nil

@@ -53,8 +53,8 @@ struct SharedDataTests {
     /// Sends a copy, and gives how many bytes of data went.
     func copy(_ number: UInt32, from: ImageStore, to: ImageStore, sharing: Bool = true) async throws -> UInt64 {
         let seal = try #require(try await from.generations(of: job).first { $0.generation.rawValue == number }?.seal)
-        let incoming = try await to.incoming(job, generation(number), sharing: sharing)
-        let outgoing = try await from.outgoing(job, generation(number), held: incoming.held)
+        let incoming = try await to.openIncoming(job, generation(number), sharing: sharing)
+        let outgoing = try await from.openOutgoing(job, generation(number), held: incoming.localGenerations)
         #expect(try await incoming.begin(index: outgoing.index, seal: seal) == outgoing.dataLength)
         var offset: UInt64 = 0
         while true {
@@ -366,16 +366,16 @@ struct SharedDataTests {
             contentLength: 64 << 12,
             checksum: 0
         )
-        func part(_ pages: UInt64) -> RegionPart { RegionPart(extent: extent, taken: pages, pages: pages) }
-        #expect(KnownPages.partsToReuse([part(0xFF)], of: 0xFFFF) == [part(0xFF)])
-        #expect(KnownPages.partsToReuse([part(0x7F)], of: 0xFFFF) == [])
+        func part(_ pages: UInt64) -> RegionPart { RegionPart(extent: extent, extentPages: pages, pages: pages) }
+        #expect(PageDeduplicator.partsToReuse([part(0xFF)], of: 0xFFFF) == [part(0xFF)])
+        #expect(PageDeduplicator.partsToReuse([part(0x7F)], of: 0xFFFF) == [])
         let many = (0..<8).map { part(((1 << (8 - UInt64($0))) - 1) << (UInt64($0) * 8)) }
-        #expect(KnownPages.partsToReuse(many, of: 0xFFFF) == Array(many[..<4]))
-        #expect(KnownPages.partsToReuse(Array(many.dropFirst()), of: 0xFFFF) == Array(many.dropFirst()))
+        #expect(PageDeduplicator.partsToReuse(many, of: 0xFFFF) == Array(many[..<4]))
+        #expect(PageDeduplicator.partsToReuse(Array(many.dropFirst()), of: 0xFFFF) == Array(many.dropFirst()))
         // The second and third present page of the region are the first and second in the extent.
         var region = ImageRegion(rawOffset: 0, rawLength: 1 << 18, encoding: .composed, pages: 0b1110)
-        region.parts = [RegionPart(extent: extent, taken: 0b11, pages: 0b1100)]
-        #expect(region.parts(for: 0b1010) == [RegionPart(extent: extent, taken: 0b10, pages: 0b1000)])
+        region.parts = [RegionPart(extent: extent, extentPages: 0b11, pages: 0b1100)]
+        #expect(region.parts(for: 0b1010) == [RegionPart(extent: extent, extentPages: 0b10, pages: 0b1000)])
         #expect(region.parts(for: 0b0010) == [])
     }
 
@@ -394,10 +394,10 @@ struct SharedDataTests {
             job: job,
             incarnation: Incarnation(rawValue: 1),
             generation: generation(9),
-            taken: .epoch,
-            ledger: .zero,
-            frozen: .zero,
-            total: .zero,
+            takenAt: .epoch,
+            cpuTime: .zero,
+            frozenDuration: .zero,
+            totalDuration: .zero,
             dataLength: UInt64(DataFileHeader.length),
             files: [ImageFile(name: "a", kind: .image, mode: 0o600, size: 4096, regions: [])]
         )
@@ -411,9 +411,9 @@ struct SharedDataTests {
             DataSource(
                 generation: generation(number),
                 incarnation: Incarnation(rawValue: 1),
-                taken: .epoch,
+                takenAt: .epoch,
                 dataLength: length,
-                key: 0,
+                keyID: 0,
                 salt: salt
             )
         }

@@ -5,8 +5,8 @@ import Testing
 @testable import Jobs
 
 @Suite struct FileFindingsTests {
-    private let conflict = FileFindings(conflicts: ["/data/table"], doubts: ["/data/log"])
-    private let doubt = FileFindings(doubts: ["/data/log"])
+    private let conflict = FileFindings(conflicts: ["/data/table"], possibleConflicts: ["/data/log"])
+    private let doubt = FileFindings(possibleConflicts: ["/data/log"])
 
     @Test func byDefaultOnlyOwnChangesRestartAJob() {
         #expect(conflict.action(nil, for: .recovery) == .restart)

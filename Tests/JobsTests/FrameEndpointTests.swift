@@ -12,17 +12,17 @@ struct FrameEndpointTests {
     private static let (here, there) = (NodeID(rawValue: "n2"), NodeID(rawValue: "n3"))
 
     /// Frames of a size that takes several messages.
-    private static let held: HeldFrames = {
-        var held = HeldFrames()
+    private static let held: BufferedFrames = {
+        var held = BufferedFrames()
         held.frames = (0..<300).map { [UInt8](repeating: UInt8(truncatingIfNeeded: $0), count: 1514) }
         held.droppedCount = 7
         return held
     }()
 
     private actor Receiver {
-        private(set) var all = HeldFrames()
+        private(set) var all = BufferedFrames()
         private(set) var count = 0
-        func take(_ part: HeldFrames) {
+        func take(_ part: BufferedFrames) {
             all.frames += part.frames
             all.droppedCount += part.droppedCount
             count += 1
@@ -31,7 +31,7 @@ struct FrameEndpointTests {
 
     private func ask(_ endpoint: FrameEndpoint, as node: NodeID = here) async throws -> Receiver {
         let receiver = Receiver()
-        try await endpoint.send(Self.request, to: node) { await receiver.take(try HeldFrames($0.wire)) }
+        try await endpoint.send(Self.request, to: node) { await receiver.take(try BufferedFrames($0.wire)) }
         return receiver
     }
 
@@ -82,11 +82,11 @@ struct FrameEndpointTests {
         let endpoint = FrameEndpoint()
         let calls = Receiver()
         endpoint.offer(Self.key, to: Self.here) {
-            await calls.take(HeldFrames())
+            await calls.take(BufferedFrames())
             return Self.held
         }
-        endpoint.leave(Self.key)
-        endpoint.leave(Self.key)
+        endpoint.releaseAddress(Self.key)
+        endpoint.releaseAddress(Self.key)
         #expect(try await ask(endpoint).all == Self.held)
         #expect(await endpoint.withdraw(Self.key) == Self.held)
         #expect(await calls.count == 1)
@@ -96,8 +96,8 @@ struct FrameEndpointTests {
         let endpoint = FrameEndpoint()
         endpoint.offer(Self.key, to: Self.here) { throw CancellationError() }
         #expect(await code { try await ask(endpoint) } == .unavailable)
-        var short = HeldFrames()
+        var short = BufferedFrames()
         short.frames = [[1, 2, 3]]
-        #expect(throws: RPCFailure.self) { try HeldFrames(short.wire) }
+        #expect(throws: RPCFailure.self) { try BufferedFrames(short.wire) }
     }
 }

@@ -7,25 +7,25 @@ import Testing
 @Suite(.timeLimit(.minutes(5)))
 struct HealthCheckTests {
     @Test func `Readiness passes at once, and fails only after several failures in a row`() {
-        var progress = CheckProgress(HealthCheck(.tcp), for: .readiness, hasPassed: false)
-        progress.take("refused", age: .milliseconds(10))
-        #expect(progress.verdict == .undecided && progress.pause(age: .milliseconds(10)) == .milliseconds(4))
-        progress.take("refused", age: .seconds(10))
-        #expect(progress.verdict == .failing("refused") && progress.pause(age: .seconds(10)) == .milliseconds(500))
+        var progress = HealthCheckTracker(HealthCheck(.tcp), for: .readiness, hasPassed: false)
+        progress.recordResult("refused", age: .milliseconds(10))
+        #expect(progress.verdict == .undecided && progress.nextDelay(age: .milliseconds(10)) == .milliseconds(4))
+        progress.recordResult("refused", age: .seconds(10))
+        #expect(progress.verdict == .failing("refused") && progress.nextDelay(age: .seconds(10)) == .milliseconds(500))
         for failure in [nil, "late", "late", nil, "late", "late"] {
-            progress.take(failure, age: .seconds(11))
-            #expect(progress.verdict == .passing && progress.pause(age: .seconds(11)) == .seconds(2))
+            progress.recordResult(failure, age: .seconds(11))
+            #expect(progress.verdict == .passing && progress.nextDelay(age: .seconds(11)) == .seconds(2))
         }
-        progress.take("late", age: .seconds(12))
+        progress.recordResult("late", age: .seconds(12))
         #expect(progress.verdict == .failing("late"))
     }
 
     @Test(arguments: [false, true])
     func `Liveness ignores the start period, unless it has passed before`(hasPassed: Bool) {
-        var progress = CheckProgress(HealthCheck(.tcp), for: .liveness, hasPassed: hasPassed)
-        for _ in 0..<3 { progress.take("hangs", age: .seconds(299)) }
+        var progress = HealthCheckTracker(HealthCheck(.tcp), for: .liveness, hasPassed: hasPassed)
+        for _ in 0..<3 { progress.recordResult("hangs", age: .seconds(299)) }
         #expect(progress.verdict == (hasPassed ? .failing("hangs") : .undecided))
-        for _ in 0..<3 { progress.take("hangs", age: .seconds(300)) }
+        for _ in 0..<3 { progress.recordResult("hangs", age: .seconds(300)) }
         #expect(progress.verdict == .failing("hangs"))
     }
 

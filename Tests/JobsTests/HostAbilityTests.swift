@@ -52,9 +52,9 @@ struct BareHost: ContainerHost {
     init(_ base: any ContainerHost) { self.base = base }
 
     func adopt() async throws -> [FoundContainer] { try await base.adopt() }
-    func missing(of paths: [String]) async -> String? { await base.missing(of: paths) }
+    func firstMissingPath(of paths: [String]) async -> String? { await base.firstMissingPath(of: paths) }
     func image(for plan: ContainerPlan) async throws -> PreparedImage? { try await base.image(for: plan) }
-    func supplies(for plan: ContainerPlan) async throws -> JobSupplies { try await base.supplies(for: plan) }
+    func fetchInputs(for plan: ContainerPlan) async throws -> ContainerInputs { try await base.fetchInputs(for: plan) }
     func start(_ plan: ContainerPlan) async throws { try await base.start(plan) }
     func exit(of key: ContainerKey) async -> ContainerExit { await base.exit(of: key) }
     func stop(_ key: ContainerKey, grace: Duration) async throws { try await base.stop(key, grace: grace) }
@@ -64,7 +64,7 @@ struct BareHost: ContainerHost {
         under securityContext: SecurityContext?
     ) async -> OutputReport { await base.storeOutput(of: key, for: job, under: securityContext) }
     func remove(_ key: ContainerKey) async throws { try await base.remove(key) }
-    func forget(_ job: JobID) async throws { try await base.forget(job) }
+    func deleteJobData(_ job: JobID) async throws { try await base.deleteJobData(job) }
     func jobsWithImages() -> [JobID] { base.jobsWithImages() }
     func releaseImages(of jobs: [JobID]) async { await base.releaseImages(of: jobs) }
     func archivedJobs() async throws -> [JobID] { try await base.archivedJobs() }

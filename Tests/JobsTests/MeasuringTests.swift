@@ -62,11 +62,11 @@ struct MeasuringTests {
             key: ContainerKey(job: JobID(rawValue: "a"), incarnation: .init(rawValue: 1)),
             allocation: 1
         )
-        status.take(sample(at: 0, memory: 900, cache: 850, peak: 900))
-        status.take(sample(at: 1, memory: 40, peak: 900))
-        status.take(sample(at: 2, memory: 40, peak: 900))
+        status.addSample(sample(at: 0, memory: 900, cache: 850, peak: 900))
+        status.addSample(sample(at: 1, memory: 40, peak: 900))
+        status.addSample(sample(at: 2, memory: 40, peak: 900))
         #expect(status.peak.memory == .bytes(50))
-        status.take(sample(at: 3, memory: 40, peak: 1000))
+        status.addSample(sample(at: 3, memory: 40, peak: 1000))
         #expect(status.peak.memory == .bytes(1000))
     }
 

@@ -21,7 +21,7 @@ struct MigrationEndpointTests {
         MigrationEndpoint(
             bytesPerSecond: 0,
             dumpTimeout: dumpTimeout,
-            knownWithin: knownWithin,
+            stateLagTimeout: knownWithin,
             facts: { _ in MigrationFacts() }
         )
     }

@@ -45,6 +45,6 @@ struct MigrationSourceShellTests {
         )
         #expect(await shell.run() == .released)
         #expect(host.container(Self.key)?.exit != nil, "what was handed over never runs here again")
-        #expect(host.heldFolders(Self.key) == nil)
+        #expect(host.retainedFolders(Self.key) == nil)
     }
 }

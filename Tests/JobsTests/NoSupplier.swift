@@ -11,7 +11,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func leftoverWarning(for job: JobRecord, beside folder: String) -> String? { nil }
     func requireSpace(for job: JobID, keeping folder: String?) {}
 
-    func supplies(of job: JobID, environment: [JobSpecification.EnvironmentVariable]) throws -> JobSupplies {
+    func fetchInputs(of job: JobID, environment: [JobSpecification.EnvironmentVariable]) throws -> ContainerInputs {
         throw UnexpectedCall()
     }
     func sharedFiles(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }

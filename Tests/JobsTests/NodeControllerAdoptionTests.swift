@@ -250,7 +250,7 @@ struct NodeControllerAdoptionTests {
         func fetchFrames(
             _ request: MigrationRequest,
             from node: NodeID,
-            receiving receive: @escaping @Sendable (HeldFrames) async throws -> Void
+            receiving receive: @escaping @Sendable (BufferedFrames) async throws -> Void
         ) async throws {}
 
         func fetchPages(_ request: PagesRequest, from node: NodeID) async throws -> [DumpPiece] { [] }

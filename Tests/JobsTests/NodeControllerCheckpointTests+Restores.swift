@@ -121,7 +121,7 @@ extension NodeControllerCheckpointTests {
         #expect(record.lost == .seconds(5))
         #expect(
             try await bench.sentences(id, .restarted) == [
-                ExitDiagnosis(.lost, of: record).sentence
+                ExitDiagnosis(.lost, of: record).message
                     + " It resumes from checkpoint 1, which is on node knot. 5.0 s of CPU time is lost."
             ]
         )

@@ -345,7 +345,7 @@ struct NodeControllerCheckpointTests {
         while !bench.log.text.contains("checkpoint.remove.postponed"), !Task.isCancelled { await Task.yield() }
         #expect(bench.images.generations(of: id) == [1, 2])
         bench.images.failRemoving([])
-        await bench.controller.collectRetired(await bench.replica.state)
+        await bench.controller.deleteRetiredCheckpoints(await bench.replica.state)
         #expect(bench.images.generations(of: id) == [2])
         #expect(!bench.log.text.contains("checkpoint.remove.failed"))
         await bench.stop()

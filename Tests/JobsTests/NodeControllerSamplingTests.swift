@@ -153,7 +153,7 @@ struct NodeControllerSamplingTests {
                 await bench.controller.tick()
             }
             // What is known of the job follows its readings, whether the policy was asked or not.
-            #expect(await bench.controller.runtimeStatus(of: id)?.consumed == .seconds(12_000))
+            #expect(await bench.controller.runtimeStatus(of: id)?.consumedCPUTime == .seconds(12_000))
             let after = Self.count(of: "godwit_control_seconds_count", in: bench.registry.render())
             await bench.stop()
             return after - before
@@ -222,7 +222,7 @@ struct NodeControllerSamplingTests {
         #expect(Self.count(of: metric, in: bench.registry.render()) >= passes + 20)
         #expect(try await bench.store.samples(of: id, from: .epoch, limit: 1000).count >= points + 15)
         #expect(try await bench.job(id).ledger.total >= used + .seconds(15))
-        #expect(await bench.controller.runtimeStatus(of: id)?.consumed == .seconds(30))
+        #expect(await bench.controller.runtimeStatus(of: id)?.consumedCPUTime == .seconds(30))
         #expect(await bench.controller.runtimeStatus(of: id)?.usage == 1)
         // The policy still takes the job for one that needs more than its half.
         let urgent = try #require(bench.host.container(bench.key(id)))
@@ -308,7 +308,7 @@ struct NodeControllerSamplingTests {
         await bench.quiet()
         bench.host.change(bench.key(first)) { $0.appetite = 0.25 }
         await bench.advance(2)
-        let use = await bench.controller.use
+        let use = await bench.controller.totalUsage
         #expect(use.vcpus == 1.25)
         #expect(use.memory == .mebibytes(200))
         await bench.stop()

@@ -407,7 +407,7 @@ struct NodeControllerTests {
         let bench = try await Bench.started()
         let id = try await bench.running()
         await bench.quiet()
-        let watch = try #require(await bench.controller.runners[id]?.container?.watch)
+        let watch = try #require(await bench.controller.runners[id]?.container?.exitWatcher)
         bench.store.fail(with: Array(repeating: StorageError(.full, "no space left on the disk"), count: 100_000))
         bench.host.end(bench.key(id), .exited(code: 0))
         try await Bench.wait { await bench.controller.runners[id]?.container?.exit != nil }

@@ -16,7 +16,7 @@ struct PageCacheTests {
         mutating func read(_ pages: Range<Int>, of batch: Int) {
             var output: [UInt8] = []
             if cache.read(pages, of: batch, into: &output) == 0,
-                let fetch = cache.demand(pages, of: batch, isFault: pages.count == 1)
+                let fetch = cache.fetchForMiss(pages, of: batch, isFault: pages.count == 1)
             {
                 answer(fetch)
                 _ = cache.read(pages, of: batch, into: &output)

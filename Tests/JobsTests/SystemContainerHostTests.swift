@@ -210,7 +210,7 @@ struct SystemContainerHostTests {
             return
         }
         #expect(reason.contains(old))
-        try await second.forget(JobID(rawValue: "j1"))
+        try await second.deleteJobData(JobID(rawValue: "j1"))
         #expect(try await second.archivedJobs() == [JobID(rawValue: "j2")])
     }
 
@@ -228,13 +228,13 @@ struct SystemContainerHostTests {
             let other = JobID(rawValue: "j2")
             let image = PinnedImage(ImageKey(rawValue: "sha256-ab"), registryDigest: "sha256:cd")
             let first = try JobImages(folder: folder + "/images")
-            try first.note(image, of: job, isStored: true)
+            try first.pin(image, of: job, isStored: true)
             // A folder of the user's is nothing that the collector could remove.
-            try first.note(PinnedImage(ImageKey(rawValue: "folder-cd")), of: other, isStored: false)
+            try first.pin(PinnedImage(ImageKey(rawValue: "folder-cd")), of: other, isStored: false)
             let second = try JobImages(folder: folder + "/images")
             #expect(second.image(of: job) == image)
             #expect(second.all == [image.key])
-            try second.forget(job)
+            try second.unpin(job)
             #expect(try JobImages(folder: folder + "/images").all.isEmpty)
         }
     }

@@ -103,5 +103,5 @@ struct TaskBlockTests {
 
 extension NodeController {
     /// Stops watching the containers that were still starting when the controller stopped.
-    fileprivate func detach() { for container in containers { container.watch?.cancel() } }
+    fileprivate func detach() { for container in containers { container.exitWatcher?.cancel() } }
 }

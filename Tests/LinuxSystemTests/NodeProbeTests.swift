@@ -6,7 +6,7 @@ import Testing
 @Suite struct NodeProbeTests {
     @Test func `finds what this machine has, and what each missing thing costs`() async throws {
         let result = await NodeProbe().run()
-        let reports = result.capabilities
+        let reports = result.prerequisites
         #expect(Set(reports.map(\.name)).count == reports.count)
         for report in reports {
             #expect(!report.detail.isEmpty, "\(report.name)")
@@ -37,7 +37,7 @@ import Testing
         configuration.tar = "/absent/tar"
         configuration.cgroupRoot = folder.path
         configuration.tmpfsFolder = "/usr"
-        let reports = await NodeProbe(configuration).run().capabilities
+        let reports = await NodeProbe(configuration).run().prerequisites
         for name in ["runc", "criu", "skopeo", "umoci", "tar", "cgroup", "tmpfs"] {
             let report = try #require(reports.first { $0.name == name })
             #expect(!report.isPresent && !report.remedy.isEmpty, "\(name)")

@@ -9,7 +9,7 @@ import Testing
     init() throws {
         folder = try TemporaryFolder()
         try FileSystem.createFolder(folder("root"))
-        files = ProcessFiles(root: try HeldFile(folder("root")), user: getuid(), group: getgid(), groups: [])
+        files = ProcessFiles(root: try PathDescriptor(folder("root")), user: getuid(), group: getgid(), groups: [])
     }
 
     private func errorCode(of path: String) -> Int32? {

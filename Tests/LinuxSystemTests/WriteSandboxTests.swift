@@ -17,7 +17,7 @@ struct WriteSandboxTests {
         let result = try await ProcessRunner.run(
             ProgramCommand("sh", ["-c", script], workingDirectory: folder("target")),
             timeout: .seconds(60),
-            sandbox: WriteSandbox(to: folder("target"), inputs: [HeldFile(folder("other"))])
+            sandbox: WriteSandbox(to: folder("target"), inputs: [PathDescriptor(folder("other"))])
         )
         #expect(!result.isSuccess)
         #expect(try FileSystem.readText(folder("target/copy")) == "kept")

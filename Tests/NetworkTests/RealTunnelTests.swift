@@ -55,8 +55,8 @@ struct RealTunnelTests {
             try await shell("echo '\(table)' | nsenter --net=/run/netns/\(spaces[end]) nft -f -")
             let configuration = PathConfiguration(port: 7421, endpoint: .init("198.18.\(end).1:7421"), keyPeriod: .zero)
             let loop = try await inside(end) {
-                try SystemNetwork().set("ipv4/ip_forward", to: "1")
-                return try ProbeLoop(nodes[end], site: sites[end], configuration, exitsChanged: ThreadEvent()) { _ in }
+                try SystemNetwork().setSysctl("ipv4/ip_forward", to: "1")
+                return try ProbeLoop(nodes[end], site: sites[end], configuration, egressChanged: ThreadEvent()) { _ in }
             }
             loops.append(loop)
             try loop.state.withLock { try $0.steering.fill() }
@@ -69,7 +69,7 @@ struct RealTunnelTests {
             wanted.prefixes[sites[3 - end]] = prefixes.compactMap { IPPrefix($0) }
             sets[end] = try await inside(end) { [wanted, set = sets[end]] in
                 var set = set
-                try set.make(wanted)
+                try set.apply(wanted)
                 return set
             }
         }
@@ -78,16 +78,16 @@ struct RealTunnelTests {
         try await allow(many + ["10.0.0.2"], at: 1)
         try await allow(["10.0.0.1"], at: 2)
         for loop in loops { try SystemThread.start(name: "probes") { loop.run() } }
-        for _ in 0..<1200 where loops[1...].contains(where: { $0.state.withLock { $0.exits.isEmpty } }) {
+        for _ in 0..<1200 where loops[1...].contains(where: { $0.state.withLock { $0.egressTunnels.isEmpty } }) {
             let adverts = loops.map { $0.state.withLock { $0.core.advert } }
             for (loop, set) in zip(loops, sets) {
                 loop.state.withLock {
                     for end in 0..<3 {
-                        $0.seal.learn(adverts[end].probeKey, of: nodes[end])
+                        $0.cipher.setPublicKey(adverts[end].probeKey, of: nodes[end])
                         $0.core.applyAdvert(adverts[end], of: nodes[end], site: sites[end], now: ProbeLoop.now)
                     }
                 }
-                loop.follow(set, isDraining: false)
+                loop.updateTunnels(set, isDraining: false)
             }
             try await Task.sleep(for: .milliseconds(50))  // polls: until both ends have a path
         }
@@ -99,6 +99,6 @@ struct RealTunnelTests {
         try await allow(many, at: 1)
         try await shell("! \(ping) -W 0.3")
         let peers = try await inside(1) { try SystemWireGuard(SystemNetwork()).peers(on: devices[1]) }
-        #expect(peers.map(\.allowed.count) == [1501] && peers[0].lastHandshake != nil)
+        #expect(peers.map(\.allowedIPs.count) == [1501] && peers[0].lastHandshake != nil)
     }
 }

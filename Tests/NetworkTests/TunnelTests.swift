@@ -12,17 +12,17 @@ struct TunnelTests {
 
     @Test func aMessageIsAcceptedOnceAndOnlyFromAKnownSender() throws {
         var (one, other) = try (ProbeCipher(a), ProbeCipher(b))
-        one.learn(other.publicKey, of: b)
-        other.learn(one.publicKey, of: a)
-        let sealed = (0..<3).compactMap { one.seal(.traced(number: $0, path: [a]), for: b) }
+        one.setPublicKey(other.publicKey, of: b)
+        other.setPublicKey(one.publicKey, of: a)
+        let sealed = (0..<3).compactMap { one.encrypt(.traced(number: $0, path: [a]), for: b) }
         var opened = sealed[0].indices.map { place in
             var damaged = sealed[0]
             damaged[place] ^= 1
-            return other.open(damaged) ?? other.open(Array(damaged[..<place]))
+            return other.decrypt(damaged) ?? other.decrypt(Array(damaged[..<place]))
         }
-        opened += [1, 1, 0].map { other.open(sealed[$0]) }
-        other.learn(nil, of: a)
-        opened.append(other.open(sealed[2]))
+        opened += [1, 1, 0].map { other.decrypt(sealed[$0]) }
+        other.setPublicKey(nil, of: a)
+        opened.append(other.decrypt(sealed[2]))
         #expect(opened.compactMap { $0?.message } == [.traced(number: 1, path: [a])])
     }
 
@@ -36,9 +36,9 @@ struct TunnelTests {
         wanted.keys = [east: [a: keys(1), b: keys(2)], west: [c: keys(3)]]
         wanted.prefixes = [east: ["10.1.0.0/16"], west: ["10.2.0.0/16"]].mapValues { $0.compactMap { IPPrefix($0) } }
         func expect(interfaces: Int, _ expected: [String]) throws {
-            try set.make(wanted)
-            let all = kernel.links().filter(\.isOurs).map { wireGuard.peers(on: $0.name) }
-            let found = all.joined().map { "\($0.key[0]) \($0.allowed.dropLast())" }.sorted()
+            try set.apply(wanted)
+            let all = kernel.links().filter(\.isManaged).map { wireGuard.peers(on: $0.name) }
+            let found = all.joined().map { "\($0.key[0]) \($0.allowedIPs.dropLast())" }.sorted()
             #expect(all.count == interfaces && found == expected.sorted(), "\(all.count): \(found)")
         }
         let three = ["1 [10.1.0.0/16]", "2 [10.1.0.0/16]", "3 [10.2.0.0/16]"]

@@ -145,9 +145,9 @@ struct AdmittedDeadlineTests {
     @Test mutating func aResumedJobKeepsItsGuaranteeOnlyIfThereIsNoOther() {
         bench.node(1)
         promise(memory: 1)
-        #expect(bench.state.withdrawals(ofReturning: [due], now: Bench.at(4)).isEmpty)
+        #expect(bench.state.guaranteeWithdrawals(forResumed: [due], now: Bench.at(4)).isEmpty)
         promise(8, memory: 1)
-        for command in bench.state.withdrawals(ofReturning: [due], now: Bench.at(4)) { bench.apply(command) }
+        for command in bench.state.guaranteeWithdrawals(forResumed: [due], now: Bench.at(4)) { bench.apply(command) }
         #expect([due, Bench.id(8)].map { bench.state.job($0)?.hasAdmittedDeadline } == [false, true])
     }
 }

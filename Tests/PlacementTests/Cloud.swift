@@ -29,7 +29,7 @@ struct Cloud {
     private var plan = ScalingPlan()
     private var scheduler = Scheduler()
     private var observation = MachineObservation()
-    private var ordered = Set<MachineStep>()
+    private var ordered = Set<MachinePhaseID>()
     private var tokens = [String: Timestamp]()
     private var drawn = 0
 
@@ -146,7 +146,7 @@ struct Cloud {
     /// The batch system announces that it takes a pilot's allocation away.
     mutating func preempt(_ name: NodeID) {
         if let record = state.machines[name], record.power == .on {
-            observation.reports[MachineStep(record)] = .reclaimed
+            observation.reports[MachinePhaseID(record)] = .reclaimed
         }
     }
 
@@ -171,7 +171,7 @@ struct Cloud {
     }
 
     private mutating func look(_ location: SourceLocation) {
-        observation.silences = running.compactMapValues { $0 == nil ? .zero : nil }
+        observation.heartbeatAges = running.compactMapValues { $0 == nil ? .zero : nil }
         var count = drawn
         let outcome = plan.reconcile(at: state, observation, now: time) {
             count += 1
@@ -189,7 +189,7 @@ struct Cloud {
 
     private mutating func provide(_ record: MachineRecord) {
         guard let settings = state.machines.settings(record.className) else { return }
-        let step = MachineStep(record)
+        let step = MachinePhaseID(record)
         let name = record.name
         switch record.power {
         case .booting where ordered.insert(step).inserted && running[name] == nil:
@@ -206,7 +206,7 @@ struct Cloud {
             }
             join(name, site: settings.site)
         case .draining where state.jobsLeft(on: name).isEmpty:
-            observation.reports[step] = .emptied(keeper: Bench.node(1))
+            observation.reports[step] = .outputEvacuated(keeper: Bench.node(1))
         case .stopping:
             if !state.jobsLeft(on: name).isEmpty { Issue.record("\(name) is stopped with a job") }
             kill(name)

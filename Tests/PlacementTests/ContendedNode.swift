@@ -40,7 +40,7 @@ struct ContendedNode {
     /// The workflow `etl`: one job, then eight tasks, then one job.
     func workflow(within seconds: Double) -> [Submission] {
         var parent = submission("etl", within: nil)
-        parent.specification.setDeadline(frame: .seconds(seconds))
+        parent.specification.setDeadline(after: .seconds(seconds))
         var steps: [Submission] = []
         for name in ["fetch", "scan", "load"] {
             var step = submission(name, tasks: name == "scan" ? 8 : nil, within: seconds)

@@ -27,7 +27,7 @@ extension Bench {
             stored: .mebibytes(20),
             consumed: .zero,
             completedIterations: 0,
-            seal: ImageSeal(key: 1, digest: String(repeating: "0", count: 64))
+            seal: ImageEncryptionInfo(key: 1, digest: String(repeating: "0", count: 64))
         )
         apply(.checkpoint(.checkpointRecorded(job: record.id, entry: entry, time: Self.at(seconds))))
     }

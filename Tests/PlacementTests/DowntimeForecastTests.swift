@@ -29,10 +29,10 @@ extension Bench {
         apply(.job(.started(job: job, incarnation: incarnation, time: Self.at(seconds + 1 + downtime))))
     }
 
-    fileprivate func pause(of number: Int, _ size: ByteCount) -> DowntimeForecast.Pause {
+    fileprivate func pause(of number: Int, _ size: ByteCount) -> DowntimeForecast.Prediction {
         let forecast = DowntimeForecast(state.jobs, base: .seconds(1), bytesPerSecond: 100 << 20)
         guard let job = state.job(Self.id(number)) else { preconditionFailure("job \(number) is not there") }
-        return forecast.pause(of: job, size: size)
+        return forecast.downtime(of: job, size: size)
     }
 
     fileprivate static var two: Bench {
@@ -56,7 +56,8 @@ struct DowntimeForecastTests {
         bench.movedJob(3, at: 20, downtime: 2, .mebibytes(64))
         let same = bench.pause(of: 2, .mebibytes(64))
         #expect(
-            same == DowntimeForecast.Pause(duration: .milliseconds(500), source: ", judging by its last migration,")
+            same
+                == DowntimeForecast.Prediction(duration: .milliseconds(500), source: ", judging by its last migration,")
         )
         let more = bench.pause(of: 2, .mebibytes(1064)).duration
         #expect(more > .seconds(5) && more < .seconds(15), "\(more)")
@@ -94,7 +95,11 @@ struct DowntimeForecastTests {
         }
         let pause = bench.pause(of: 1, .gibibytes(64))
         #expect(
-            pause == DowntimeForecast.Pause(duration: .milliseconds(300), source: ", judging by the last 3 migrations,")
+            pause
+                == DowntimeForecast.Prediction(
+                    duration: .milliseconds(300),
+                    source: ", judging by the last 3 migrations,"
+                )
         )
         // The job's own migration was a full copy, but the latest ones use post-copy.
         #expect(bench.pause(of: 2, .gibibytes(2)).duration == .milliseconds(300))

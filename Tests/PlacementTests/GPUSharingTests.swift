@@ -186,7 +186,7 @@ struct GPUSharingTests {
         scheduler.sync(to: bench.state, now: Bench.at(2))
         let prospect = scheduler.dryRun(of: due, by: Bench.user, limit: 10)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), prospect)
-        forecast.complete(for: due, by: Bench.user, in: bench.state, suspects: [], now: Bench.at(2))
+        forecast.reviseVerdict(for: due, by: Bench.user, in: bench.state, suspects: [], now: Bench.at(2))
         #expect(forecast.admission.verdict.isAdmitted == isAdmitted, "\(forecast.admission.reason)")
         bench.job(2, at: 2) { $0 = due }
         var rescue = RescuePlan(gracePeriod: .zero)

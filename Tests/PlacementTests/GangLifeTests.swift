@@ -23,7 +23,7 @@ struct GangLifeTests {
         bench.runGang(1)
         let nodes = NodeView.all(of: bench.state, suspects: [], now: Bench.at(3))
         let choice = MigrationPlan().choose(bench.members(of: 1)[0], among: nodes, now: Bench.at(3))
-        #expect(choice.to != nil)
+        #expect(choice.destination != nil)
         #expect(choice.reason.contains("too few vCPUs") == (count == 3))
     }
 

@@ -84,7 +84,7 @@ struct GangPlacementTests {
         scheduler.sync(to: cloud.state, now: cloud.time)
         let prospect = scheduler.dryRun(of: job, by: Bench.user, limit: 10)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), prospect)
-        forecast.complete(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)
+        forecast.reviseVerdict(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)
         #expect(forecast.admission.verdict == verdict, "\(forecast.admission.reason)")
     }
 }

@@ -76,7 +76,7 @@ struct BlockingServiceTests {
         bench.plan(at: 2)
         #expect(bench.place(of: 2) != nil)
         var scheduler = scheduler()
-        #expect(scheduler.reasons(for: [Bench.id(1)])[0]?.reason.names["services"] == "shop")
+        #expect(scheduler.waitReasons(for: [Bench.id(1)])[0]?.reason.names["services"] == "shop")
         let forecast = Forecast(scheduler.makeSimulator())
         #expect(try #require(forecast[Bench.id(1)]).start == nil)
     }
@@ -88,7 +88,7 @@ struct BlockingServiceTests {
         bench.gang(3, of: 2, at: 1) { $0.resources.cpus = 3.5 }
         bench.job(4, at: 2) { $0.container.requiresCPUs = true }
         bench.run(1)
-        #expect(scheduler().reasons(for: [Bench.id(4)])[0]?.reason.job == Bench.id(3))
+        #expect(scheduler().waitReasons(for: [Bench.id(4)])[0]?.reason.job == Bench.id(3))
     }
 
     @Test mutating func `A gang starts when the guarantee is gone`() {

@@ -110,7 +110,7 @@ struct LicenceTests {
         scheduler.sync(to: bench.state, now: Bench.at(2))
         let dryRun = scheduler.dryRun(of: due, by: Bench.user, limit: 10)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), dryRun)
-        forecast.complete(for: due, by: Bench.user, in: bench.state, suspects: [], now: Bench.at(2))
+        forecast.reviseVerdict(for: due, by: Bench.user, in: bench.state, suspects: [], now: Bench.at(2))
         #expect(forecast.admission.verdict.isAdmitted == isAdmitted, "\(forecast.admission.reason)")
     }
 

@@ -39,7 +39,7 @@ extension Bench {
 
     fileprivate func departures(at seconds: Double) -> [String] {
         let nodes = views(at: seconds)
-        return state.liveJobs.map { MigrationPlan().departure(of: $0, among: nodes, now: Self.at(seconds)).message }
+        return state.liveJobs.map { MigrationPlan().drainStatus(of: $0, among: nodes, now: Self.at(seconds)).message }
     }
 }
 
@@ -47,9 +47,9 @@ extension Bench {
 struct MigrationPlanTests {
     @Test func theRequestedDestinationIsANodeASiteOrAny() {
         let bench = Bench.threeNodes()
-        #expect(bench.move(1, to: "node2")?.to == Bench.node(2))
-        #expect(bench.move(1, to: "south")?.to == Bench.node(3))
-        #expect([Bench.node(2), Bench.node(3)].contains(bench.move(1)?.to))
+        #expect(bench.move(1, to: "node2")?.destination == Bench.node(2))
+        #expect(bench.move(1, to: "south")?.destination == Bench.node(3))
+        #expect([Bench.node(2), Bench.node(3)].contains(bench.move(1)?.destination))
         #expect(bench.move(1, to: "node1")?.reason == "It runs on node node1 already; choose another node.")
         let unknown = bench.move(1, to: "node4")?.reason
         #expect(unknown?.hasPrefix("There is no node and no site 'node4'. Did you mean 'node") == true)
@@ -59,18 +59,21 @@ struct MigrationPlanTests {
         var bench = Bench.threeNodes()
         bench.apply(.node(.cordon(node: Bench.node(2), by: Bench.user, time: Bench.at(3))))
         #expect(bench.move(1, to: "node2")?.reason == "Node node2 cannot take it: it is cordoned.")
-        #expect(bench.move(1)?.to == Bench.node(3))
+        #expect(bench.move(1)?.destination == Bench.node(3))
         bench.apply(.node(.cordon(node: Bench.node(3), by: Bench.user, time: Bench.at(3))))
         #expect(bench.move(1)?.reason == "No other node can take it: node2 is cordoned; node3 is cordoned.")
     }
 
     @Test func someJobsCannotMigrate() {
         let failing = Bench.threeNodes { $0.checkpoint.recovery = .fail }
-        #expect(failing.move(1)?.to == nil && failing.move(1)?.reason.contains("`checkpoint.recovery: fail`") == true)
+        #expect(
+            failing.move(1)?.destination == nil
+                && failing.move(1)?.reason.contains("`checkpoint.recovery: fail`") == true
+        )
         var accelerated = Bench()
         for number in 1...2 { accelerated.node(number) { $0.deviceCount = 1 } }
         accelerated.runningJob(1, on: 1) { $0.resources.gpus = 1 }
-        #expect(accelerated.move(1)?.to == nil && accelerated.move(1)?.reason.contains("it uses GPUs") == true)
+        #expect(accelerated.move(1)?.destination == nil && accelerated.move(1)?.reason.contains("it uses GPUs") == true)
         var waiting = Bench.threeNodes()
         waiting.job(2)
         #expect(waiting.move(2)?.reason.contains("only a running job can migrate") == true)
@@ -88,7 +91,7 @@ struct MigrationPlanTests {
         let messages = bench.departures(at: 4)
         #expect(messages.prefix(2).allSatisfy { $0.hasSuffix(" prepares for it") })
         #expect(messages.suffix(2) == ["waits for other migrations to finish", "waits for other migrations to finish"])
-        let late = plan.commands(bench.state, now: Bench.at(3) + Migration.preparationLimit + .seconds(1))
+        let late = plan.commands(bench.state, now: Bench.at(3) + Migration.preparationTimeout + .seconds(1))
         #expect(late.count { if case .migration(.abortMigration) = $0 { true } else { false } } == 2)
     }
 

@@ -61,17 +61,17 @@ struct NetworkMigrationTests {
     @Test func aJobMigratesWithinItsSubnet() throws {
         let state = try Self.state()
         #expect(state.job(Self.job)?.address?.description == "10.42.0.10/24")
-        #expect(try choice(state).to == Self.node(2))
-        #expect(try choice(state, to: "n2").to == Self.node(2))
+        #expect(try choice(state).destination == Self.node(2))
+        #expect(try choice(state, to: "n2").destination == Self.node(2))
     }
 
     @Test func aDestinationOutsideTheSubnetIsRefused() throws {
         let state = try Self.state()
         let far = try choice(state, to: "n3")
-        #expect(far.to == nil && far.reason.hasPrefix("Node n3 cannot take it: it "), "\(far.reason)")
+        #expect(far.destination == nil && far.reason.hasPrefix("Node n3 cannot take it: it "), "\(far.reason)")
         #expect(far.reason.contains("10.42.0.10/24") && far.reason.contains("10.43.0.0/24"), "\(far.reason)")
         let bare = try choice(state, to: "n4")
-        #expect(bare.to == nil && bare.reason.contains("(network.bridge)"), "\(bare.reason)")
+        #expect(bare.destination == nil && bare.reason.contains("(network.bridge)"), "\(bare.reason)")
     }
 
     @Test func aDrainMigratesAJobWithAnAddressLive() throws {

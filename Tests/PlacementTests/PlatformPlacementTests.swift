@@ -62,15 +62,17 @@ struct PlatformPlacementTests {
         #expect(bench.move(1).reason.hasPrefix("No other node can take it: node2 has processors without avx512f"))
         // The other way round it can.
         bench.runningJob(2, on: 2)
-        #expect(bench.move(2).to == Bench.node(1))
+        #expect(bench.move(2).destination == Bench.node(1))
         // A drain reports the blocker, and evicts no job that could not resume.
         bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(10))))
         #expect(MigrationPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
         #expect(DrainPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
         let job = bench.state.job(Bench.id(1))
-        let message = job.map { MigrationPlan().departure(of: $0, among: bench.views, now: Bench.at(20)).message }
+        let message = job.map { MigrationPlan().drainStatus(of: $0, among: bench.views, now: Bench.at(20)).message }
         #expect(message?.contains("avx512f") == true)
-        #expect(job.map { MigrationPlan().departure(of: $0, among: bench.views, now: Bench.at(20)).isBlocked } == true)
+        #expect(
+            job.map { MigrationPlan().drainStatus(of: $0, among: bench.views, now: Bench.at(20)).isBlocked } == true
+        )
     }
 
     @Test("each platform incompatibility is named", arguments: 0..<7)
@@ -113,10 +115,10 @@ struct PlatformPlacementTests {
         var bench = Bench.with(kind: 2)
         bench.node(2)
         bench.runningJob(1, on: 1)
-        #expect(bench.move(1).to == Bench.node(2))
+        #expect(bench.move(1).destination == Bench.node(2))
         let bare = NodePlatform(architecture: "amd64", features: ProcessorFeatures(), criu: .init(4, 2))
         bench.node(2) { $0.platform = bare }
-        #expect(bench.move(1).to == Bench.node(2))
+        #expect(bench.move(1).destination == Bench.node(2))
     }
 
     @Test func aRestoreChoosesACompatibleNode() {

@@ -80,7 +80,7 @@ struct RescuePlanTests {
         let steps = plan.steps(bench.state, now: Bench.at(105))
         // The smaller one has the shorter pause.
         #expect(steps.map(\.job) == [Bench.id(1)])
-        #expect(steps.map(\.action) == [.move(to: Bench.node(2))])
+        #expect(steps.map(\.action) == [.migrate(to: Bench.node(2))])
         #expect(
             steps.first?.reason
                 == "Node node1 cannot meet all its deadlines: it lacks 828 s of CPU time. This job is the cheapest to migrate."
@@ -95,14 +95,14 @@ struct RescuePlanTests {
         for number in 1...2 { bench.dueJob(number, on: 1, work: 1000, within: 400) }
         bench.limit("s2", 10)
         bench.limit("s3", 100)
-        #expect(bench.rescue().map(\.action) == [.move(to: Bench.node(3))])
+        #expect(bench.rescue().map(\.action) == [.migrate(to: Bench.node(3))])
         #expect(bench.rescue().first?.reason.contains("9.4 s, at the 100 Mbit/s between the sites,") == true)
         bench.limit("s3", 10)
         #expect(bench.rescue().isEmpty)
         bench.limit("s2", 0)
-        #expect(bench.rescue().map(\.action) == [.move(to: Bench.node(2))])
+        #expect(bench.rescue().map(\.action) == [.migrate(to: Bench.node(2))])
         bench.node(4)
-        #expect(bench.rescue().map(\.action) == [.move(to: Bench.node(4))])
+        #expect(bench.rescue().map(\.action) == [.migrate(to: Bench.node(4))])
     }
 
     @Test("a transient overload is forgotten")
@@ -174,7 +174,7 @@ struct RescuePlanTests {
         var bench = Bench.with(nodes: 3)
         bench.dueJob(1, on: 1, work: 1000, within: 400)
         bench.dueJob(2, on: 1, work: 1000, within: 400) { $0.checkpoint.recovery = .fail }
-        guard case .move(let first) = bench.rescue().first?.action else {
+        guard case .migrate(let first) = bench.rescue().first?.action else {
             Issue.record("nothing moves")
             return
         }
@@ -187,7 +187,7 @@ struct RescuePlanTests {
         )
         #expect(bench.rescue(at: 105).isEmpty)
         let again = bench.rescue(at: 114).first?.action
-        #expect(again != nil && again != .move(to: first))
+        #expect(again != nil && again != .migrate(to: first))
     }
 
     @Test("a best-effort job migrates to free capacity for a deadline")
@@ -198,7 +198,7 @@ struct RescuePlanTests {
         bench.waitingJob(3)
         let steps = bench.rescue()
         #expect(steps.map(\.job) == [Bench.id(1)])
-        #expect(steps.map(\.action) == [.move(to: Bench.node(2))])
+        #expect(steps.map(\.action) == [.migrate(to: Bench.node(2))])
         #expect(
             steps.first?.reason
                 == "job-3 (job3aaaaaaaa) has a deadline and needs the capacity that this job, which has none, uses on node node1. It migrates to"

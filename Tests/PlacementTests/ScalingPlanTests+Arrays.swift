@@ -46,7 +46,7 @@ extension ScalingPlanTests {
             let prospect = scheduler.dryRun(of: job, by: Bench.user, limit: 0)
             // Its node has nothing to spare.
             var forecast = SubmissionForecast(AdmissionSummary(verdict: .infeasible, reason: ""), prospect)
-            forecast.complete(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)
+            forecast.reviseVerdict(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)
             return forecast.admission
         }
         check(verdict(work: 800).reason, has: "The admitted deadline of 'job-1' needs")

@@ -86,7 +86,7 @@ struct ScalingPlanTests {
             AdmissionSummary(verdict: .bestEffort, reason: ""),
             scheduler.dryRun(of: job, by: Bench.user, limit: 0)
         )
-        forecast.complete(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)
+        forecast.reviseVerdict(for: job, by: Bench.user, in: cloud.state, suspects: [], now: cloud.time)
         #expect(forecast.admission.verdict == (isPaused ? .infeasible : .bestEffort))
         check(forecast.admission.reason, has: "it needs a machine of class a.")
     }
@@ -97,7 +97,7 @@ struct ScalingPlanTests {
         cloud.run(20, "a-1 booting")
         var scheduler = Scheduler()
         scheduler.sync(to: cloud.state, now: cloud.time)
-        check(scheduler.reasons(for: [array])[0]?.message, has: "Machine a-1 is booting.")
+        check(scheduler.waitReasons(for: [array])[0]?.message, has: "Machine a-1 is booting.")
     }
 
     @Test mutating func aBudgetThatPaysForNoStartIsReported() {
@@ -407,15 +407,15 @@ struct ScalingPlanTests {
             cloud.run()
             let table = cloud.state.machines
             for kind in table.classes
-            where table.all.count(where: { $0.className == kind.name && $0.power.isPaid }) > kind.maximum {
+            where table.all.count(where: { $0.className == kind.name && $0.power.isBilled }) > kind.maximum {
                 Issue.record("too many: \(cloud.powers)")
             }
-            if cloud.running.keys.contains(where: { table[$0]?.power.isPaid != true }) { Issue.record("an orphan") }
+            if cloud.running.keys.contains(where: { table[$0]?.power.isBilled != true }) { Issue.record("an orphan") }
         }
         cloud.fault = nil
         cloud.scale(.resume, "")
-        for _ in 0..<200 where !cloud.state.liveJobs.isEmpty || cloud.state.machines.all.contains(where: \.power.isPaid)
-        {
+        for _ in 0..<200
+        where !cloud.state.liveJobs.isEmpty || cloud.state.machines.all.contains(where: \.power.isBilled) {
             cloud.run()
         }
         #expect(cloud.state.liveJobs.map(\.message) == [] && cloud.running.isEmpty, "\(cloud.powers)")

@@ -3,8 +3,8 @@ import Testing
 
 struct ScheduleDemandTests {
     /// The first run fills the node that stays, and outlasts the period.
-    @Test(arguments: JobSpecification.Schedule.Overlap.allCases)
-    func onlyARunThatCanBeginBesideTheLastGetsAMachine(overlap: JobSpecification.Schedule.Overlap) {
+    @Test(arguments: JobSpecification.Schedule.OverlapPolicy.allCases)
+    func onlyARunThatCanBeginBesideTheLastGetsAMachine(overlap: JobSpecification.Schedule.OverlapPolicy) {
         var cloud = Cloud(vcpus: 4)
         cloud.set()
         cloud.submit(runs: 5000) {

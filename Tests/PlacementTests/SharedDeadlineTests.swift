@@ -72,13 +72,13 @@ struct SharedDeadlineTests {
         scheduler.sync(to: node.state, now: node.time)
         let dryRun = scheduler.dryRun(of: single, by: Bench.user, limit: 100)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), dryRun)
-        forecast.complete(for: single, by: Bench.user, in: node.state, suspects: [], now: node.time)
+        forecast.reviseVerdict(for: single, by: Bench.user, in: node.state, suspects: [], now: node.time)
         #expect(forecast.admission.reason.contains("The admitted deadline of 'scans'"))
     }
 
     @Test mutating func aBareDeadlineIsAdmittedAfterTheFirstTasks() throws {
         var scans = node.submission("scans", tasks: 20, within: nil)
-        scans.specification.setDeadline(frame: .seconds(100))
+        scans.specification.setDeadline(after: .seconds(100))
         node.submit([scans])
         #expect(try node.job("scans").sharedVerdict?.verdict == .bestEffort)
         node.run(15)

@@ -90,13 +90,13 @@ struct SitePlanTests {
     @Test func aLongerTimeoutAppliesToLaterLeasesAndAShorterOneToAll() {
         var authority = NodeLease(configuration: .init())
         authority.applySiteTimeout(.seconds(600), at: origin + .seconds(1))
-        authority.granted(index: 0, toRequestSentAt: origin)
+        authority.recordGrant(index: 0, toRequestSentAt: origin)
         #expect(authority.deadline == origin + .seconds(30))
-        authority.granted(index: 0, toRequestSentAt: origin + .seconds(2))
-        authority.granted(index: 5, toRequestSentAt: origin + .seconds(3))
+        authority.recordGrant(index: 0, toRequestSentAt: origin + .seconds(2))
+        authority.recordGrant(index: 5, toRequestSentAt: origin + .seconds(3))
         #expect(authority.deadline == origin + .seconds(602))
         authority.applySiteTimeout(.seconds(60), at: origin + .seconds(4))
-        authority.applied(through: 5)
+        authority.recordApplied(through: 5)
         #expect(authority.deadline == origin + .seconds(63))
     }
 
@@ -119,7 +119,7 @@ struct SitePlanTests {
     }
 
     @Test mutating func votersWaitLongerBeforeHeartbeatsBecomeRarerAndTheOtherWayRound() {
-        var timing = TimingPlan(builtIn: .milliseconds(250))
+        var timing = ElectionTimeoutPlan(defaultTimeout: .milliseconds(250))
         func measure(_ milliseconds: Int?, at seconds: Int) -> [Double] {
             let trips = [milliseconds.map(Duration.milliseconds)]
             let command = timing.command(

@@ -52,7 +52,7 @@ struct VoterPlanTests {
     @Test func aDepartingVoterOfTwoVotesUntilItIsDemoted() {
         var members = [member(1, isVoter: true), member(2, .left, isVoter: true), member(3, .live(.seconds(5)))]
         #expect(VoterPlan().next(members, leader: 1).step == nil)
-        members.change(2) { $0.isAnswering = true }
+        members.change(2) { $0.isResponding = true }
         #expect(members.settle() == [.demote([2]), .remove(2)])
         #expect(members.voters.map(\.member) == [1])
     }
@@ -144,10 +144,10 @@ struct VoterPlanTests {
         #expect(members.settle() == [.demote([6]), .demote([5])])
         // While the member responds, its vote counts towards its own demotion.
         var pair = [member(1, isVoter: true), member(2, isVoter: true)]
-        pair.change(2) { ($0.health, $0.isAnswering) = (.revoked, true) }
+        pair.change(2) { ($0.health, $0.isResponding) = (.revoked, true) }
         #expect(pair.settle() == [.demote([2])])
         var oneDead = [member(1, isVoter: true), member(2, isVoter: true), member(3, isVoter: true)]
-        oneDead.change(2) { ($0.health, $0.isAnswering) = (.revoked, true) }
+        oneDead.change(2) { ($0.health, $0.isResponding) = (.revoked, true) }
         oneDead.change(3) { $0.health = .silent(.seconds(3)) }
         #expect(VoterPlan().next(oneDead, leader: 1).step == nil)
         // Nothing is advised if the other voters have no quorum without it.
@@ -323,7 +323,7 @@ struct VoterPlanTests {
         let taken = members.settle(leader: history.leader)
         #expect(taken.count <= 2 * history.members.count, "seed \(seed): does not come to rest: \(taken)")
         let stable = members.filter(\.isLiveNow).map(\.site)
-        #expect(members.voters.count == VoterPlan.wantedCount(at: stable), "seed \(seed): \(taken)")
+        #expect(members.voters.count == VoterPlan.desiredVoterCount(at: stable), "seed \(seed): \(taken)")
         #expect(members.allSatisfy { $0.health != .left })
         // Sites are as even as they can be, one more or less for the leader's own.
         let sites = Dictionary(grouping: members.voters, by: \.site).mapValues(\.count)

@@ -111,7 +111,7 @@ struct WaitingReasonTests {
         var scheduler = Scheduler()
         let array = cloud.submit { ($0.array, $0.resources.memory) = (.init(indices: .init(count: 3)), .gibibytes(16)) }
         scheduler.sync(to: cloud.state, now: cloud.time)
-        #expect(scheduler.reasons(for: [array]).map { $0?.reason.code } == [.nodesTooSmall])
+        #expect(scheduler.waitReasons(for: [array]).map { $0?.reason.code } == [.nodesTooSmall])
     }
 
     @Test func pinnedVCPUsMustFitTheNode() {
@@ -140,8 +140,8 @@ struct WaitingReasonTests {
             change(&job)
             scheduler.sync(to: bench.state, now: Bench.at(1))
             let dryRun = scheduler.dryRun(of: job, by: Bench.user, limit: 0)
-            #expect(dryRun.laterNode == nil)
-            return dryRun.reason?.refusal
+            #expect(dryRun.eventualNode == nil)
+            return dryRun.reason?.refusalMessage
         }
         #expect(
             refusal { $0.constraints.nodes = [Bench.node(9)] }

@@ -5,7 +5,7 @@ import Testing
 struct Conformance {
     let provider: any Provider
     /// Makes a machine there.
-    let launch: Launch
+    let launch: LaunchParameters
     /// Nobody else has machines under this name or under one that begins with it.
     var clusterID = "suite-\(UInt32.random(in: .min ... .max))"
 
@@ -36,7 +36,7 @@ struct Conformance {
             try await provider.suspend(first)
             try await expect([first: .suspended, second: .running])
         }
-        again.isWaking = true
+        again.isResuming = true
         for _ in 0..<2 {
             try await provider.start(first, again)
             try await expect([first: .running, second: .running])
@@ -60,18 +60,18 @@ struct Conformance {
         for machine in [next, second] { try await provider.destroy(machine) }
         try await expect([:])
 
-        #expect(try await provider.list(of: foreign.clusterID) == [FoundMachine(foreign, .running)])
+        #expect(try await provider.list(of: foreign.clusterID) == [ProviderMachine(foreign, .running)])
         try await provider.destroy(foreign)
         try await expect([:], of: foreign.clusterID)
     }
 
     /// Waits until the provider lists these and no others, each once.
     private func expect(
-        _ wanted: [MachineIdentity: FoundMachine.Condition],
+        _ wanted: [MachineIdentity: ProviderMachine.Condition],
         of other: String? = nil,
         sourceLocation: SourceLocation = #_sourceLocation
     ) async throws {
-        let wanted = wanted.map { FoundMachine($0.key, $0.value) }.sorted { $0.identity.name < $1.identity.name }
+        let wanted = wanted.map { ProviderMachine($0.key, $0.value) }.sorted { $0.identity.name < $1.identity.name }
         let end = ContinuousClock.now + .seconds(120)
         while true {
             let found = try await provider.list(of: other ?? clusterID).sorted { $0.identity.name < $1.identity.name }
@@ -84,5 +84,5 @@ struct Conformance {
 }
 
 @Test func theTwinConforms() async throws {
-    try await Conformance(provider: InMemoryProvider(), launch: Launch(className: "small")).run()
+    try await Conformance(provider: InMemoryProvider(), launch: LaunchParameters(className: "small")).run()
 }

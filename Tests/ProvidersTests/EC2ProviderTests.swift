@@ -7,7 +7,7 @@ import Testing
 struct EC2ProviderTests {
     private typealias Step = ScriptedCloud.Step
     private let machine = ScriptedCloud.machine
-    private var launch = Launch(
+    private var launch = LaunchParameters(
         className: "small",
         options: ["image": "ami-1", "type": "t3.micro"],
         identity: ScriptedCloud.identity
@@ -30,7 +30,10 @@ struct EC2ProviderTests {
             credentials: .environment(key)
         )
         configuration.noticeAddress = "http://notices.invalid"
-        configuration.timeouts = CloudTimeouts(pauses: ScriptedCloud.timeouts.pauses, visibilityDelay: visibilityDelay)
+        configuration.timeouts = CloudTimeouts(
+            retryDelays: ScriptedCloud.timeouts.retryDelays,
+            visibilityDelay: visibilityDelay
+        )
         try await body(EC2Provider(configuration, http: cloud))
         #expect(cloud.isPlayed, sourceLocation: sourceLocation)
         return cloud.requests
@@ -126,7 +129,9 @@ struct EC2ProviderTests {
                 try await provider.start(machine, launch)
             }
         }
-        try await play([listed(item("running"))]) { try await $0.start(machine, Launch(className: "without-options")) }
+        try await play([listed(item("running"))]) {
+            try await $0.start(machine, LaunchParameters(className: "without-options"))
+        }
     }
 
     @Test(arguments: [
@@ -144,7 +149,7 @@ struct EC2ProviderTests {
         let busy = failed("DescribeInstances", 503, "RequestLimitExceeded")
         try await play([busy, busy, listed(item("running")), busy, busy, busy]) { provider in
             let found = try await provider.list(of: machine.clusterID)
-            #expect(found == [FoundMachine(machine, .running)])
+            #expect(found == [ProviderMachine(machine, .running)])
             await expectFailure(.uncertain, saying: "higher rate") {
                 _ = try await provider.list(of: machine.clusterID)
             }
@@ -164,7 +169,7 @@ struct EC2ProviderTests {
         let first = listed(state == "terminated" ? "" : instance)
         try await play([first, listed(instance), first]) { provider in
             let found = try await provider.list(of: machine.clusterID, starting: [machine], existing: [])
-            #expect(found == [FoundMachine(machine, words.map { .failed("\($0): \(reason)") } ?? .suspended)])
+            #expect(found == [ProviderMachine(machine, words.map { .failed("\($0): \(reason)") } ?? .suspended)])
             // Once it is given up, it can be seen to go.
             let later = try await provider.list(of: machine.clusterID, starting: [], existing: [machine])
             #expect(later.allSatisfy { [.stopping, .suspended].contains($0.condition) })
@@ -173,7 +178,7 @@ struct EC2ProviderTests {
 
     @Test func anInstanceThatBootsOrIsNotListedYetHasNotFailed() async throws {
         try await play([listed(), listed(), listed(item("pending"))]) { provider in
-            for expected in [[], [FoundMachine(machine, .running)]] {
+            for expected in [[], [ProviderMachine(machine, .running)]] {
                 let found = try await provider.list(of: machine.clusterID, starting: [machine], existing: [])
                 #expect(found == expected)
             }

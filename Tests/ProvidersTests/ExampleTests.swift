@@ -5,7 +5,7 @@ import Testing
 /// The scripts of `agents/providers`, with stand-ins for the tools that they call.
 final class ExampleTests: Sendable {
     let bench: Workbench
-    let launch = Launch(className: "small", options: ["image": "debian"], identity: "SECRET KEY")
+    let launch = LaunchParameters(className: "small", options: ["image": "debian"], identity: "SECRET KEY")
 
     init() throws { bench = try Workbench() }
     deinit { bench.remove() }
@@ -54,7 +54,7 @@ final class ExampleTests: Sendable {
         let provider = try await provider("libvirt")
         try await Conformance(provider: provider, launch: launch).run()
         #expect(
-            try await failure { try await provider.start(machineIdentity("a"), Launch(className: "b")) }.kind
+            try await failure { try await provider.start(machineIdentity("a"), LaunchParameters(className: "b")) }.kind
                 == .refused
         )
         #expect(try FileSystem.list(bench.folder + "/pool") == ["debian"])

@@ -6,7 +6,7 @@ import Testing
 
 final class ExecProviderTests: Sendable {
     let bench: Workbench
-    let launch = Launch(className: "small", seeds: ["a:1", "b:2"], identity: "SECRET KEY\n")
+    let launch = LaunchParameters(className: "small", seeds: ["a:1", "b:2"], identity: "SECRET KEY\n")
 
     init() throws { bench = try Workbench() }
     deinit { bench.remove() }
@@ -93,7 +93,7 @@ final class ExecProviderTests: Sendable {
     @Test func machinesAreListedWithAndWithoutTokens() async throws {
         let found = try await provider(#"printf 'a stopping 0123456789abcdef\r\n\n b\tsuspended'"#).list(of: "test")
         let bare = MachineIdentity(clusterID: "test", name: "b", token: "")
-        #expect(found == [FoundMachine(machineIdentity("a"), .stopping), FoundMachine(bare, .suspended)])
+        #expect(found == [ProviderMachine(machineIdentity("a"), .stopping), ProviderMachine(bare, .suspended)])
     }
 
     @Test(arguments: ["b", "b up", "b running 12", "../b running", "b running 0123456789abcdef c", "a failed"])

@@ -7,7 +7,7 @@ import Testing
 /// With real namespaces and a stand-in for the agent; needs root.
 @Suite(.serialized)
 struct LocalProviderTests {
-    let launch = Launch(className: "small", vcpus: 2, seeds: ["a:1", "b:2"], identity: "SECRET KEY")
+    let launch = LaunchParameters(className: "small", vcpus: 2, seeds: ["a:1", "b:2"], identity: "SECRET KEY")
     let subnet: IPv4Prefix
 
     /// Takes one of 256 subnets, which other runs on this machine then keep off until this process ends.
@@ -98,7 +98,7 @@ struct LocalProviderTests {
     @Test func aMachineWhoseAgentHasEndedHasFailed() async throws {
         try await trying("echo $$ >$bench/pid; seq 9000; echo no certificate >&2; exit 78") { bench, provider in
             try await provider().start(machineIdentity("a"), launch)
-            let failed = FoundMachine(machineIdentity("a"), .failed("its agent ended: no certificate"))
+            let failed = ProviderMachine(machineIdentity("a"), .failed("its agent ended: no certificate"))
             try await eventually { try await provider().list(of: "test") == [failed] }
             let pid = try #require(bench.lines("pid").first)
             try await eventually { !FileSystem.exists("/proc/\(pid)") }
@@ -110,12 +110,18 @@ struct LocalProviderTests {
         try await trying("touch $bench/ran") { bench, provider in
             for options in [["bootDelay": "soon"], ["image": "debian"]] {
                 let error = try await failure {
-                    try await provider().start(machineIdentity("a"), Launch(className: "small", options: options))
+                    try await provider().start(
+                        machineIdentity("a"),
+                        LaunchParameters(className: "small", options: options)
+                    )
                 }
                 #expect(error.kind == .refused)
             }
-            try await provider().start(machineIdentity("a"), Launch(className: "small", options: ["bootDelay": "1h"]))
-            #expect(try await provider().list(of: "test") == [FoundMachine(machineIdentity("a"), .running)])
+            try await provider().start(
+                machineIdentity("a"),
+                LaunchParameters(className: "small", options: ["bootDelay": "1h"])
+            )
+            #expect(try await provider().list(of: "test") == [ProviderMachine(machineIdentity("a"), .running)])
             try await provider().destroy(machineIdentity("a"))
             #expect(!FileSystem.exists(bench.folder + "/ran"))
         }

@@ -7,7 +7,7 @@ import Testing
 struct OpenStackProviderTests {
     private typealias Step = ScriptedCloud.Step
     private let machine = ScriptedCloud.machine
-    private var launch = Launch(
+    private var launch = LaunchParameters(
         className: "small",
         options: ["image": "i", "flavor": "small"],
         identity: ScriptedCloud.identity
@@ -121,7 +121,7 @@ struct OpenStackProviderTests {
         ]
         try await play(steps) { provider in
             let found = try await provider.list(of: machine.clusterID)
-            #expect(found == [FoundMachine(machine, .suspended)])
+            #expect(found == [ProviderMachine(machine, .suspended)])
         }
     }
 
@@ -131,7 +131,7 @@ struct OpenStackProviderTests {
         let steps = [first, isGone ? failed("marker=a", 400) : first, listed(server("a", "ACTIVE"))]
         try await play(steps) { provider in
             let found = try await provider.list(of: machine.clusterID)
-            #expect(found == [FoundMachine(machine, .running)])
+            #expect(found == [ProviderMachine(machine, .running)])
         }
     }
 
@@ -139,19 +139,19 @@ struct OpenStackProviderTests {
         // The space follows the URL: with any query Nova would hide the cell.
         let silent = listed(#"{"id":"a","status":"UNKNOWN"}"#, wanting: "/public/servers ")
         let whole = listed(#"{"id":"b","name":"other"}"#, wanting: "/public/servers ")
-        launch.isWaking = true
+        launch.isResuming = true
         let steps = [
             listed(), silent, listed(), silent, listed(), silent, listed(), whole, listed(server("a", "SHUTOFF")),
         ]
         try await play(steps) { provider in
-            func list() async throws -> [FoundMachine] {
+            func list() async throws -> [ProviderMachine] {
                 try await provider.list(of: machine.clusterID, starting: [], existing: [machine])
             }
             await expectFailure(.uncertain, saying: "a cell of Nova") { _ = try await list() }
             await expectFailure(.uncertain, saying: "a cell of Nova") { try await provider.start(machine, launch) }
             await expectFailure(.uncertain, saying: "a cell of Nova") { try await provider.suspend(machine) }
             let (deleted, back) = (try await list(), try await list())
-            #expect(deleted == [] && back == [FoundMachine(machine, .suspended)])
+            #expect(deleted == [] && back == [ProviderMachine(machine, .suspended)])
         }
     }
 
@@ -166,20 +166,21 @@ struct OpenStackProviderTests {
         let page = (1...199).map { #"{"id":"s\#($0)","status":"ACTIVE"}"# }.joined(separator: ",")
         try await play([listed(page), listed(server("a", "ACTIVE"), wanting: "marker=s199")]) { provider in
             let found = try await provider.list(of: machine.clusterID)
-            #expect(found == [FoundMachine(machine, .running)])
+            #expect(found == [ProviderMachine(machine, .running)])
         }
     }
 
     @Test(arguments: [
-        ("ERROR", #""fault":{"message":"No valid\nhost\u001b"},"#, FoundMachine.Condition.failed("No valid host")),
+        ("ERROR", #""fault":{"message":"No valid\nhost\u001b"},"#, ProviderMachine.Condition.failed("No valid host")),
         ("ERROR", #""OS-EXT-STS:task_state":"deleting","#, .stopping),
         ("ACTIVE", #""OS-EXT-STS:task_state":"powering-off","#, .stopping),
         ("SHUTOFF", #""OS-EXT-STS:task_state":"powering-on","#, .running), ("SHELVED_OFFLOADED", "", .suspended),
     ])
-    func statusAndTaskMakeTheCondition(status: String, more: String, condition: FoundMachine.Condition) async throws {
+    func statusAndTaskMakeTheCondition(status: String, more: String, condition: ProviderMachine.Condition) async throws
+    {
         try await play([listed(server("a", status, more: more))]) { provider in
             let found = try await provider.list(of: machine.clusterID)
-            #expect(found == [FoundMachine(machine, condition)])
+            #expect(found == [ProviderMachine(machine, condition)])
         }
     }
 

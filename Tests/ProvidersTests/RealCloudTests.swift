@@ -13,13 +13,13 @@ struct RealCloudTests {
         name: String(repeating: "n", count: 63),
         token: "0123456789abcdef"
     )
-    private var instance = Launch(
+    private var instance = LaunchParameters(
         className: "small",
         options: ["image": "ami-760aaa0f", "type": "t3.micro"],
         seeds: ["a:1"],
         identity: ScriptedCloud.identity
     )
-    private var server = Launch(
+    private var server = LaunchParameters(
         className: "small",
         options: [
             "image": "11111111-1111-4111-8111-111111111111", "flavor": "small",
@@ -48,7 +48,7 @@ struct RealCloudTests {
         var configuration = OpenStackProvider.Configuration(credentials: .file("\(folder)/\(file)"))
         configuration.pageSize = 2
         // On a busy machine a server is built for longer than a call waits by default.
-        configuration.timeouts.pauses = Array(repeating: .seconds(1), count: 120)
+        configuration.timeouts.retryDelays = Array(repeating: .seconds(1), count: 120)
         return OpenStackProvider(configuration)
     }
 
@@ -125,7 +125,7 @@ struct RealCloudTests {
         try await second.start(machine, server)
         try #require(blinkers.serverCount == 2)
         while blinkers.serverCount > 1 {
-            #expect(try await second.list(of: machine.clusterID) == [FoundMachine(machine, .running)])
+            #expect(try await second.list(of: machine.clusterID) == [ProviderMachine(machine, .running)])
             try await Task.sleep(for: .milliseconds(200))  // polls: Nova
         }
         #expect(blinkers.serverCount == 1)

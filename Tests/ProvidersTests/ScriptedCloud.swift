@@ -12,7 +12,7 @@ final class ScriptedCloud: HTTPClient {
     typealias Step = (wanted: String, outcome: Result<HTTPResponse, HTTPError>)
 
     static let machine = MachineIdentity(clusterID: "home-1", name: "small-1", token: "0123456789abcdef")
-    static let timeouts = CloudTimeouts(pauses: [.zero, .zero])
+    static let timeouts = CloudTimeouts(retryDelays: [.zero, .zero])
     static let identity = "-----BEGIN PRIVATE KEY-----\nMIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg\n"
 
     private let state: Mutex<(steps: [Step], requests: [HTTPRequest])>
@@ -82,11 +82,11 @@ func readSettings<Value>(
 ) -> (value: Value?, problems: [String]) {
     let entries = zip(1..., pairs).map { line, pair in
         let place = SourcePosition(line: line, column: 1)
-        let value = DocumentNode(content: .scalar(text: pair.value, isQuoted: false), place: place)
-        return (key: DocumentKey(text: pair.key, place: place), value: value)
+        let value = DocumentNode(content: .scalar(text: pair.value, isQuoted: false), position: place)
+        return (key: DocumentKey(text: pair.key, position: place), value: value)
     }
     var reader = DocumentReader(keys: ["kind"] + keys)
-    let root = DocumentNode(content: .mapping(entries), place: SourcePosition(line: 1, column: 1))
+    let root = DocumentNode(content: .mapping(entries), position: SourcePosition(line: 1, column: 1))
     let value = reader.mapping(root, path: "").flatMap { make($0, &reader) }
     return (value, reader.problems.map(\.description))
 }

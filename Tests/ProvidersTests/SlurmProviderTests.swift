@@ -75,7 +75,12 @@ private final class ScriptedBatch: BatchCommands {
 
 struct SlurmProviderTests {
     private let batch = ScriptedBatch()
-    private var launch = Launch(className: "a", options: ["partition": "main"], vcpus: 1.5, identity: "a secret")
+    private var launch = LaunchParameters(
+        className: "a",
+        options: ["partition": "main"],
+        vcpus: 1.5,
+        identity: "a secret"
+    )
 
     init() { launch.timeLimit = .seconds(90) }
 
@@ -124,7 +129,7 @@ struct SlurmProviderTests {
         batch.state.withLock { $0.jobs[0].reason = "PartitionTimeLimit" }
         let never = "batch job 1 can never start (PartitionTimeLimit)"
         #expect(try await provider.list(of: "test").map(\.condition) == [.failed(never)])
-        batch.state.withLock { ($0.jobs[0].state, $0.jobs[0].preempted) = (.running, $0.now) }
+        batch.state.withLock { ($0.jobs[0].state, $0.jobs[0].preemptedAt) = (.running, $0.now) }
         #expect(try await provider.list(of: "test").map(\.condition) == [.reclaimed])
         batch.state.withLock { ($0.jobs[0].state, $0.jobs[0].exitCode) = (.failed, 78) }
         try FileSystem.writeAtomically("first\nno certificate\n", to: "\(bench.folder)/a-1.log")
@@ -183,6 +188,6 @@ struct SlurmProviderTests {
         )
         try #require(jobs.map(\.token) == ["a", "b", "c"])
         #expect(jobs.map(\.state) == [.failed, .pending, .running] && jobs.map(\.exitCode) == [3, nil, nil])
-        #expect(jobs[1].reason == "Priority" && jobs[1].start == nil && jobs[2].preempted != nil)
+        #expect(jobs[1].reason == "Priority" && jobs[1].start == nil && jobs[2].preemptedAt != nil)
     }
 }

@@ -35,16 +35,16 @@ struct Workbench {
     ) throws -> [String] {
         let entries = pairs.enumerated().map { line, pair in
             let place = SourcePosition(line: line + 1, column: 1)
-            let nodes = pair.value.map { DocumentNode(content: .scalar(text: $0, isQuoted: false), place: place) }
-            let value = nodes.count == 1 ? nodes[0] : DocumentNode(content: .sequence(nodes), place: place)
-            return (key: DocumentKey(text: pair.key, place: place), value: value)
+            let nodes = pair.value.map { DocumentNode(content: .scalar(text: $0, isQuoted: false), position: place) }
+            let value = nodes.count == 1 ? nodes[0] : DocumentNode(content: .sequence(nodes), position: place)
+            return (key: DocumentKey(text: pair.key, position: place), value: value)
         }
         var reader = DocumentReader(keys: keys)
-        let root = DocumentNode(content: .mapping(entries), place: SourcePosition(line: 0, column: 1))
+        let root = DocumentNode(content: .mapping(entries), position: SourcePosition(line: 0, column: 1))
         let mapping = reader.mapping(root, path: "")
         let provider = read(try #require(mapping), &reader)
         #expect((provider == nil) == !reader.problems.isEmpty)
-        return reader.problems.map { "\($0.place.line) \($0.path)" }
+        return reader.problems.map { "\($0.position.line) \($0.path)" }
     }
 }
 

@@ -154,9 +154,9 @@ struct AdmissionTests {
             #expect((admission.verdict == .feasible) == (admission.required <= admission.available + 1e-6))
         }
         let demands = admitted.compactMap {
-            RemainingWork($0, width: $0.parallelism.rawValue, now: now, configuration: controller.configuration)?
+            RemainingWork($0, parallelism: $0.parallelism.rawValue, now: now, configuration: controller.configuration)?
                 .demand(quantile: 0.5)
         }.sorted { $0.deadline < $1.deadline }
-        #expect(FluidSchedule.latest(demands, capacity: 2).isFeasible)
+        #expect(FluidSchedule.latestSchedule(demands, capacity: 2).isFeasible)
     }
 }

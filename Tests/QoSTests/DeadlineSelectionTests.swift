@@ -6,31 +6,37 @@ import Testing
 struct DeadlineSelectionTests {
     @Test("Everything is kept when everything fits")
     func keepsAll() {
-        let demands = [FluidDemand(work: 5, deadline: 5, limit: 1), FluidDemand(work: 5, deadline: 5, limit: 1)]
-        #expect(DeadlineSelection.keep(demands, weights: [1, 1], capacity: 2) == [true, true])
+        let demands = [
+            FluidDemand(work: 5, deadline: 5, maximumVCPUs: 1), FluidDemand(work: 5, deadline: 5, maximumVCPUs: 1),
+        ]
+        #expect(DeadlineSelection.selectFeasible(demands, weights: [1, 1], capacity: 2) == [true, true])
     }
 
     @Test("The lightest deadline is given up")
     func givesUpTheLightest() {
-        let demands = [FluidDemand(work: 8, deadline: 5, limit: 2), FluidDemand(work: 8, deadline: 5, limit: 2)]
-        #expect(DeadlineSelection.keep(demands, weights: [1, 2], capacity: 2) == [false, true])
-        #expect(DeadlineSelection.keep(demands, weights: [2, 1], capacity: 2) == [true, false])
+        let demands = [
+            FluidDemand(work: 8, deadline: 5, maximumVCPUs: 2), FluidDemand(work: 8, deadline: 5, maximumVCPUs: 2),
+        ]
+        #expect(DeadlineSelection.selectFeasible(demands, weights: [1, 2], capacity: 2) == [false, true])
+        #expect(DeadlineSelection.selectFeasible(demands, weights: [2, 1], capacity: 2) == [true, false])
     }
 
     @Test("One large job is given up rather than two small ones")
     func missesTheFewest() {
         let demands = [
-            FluidDemand(work: 5, deadline: 5, limit: 2),
-            FluidDemand(work: 5, deadline: 5, limit: 2),
-            FluidDemand(work: 9, deadline: 5, limit: 2),
+            FluidDemand(work: 5, deadline: 5, maximumVCPUs: 2),
+            FluidDemand(work: 5, deadline: 5, maximumVCPUs: 2),
+            FluidDemand(work: 9, deadline: 5, maximumVCPUs: 2),
         ]
-        #expect(DeadlineSelection.keep(demands, weights: [1, 1, 1], capacity: 2) == [true, true, false])
+        #expect(DeadlineSelection.selectFeasible(demands, weights: [1, 1, 1], capacity: 2) == [true, true, false])
     }
 
     @Test("A job that is infeasible alone costs no other deadline")
     func impossibleAlone() {
-        let demands = [FluidDemand(work: 9, deadline: 5, limit: 1), FluidDemand(work: 5, deadline: 5, limit: 1)]
-        #expect(DeadlineSelection.keep(demands, weights: [100, 1], capacity: 2) == [false, true])
+        let demands = [
+            FluidDemand(work: 9, deadline: 5, maximumVCPUs: 1), FluidDemand(work: 5, deadline: 5, maximumVCPUs: 1),
+        ]
+        #expect(DeadlineSelection.selectFeasible(demands, weights: [100, 1], capacity: 2) == [false, true])
     }
 
     @Test("Small sets are chosen as well as by trying every set", arguments: 0..<30)
@@ -38,7 +44,7 @@ struct DeadlineSelectionTests {
         var generator = SeededGenerator(seed: seed)
         let demands = Self.demands(count: 7, &generator)
         let weights = demands.map { _ in Double(1 + generator.next() % 5) }
-        let kept = DeadlineSelection.keep(demands, weights: weights, capacity: 2)
+        let kept = DeadlineSelection.selectFeasible(demands, weights: weights, capacity: 2)
         #expect(Self.fits(demands, kept))
         #expect(Self.weight(kept, weights) == Self.best(demands, weights))
     }
@@ -47,9 +53,9 @@ struct DeadlineSelectionTests {
     func greedyIsOptimalForEqualWeights(seed: UInt64) {
         var generator = SeededGenerator(seed: 100 + seed)
         var demands = Self.demands(count: 12, &generator)
-        for index in demands.indices { demands[index].limit = 2 }
+        for index in demands.indices { demands[index].maximumVCPUs = 2 }
         let weights = demands.map { _ in 1.0 }
-        let kept = DeadlineSelection.keep(demands, weights: weights, capacity: 2)
+        let kept = DeadlineSelection.selectFeasible(demands, weights: weights, capacity: 2)
         #expect(Self.fits(demands, kept))
         #expect(Self.weight(kept, weights) == Self.best(demands, weights))
     }
@@ -59,13 +65,13 @@ struct DeadlineSelectionTests {
             FluidDemand(
                 work: 1 + 12 * generator.unit(),
                 deadline: Double(3 + generator.next() % 15),
-                limit: generator.unit() < 0.5 ? 1 : 2
+                maximumVCPUs: generator.unit() < 0.5 ? 1 : 2
             )
         }.sorted { $0.deadline < $1.deadline }
     }
 
     private static func fits(_ demands: [FluidDemand], _ chosen: [Bool]) -> Bool {
-        FluidSchedule.latest(zip(demands, chosen).filter(\.1).map(\.0), capacity: 2).isFeasible
+        FluidSchedule.latestSchedule(zip(demands, chosen).filter(\.1).map(\.0), capacity: 2).isFeasible
     }
 
     private static func weight(_ chosen: [Bool], _ weights: [Double]) -> Double {

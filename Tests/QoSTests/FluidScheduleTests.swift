@@ -7,18 +7,18 @@ struct FluidScheduleTests {
     @Test("Without parallel limits, jobs fit exactly when the work due by each deadline does")
     func processorDemand() {
         let demands = [
-            FluidDemand(work: 10, deadline: 5, limit: 2),
-            FluidDemand(work: 10, deadline: 10, limit: 2),
+            FluidDemand(work: 10, deadline: 5, maximumVCPUs: 2),
+            FluidDemand(work: 10, deadline: 10, maximumVCPUs: 2),
         ]
-        #expect(FluidSchedule.latest(demands, capacity: 2).isFeasible)
-        let more = demands + [FluidDemand(work: 0.1, deadline: 10, limit: 2)]
-        #expect(!FluidSchedule.latest(more, capacity: 2).isFeasible)
-        #expect(abs(FluidSchedule.latest(more, capacity: 2).excess - 0.1) < 1e-9)
+        #expect(FluidSchedule.latestSchedule(demands, capacity: 2).isFeasible)
+        let more = demands + [FluidDemand(work: 0.1, deadline: 10, maximumVCPUs: 2)]
+        #expect(!FluidSchedule.latestSchedule(more, capacity: 2).isFeasible)
+        #expect(abs(FluidSchedule.latestSchedule(more, capacity: 2).excessWork - 0.1) < 1e-9)
     }
 
     @Test("A job alone needs its work over the time that is left")
     func laxityRate() {
-        let latest = FluidSchedule.latest([FluidDemand(work: 120, deadline: 90, limit: 2)], capacity: 2)
+        let latest = FluidSchedule.latestSchedule([FluidDemand(work: 120, deadline: 90, maximumVCPUs: 2)], capacity: 2)
         #expect(abs(latest.rates[0] - 120.0 / 90) < 1e-12)
     }
 
@@ -27,26 +27,26 @@ struct FluidScheduleTests {
     )
     func necessaryRates() {
         let patient = [
-            FluidDemand(work: 10, deadline: 10, limit: 1),
-            FluidDemand(work: 10, deadline: 100, limit: 1),
+            FluidDemand(work: 10, deadline: 10, maximumVCPUs: 1),
+            FluidDemand(work: 10, deadline: 100, maximumVCPUs: 1),
         ]
-        #expect(FluidSchedule.latest(patient, capacity: 2).rates == [1, 0])
+        #expect(FluidSchedule.latestSchedule(patient, capacity: 2).rates == [1, 0])
         let pressed = [
-            FluidDemand(work: 10, deadline: 10, limit: 1),
-            FluidDemand(work: 95, deadline: 100, limit: 1),
+            FluidDemand(work: 10, deadline: 10, maximumVCPUs: 1),
+            FluidDemand(work: 95, deadline: 100, maximumVCPUs: 1),
         ]
-        let rates = FluidSchedule.latest(pressed, capacity: 2).rates
+        let rates = FluidSchedule.latestSchedule(pressed, capacity: 2).rates
         #expect(abs(rates[1] - 0.5) < 1e-12)
     }
 
     @Test("Earliest deadline first would fail here: two short jobs and one that has no time to lose")
     func widthMatters() {
         let demands = [
-            FluidDemand(work: 5, deadline: 10, limit: 1),
-            FluidDemand(work: 5, deadline: 10, limit: 1),
-            FluidDemand(work: 11, deadline: 11, limit: 1),
+            FluidDemand(work: 5, deadline: 10, maximumVCPUs: 1),
+            FluidDemand(work: 5, deadline: 10, maximumVCPUs: 1),
+            FluidDemand(work: 11, deadline: 11, maximumVCPUs: 1),
         ]
-        let latest = FluidSchedule.latest(demands, capacity: 2)
+        let latest = FluidSchedule.latestSchedule(demands, capacity: 2)
         #expect(latest.isFeasible)
         #expect(abs(latest.rates[2] - 1) < 1e-9)
     }
@@ -62,7 +62,7 @@ struct FluidScheduleTests {
                 return FluidDemand(
                     work: generator.unit() * limit * deadline * 1.05,
                     deadline: deadline,
-                    limit: limit
+                    maximumVCPUs: limit
                 )
             }
             demands.sort { $0.deadline < $1.deadline }
@@ -71,11 +71,11 @@ struct FluidScheduleTests {
             if border > 0.8 {
                 for index in demands.indices { demands[index].work *= (0.85 + 0.2 * generator.unit()) / border }
             }
-            let latest = FluidSchedule.latest(demands, capacity: capacity)
+            let latest = FluidSchedule.latestSchedule(demands, capacity: capacity)
             let total = demands.reduce(0) { $0 + $1.work }
             let flow = MaximumFlow.placed(demands, capacity: capacity)
             #expect(latest.isFeasible == (flow >= total - 1e-7), "\(demands) on \(capacity): \(flow) of \(total)")
-            #expect(abs(latest.excess - (total - flow)) < 1e-6, "\(demands) on \(capacity)")
+            #expect(abs(latest.excessWork - (total - flow)) < 1e-6, "\(demands) on \(capacity)")
             guard latest.isFeasible else { continue }
             // With less than the minimum rates before the first deadline, the schedule must be infeasible.
             let least = latest.rates.reduce(0, +)
@@ -88,21 +88,21 @@ struct FluidScheduleTests {
 
     @Test("Sharing gives by weight, stops at limits, and leaves nothing that anybody could use")
     func sharing() {
-        #expect(FluidSchedule.share(2, weights: [1, 3], limits: [2, 2]) == [0.5, 1.5])
-        #expect(FluidSchedule.share(2, weights: [1, 3], limits: [2, 1]) == [1, 1])
-        #expect(FluidSchedule.share(2, weights: [1, 0], limits: [0.5, 2]) == [0.5, 0])
-        #expect(FluidSchedule.share(2, weights: [], limits: []) == [])
+        #expect(FluidSchedule.maxMinShares(2, weights: [1, 3], limits: [2, 2]) == [0.5, 1.5])
+        #expect(FluidSchedule.maxMinShares(2, weights: [1, 3], limits: [2, 1]) == [1, 1])
+        #expect(FluidSchedule.maxMinShares(2, weights: [1, 0], limits: [0.5, 2]) == [0.5, 0])
+        #expect(FluidSchedule.maxMinShares(2, weights: [], limits: []) == [])
     }
 
     @Test("Predicted ends follow the deadlines, and those given up come last")
     func ends() {
         let demands = [
-            FluidDemand(work: 10, deadline: 10, limit: 2),
-            FluidDemand(work: 10, deadline: 20, limit: 2),
-            FluidDemand(work: 10, deadline: 30, limit: 2),
+            FluidDemand(work: 10, deadline: 10, maximumVCPUs: 2),
+            FluidDemand(work: 10, deadline: 20, maximumVCPUs: 2),
+            FluidDemand(work: 10, deadline: 30, maximumVCPUs: 2),
         ]
-        #expect(FluidSchedule.ends(demands, last: [false, false, false], capacity: 2) == [5, 10, 15])
-        #expect(FluidSchedule.ends(demands, last: [true, false, false], capacity: 2) == [15, 5, 10])
+        #expect(FluidSchedule.predictedEnds(demands, last: [false, false, false], capacity: 2) == [5, 10, 15])
+        #expect(FluidSchedule.predictedEnds(demands, last: [true, false, false], capacity: 2) == [15, 5, 10])
     }
 }
 
@@ -122,7 +122,7 @@ enum MaximumFlow {
         for (index, end) in ends.enumerated() {
             residual[jobs + index][sink] = (index == 0 ? first ?? capacity : capacity) * (end - start)
             for (job, demand) in demands.enumerated() where demand.deadline >= end {
-                residual[job][jobs + index] = demand.limit * (end - start)
+                residual[job][jobs + index] = demand.maximumVCPUs * (end - start)
             }
             start = end
         }

@@ -8,12 +8,12 @@ struct OverrunTests {
         (7250, 3535, "1 h 2 min", "2 h 1 min", "59 min"),
     ])
     func `The rounded times add up`(needed: Double, left: Double, late: String, takes: String, due: String) {
-        let overrun = Overrun(needed: needed, left: left)
-        #expect(overrun.amount("about") == " by about \(late)")
-        #expect(overrun.comparison == "the remaining work takes \(takes), and the deadline is in \(due)")
+        let overrun = Overrun(neededSeconds: needed, secondsLeft: left)
+        #expect(overrun.delayText("about") == " by about \(late)")
+        #expect(overrun.comparisonText == "the remaining work takes \(takes), and the deadline is in \(due)")
     }
 
     @Test func `No amount is given when it rounds to nothing`() {
-        #expect(Overrun(needed: 20.2, left: 19.9).amount("about").isEmpty)
+        #expect(Overrun(neededSeconds: 20.2, secondsLeft: 19.9).delayText("about").isEmpty)
     }
 }

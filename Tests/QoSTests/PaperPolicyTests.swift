@@ -13,7 +13,7 @@ struct PaperPolicyTests {
     @Test("Equation 2.5: desired CPU time is a straight line from the start")
     func desiredIsAStraightLine() {
         let desired = { seconds in
-            PaperPolicy.desired(
+            PaperPolicy.desiredCPUTime(
                 now: start + .seconds(seconds),
                 start: start,
                 amount: .seconds(400),
@@ -28,7 +28,7 @@ struct PaperPolicyTests {
 
     @Test("Equation 2.5: after the frame all CPU time is desired")
     func desiredEndsWithTheFrame() {
-        let desired = PaperPolicy.desired(
+        let desired = PaperPolicy.desiredCPUTime(
             now: start + .seconds(900),
             start: start,
             amount: .seconds(400),
@@ -58,7 +58,7 @@ struct PaperPolicyTests {
     @Test("Algorithm 1: overprogress takes 0.4 vCPUs away, underprogress adds 0.4, on time changes nothing")
     func steps() {
         func share(_ share: Double, _ condition: JobCondition) -> Double {
-            PaperPolicy.share(after: share, condition: condition, configuration: configuration)
+            PaperPolicy.nextAllocation(after: share, condition: condition, configuration: configuration)
         }
         #expect(share(1, .overprogress) == 0.6)
         #expect(share(1, .underprogress) == 1.4)
@@ -68,7 +68,7 @@ struct PaperPolicyTests {
     @Test("The prototype keeps shares between 0.1 and 2.0")
     func clamp() {
         func share(_ share: Double, _ condition: JobCondition) -> Double {
-            PaperPolicy.share(after: share, condition: condition, configuration: configuration)
+            PaperPolicy.nextAllocation(after: share, condition: condition, configuration: configuration)
         }
         #expect(share(0.3, .overprogress) == 0.1)
         #expect(share(0.1, .overprogress) == 0.1)
@@ -89,7 +89,7 @@ struct PaperPolicyTests {
 
     @Test("The window of an iterative job reaches from registered + desv * W to deadline - 0.05 * W")
     func window() {
-        let window = PaperPolicy.window(
+        let window = PaperPolicy.targetWindow(
             registered: start,
             frame: .seconds(1000),
             maxOverprogress: 0.2,

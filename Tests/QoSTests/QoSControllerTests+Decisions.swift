@@ -85,9 +85,9 @@ extension QoSControllerTests {
         func number(_ name: String) throws -> Double { try #require(risk.numbers.first { $0.name == name }).value }
         let late = try number("lateSeconds")
         let left = try number("deadlineSeconds")
-        let overrun = Overrun(needed: left + late, left: left)
-        #expect(risk.sentence.hasPrefix("It will miss its deadline\(overrun.amount("at least")): even on the "))
-        #expect(risk.sentence.contains(overrun.comparison))
+        let overrun = Overrun(neededSeconds: left + late, secondsLeft: left)
+        #expect(risk.sentence.hasPrefix("It will miss its deadline\(overrun.delayText("at least")): even on the "))
+        #expect(risk.sentence.contains(overrun.comparisonText))
     }
 
     @Test("Freezing a late job does not make it on time", arguments: [nil, 0.5 as VCPUCount])

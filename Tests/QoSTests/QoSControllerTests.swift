@@ -208,11 +208,11 @@ struct QoSControllerTests {
                 now: start + .seconds(second)
             )
             let sum = allocations.reduce(0) { $0 + $1.allocation.rawValue }
-            let usable = jobs.reduce(0) { $0 + $1.limit(capacity: capacity) }
+            let usable = jobs.reduce(0) { $0 + $1.maximumVCPUs(capacity: capacity) }
             #expect(abs(sum - min(capacity, usable)) < 0.02 * Double(jobs.count), "second \(second)")
             #expect(sum <= capacity + 1e-6)
             for (view, one) in zip(jobs, allocations) {
-                #expect(one.allocation.rawValue <= view.limit(capacity: capacity) + 0.01)
+                #expect(one.allocation.rawValue <= view.maximumVCPUs(capacity: capacity) + 0.01)
                 #expect(one.allocation > .zero)
                 for decision in one.decisions { #expect(decision.sentence.hasSuffix(".")) }
             }
@@ -255,7 +255,7 @@ struct QoSControllerTests {
             view.allocation = one.allocation
             view.recentUsage = usage(one)
         }
-        return controller.width(of: view.id)
+        return controller.measuredParallelism(of: view.id)
     }
 
     @Test("What a job can use is known to the next controller at once")

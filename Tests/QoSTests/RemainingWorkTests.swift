@@ -14,7 +14,7 @@ struct RemainingWorkTests {
             submitted: now
         )
         view.consumed = .seconds(consumed)
-        return try #require(RemainingWork(view, width: 1, now: now, configuration: configuration))
+        return try #require(RemainingWork(view, parallelism: 1, now: now, configuration: configuration))
     }
 
     @Test("Declared work may turn out half or one and a half times as large")
@@ -44,8 +44,8 @@ struct RemainingWorkTests {
 
     @Test("The target time is before the deadline, but never in the past")
     func due() throws {
-        #expect(try batch(consumed: 0).due == 198)
-        #expect(try batch(consumed: 0, frame: 1).due == 0.5)
+        #expect(try batch(consumed: 0).secondsUntilDue == 198)
+        #expect(try batch(consumed: 0, frame: 1).secondsUntilDue == 0.5)
     }
 
     private func iterative(completed: Int, used: Double, starting: Bool) throws -> RemainingWork {
@@ -66,7 +66,7 @@ struct RemainingWorkTests {
         }
         view.iterationConsumed = .seconds(used)
         view.iterationStarted = starting ? nil : now
-        return try #require(RemainingWork(view, width: 2, now: now, configuration: configuration))
+        return try #require(RemainingWork(view, parallelism: 2, now: now, configuration: configuration))
     }
 
     @Test("Uncertainty shrinks with measured iterations")
@@ -89,11 +89,11 @@ struct RemainingWorkTests {
     @Test("Starts and what cannot be divided lower the mean rate, and raise the allocation that a rate needs")
     func ratesAndAllocations() throws {
         let work = try iterative(completed: 5, used: 0, starting: true)
-        #expect(work.limit(quantile: 0.5) < 2)
-        let rate = work.limit(quantile: 0.5) * 0.8
+        #expect(work.maximumRate(quantile: 0.5) < 2)
+        let rate = work.maximumRate(quantile: 0.5) * 0.8
         #expect(work.allocation(forRate: rate) > rate)
         #expect(work.allocation(forRate: rate) <= 2)
-        #expect(work.allocation(forRate: work.limit(quantile: 0.5)) == 2)
+        #expect(work.allocation(forRate: work.maximumRate(quantile: 0.5)) == 2)
         #expect(work.allocation(forRate: 0) == 0)
     }
 
@@ -108,8 +108,8 @@ struct RemainingWorkTests {
         var last = 0.0
         for step in 0...10 {
             let demand = work.demand(quantile: Double(step) / 10)
-            #expect(demand.work / demand.limit >= last - 1e-9)
-            last = demand.work / demand.limit
+            #expect(demand.work / demand.maximumVCPUs >= last - 1e-9)
+            last = demand.work / demand.maximumVCPUs
         }
     }
 }

@@ -91,7 +91,7 @@ struct ForecastTests {
             let earlier = forecast
             forecast = Forecast(QueueSimulator(queue, now: 0))
             forecast.findOvertakers(since: earlier)
-            #expect((0..<3).map { forecast[id($0)]?.overtakers } == [[], names, names])
+            #expect((0..<3).map { forecast[id($0)]?.overtakingJobs } == [[], names, names])
         }
     }
 }

@@ -176,9 +176,9 @@ struct OracleTests {
             var starts = [String]()
             while let offer = queue.next(in: &pass) {
                 starts.append("\(offer.entry.id) \(offer.nodes)")
-                queue.run(offer.entry, on: offer.nodes.suffix(1), since: now)
+                queue.markRunning(offer.entry, on: offer.nodes.suffix(1), since: now)
             }
-            queue.end(pass)
+            queue.endPass(pass)
             let expected = oracle.pass(now: now)
             try #require(starts == expected, "seed \(seed), step \(step)")
             count += starts.count

@@ -225,7 +225,7 @@ struct ElectionPaperTests {
         group.add(id(2), PersistedState(founding: Membership()))
         group.pass(.seconds(2))
         #expect(group[2].term == .zero)
-        let stands = group[2].standForElection(now: group.now)
+        let stands = group[2].startElection(now: group.now)
         #expect(!stands)
     }
 }

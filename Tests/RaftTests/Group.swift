@@ -11,7 +11,7 @@ struct Group {
     /// Members that nothing leaves and nothing reaches.
     var isolated: Set<RaftMemberID> = []
     var applied: [RaftMemberID: [Entry]] = [:]
-    var reads: [ReadAnswer] = []
+    var reads: [ReadIndexResult] = []
     /// Everything that `settle` has delivered.
     var delivered: [Message] = []
     var now = ContinuousClock().systemEpoch

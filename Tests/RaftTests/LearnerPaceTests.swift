@@ -101,7 +101,7 @@ struct LearnerPaceTests {
         try group[1].changeMembership(MembershipChange([.learner(id(2))]), now: group.now)
         group.pass(.seconds(2))
         // Just before it would hear again.
-        while let contact = group[1].peers.first?.contact, group.now - contact < .milliseconds(400) {
+        while let contact = group[1].peers.first?.lastContact, group.now - contact < .milliseconds(400) {
             group.pass(.milliseconds(10))
         }
         try group[1].changeMembership(MembershipChange([.voter(id(2))]), now: group.now)

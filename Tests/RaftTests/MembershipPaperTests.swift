@@ -200,7 +200,7 @@ struct MembershipPaperTests {
         #expect(group.reads == [])
         group.isolated = []
         group.pass(.milliseconds(60))
-        #expect(group.reads == [ReadAnswer(context: 7, index: group[1].commitIndex)])
+        #expect(group.reads == [ReadIndexResult(context: 7, index: group[1].commitIndex)])
     }
 
     @Test func `6.4: a read waits for the first entry of the leader's term`() throws {
@@ -228,7 +228,7 @@ struct MembershipPaperTests {
         group.isolated = [id(1)]
         try group[1].requestRead(7, mode: .quorum, now: group.now)
         group.pass(.milliseconds(400))
-        #expect(group.reads == [ReadAnswer(context: 7, index: nil)])
+        #expect(group.reads == [ReadIndexResult(context: 7, index: nil)])
         #expect(throws: ReadError.notLeader(nil)) { try group[1].requestRead(8, mode: .quorum, now: group.now) }
     }
 
@@ -264,7 +264,7 @@ struct MembershipPaperTests {
         let now = group.now
         for number: UInt64 in 1...2 {
             group[number].defersToOtherCandidates = yields
-            group[number].standForElection(now: now)
+            group[number].startElection(now: now)
         }
         group.drainAll()
         group.settle()

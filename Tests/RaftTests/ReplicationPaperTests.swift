@@ -61,7 +61,7 @@ struct ReplicationPaperTests {
         #expect(log.lastIndex(upTo: 5, termAtMost: term(1)) == 2)
         #expect(log.lastIndex(upTo: 99, termAtMost: term(9)) == 8)
         log.truncate(from: 3)
-        #expect(log.lastIndex == 2 && log.lastTerm == term(1) && log.persisted == 2)
+        #expect(log.lastIndex == 2 && log.lastTerm == term(1) && log.persistedIndex == 2)
     }
 
     @Test(

@@ -112,7 +112,7 @@ struct RestTests {
         hurried.settle()
         #expect(hurried.reads.map(\.context) == [1, 2] && hurried.delivered.count == 4 && hurried[1].isQuiescent)
         group.pass(.milliseconds(200))
-        #expect(group.reads == [ReadAnswer(context: 1, index: group[1].commitIndex)])
+        #expect(group.reads == [ReadIndexResult(context: 1, index: group[1].commitIndex)])
     }
 
     @Test(arguments: [27, 997])
@@ -156,8 +156,8 @@ struct RestTests {
             guard step == 500 else { continue }
             #expect(!group.delivered.contains { $0.to == id(4) })
             let peer = try #require(group[1].peers.last)
-            #expect(peer.contact == began && peer.heardUntil == began + .seconds(4))
-            #expect(group[4].lastLeaderContact == began && group[4].leaderHeardUntil == peer.heardUntil)
+            #expect(peer.lastContact == began && peer.silentSince == began + .seconds(4))
+            #expect(group[4].lastLeaderContact == began && group[4].leaderHeardUntil == peer.silentSince)
         }
         #expect(group.delivered.contains { $0.to == id(4) })
     }
@@ -167,7 +167,7 @@ struct RestTests {
         woken.isolated = [id(4)]
         _ = try woken[1].propose([[1]], now: woken.now)
         woken.pass(.seconds(1))
-        #expect(try #require(woken[1].peers.last).heardUntil < woken.now)
+        #expect(try #require(woken[1].peers.last).silentSince < woken.now)
 
         var cut = ended
         ended[1].lostConnection(to: id(4), now: ended.now)

@@ -80,7 +80,7 @@ struct ScriptTests {
                     indexes[id] = UInt64(index)
                 }
                 let agreed = [incoming, outgoing ?? []].compactMap { voters in
-                    Quorum.agreed(by: voters) { indexes[$0] ?? 0 }
+                    Quorum.quorumValue(of: voters) { indexes[$0] ?? 0 }
                 }
                 output = Self.diagram(all, indexes) + (agreed.min().map { "\($0)" } ?? "∞")
             }

@@ -14,8 +14,8 @@ struct ChangeHubTests {
         for round in 0..<10_000 { hub.publish([Self.job(round % 3)]) }
         var iterator = subscription.changes.makeAsyncIterator()
         await iterator.next()
-        #expect(subscription.take() == [Self.job(0), Self.job(1), Self.job(2)])
-        #expect(subscription.take() == [])
+        #expect(subscription.takeChangedJobs() == [Self.job(0), Self.job(1), Self.job(2)])
+        #expect(subscription.takeChangedJobs() == [])
         subscription.end()
         #expect(await iterator.next() == nil, "one wake-up stands for all of them")
     }
@@ -24,20 +24,20 @@ struct ChangeHubTests {
         let hub = ChangeHub()
         let (first, second) = (hub.subscribe(), hub.subscribe())
         hub.publish([Self.job(2), Self.job(1)])
-        #expect(first.take() == [Self.job(1), Self.job(2)])
+        #expect(first.takeChangedJobs() == [Self.job(1), Self.job(2)])
         hub.publish([Self.job(3)])
-        #expect(first.take() == [Self.job(3)])
-        #expect(second.take() == [Self.job(1), Self.job(2), Self.job(3)])
+        #expect(first.takeChangedJobs() == [Self.job(3)])
+        #expect(second.takeChangedJobs() == [Self.job(1), Self.job(2), Self.job(3)])
     }
 
     @Test func lateSubscriberGetsOnlyNewChanges() {
         let hub = ChangeHub()
         hub.publish([Self.job(1)])
         let subscription = hub.subscribe()
-        #expect(subscription.take() == [])
+        #expect(subscription.takeChangedJobs() == [])
         hub.publish([])
         hub.publish([Self.job(2)])
-        #expect(subscription.take() == [Self.job(2)])
+        #expect(subscription.takeChangedJobs() == [Self.job(2)])
     }
 
     @Test func endedSubscriptionGetsNoChanges() async {
@@ -45,7 +45,7 @@ struct ChangeHubTests {
         let subscription = hub.subscribe()
         subscription.end()
         hub.publish([Self.job(1)])
-        #expect(subscription.take() == [])
+        #expect(subscription.takeChangedJobs() == [])
         for await _ in subscription.changes { Issue.record("woken after its end") }
     }
 
@@ -56,7 +56,7 @@ struct ChangeHubTests {
         for number in 1...5 {
             hub.publish([Self.job(number)])
             await iterator.next()
-            #expect(subscription.take() == [Self.job(number)])
+            #expect(subscription.takeChangedJobs() == [Self.job(number)])
         }
         subscription.end()
     }

@@ -13,7 +13,7 @@ struct ElectionBackoffTests {
     private mutating func elect(at seconds: Int) -> Int {
         let (now, before) = (start + .seconds(seconds), electionBackoff.factor(at: start + .seconds(seconds)))
         term += 1
-        let news = (0..<2).map { _ in electionBackoff.hasLeader(in: Term(rawValue: term), at: now) }
+        let news = (0..<2).map { _ in electionBackoff.recordLeader(in: Term(rawValue: term), at: now) }
         #expect(news == [electionBackoff.factor(at: now) > before, false])
         return electionBackoff.factor(at: now)
     }
@@ -27,7 +27,7 @@ struct ElectionBackoffTests {
     @Test mutating func `A leader whose agent has ended changes nothing`() {
         for seconds in 0..<4 {
             #expect(elect(at: seconds) == 1)
-            electionBackoff.leaderEnded()
+            electionBackoff.recordLeaderDisconnect()
         }
     }
 }

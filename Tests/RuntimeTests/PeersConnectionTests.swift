@@ -91,7 +91,7 @@ struct PeersConnectionTests {
             agents[0].link.send([[1, 2, 3]], to: agents[1].member)
             let failure = await failure { _ = try await agents[0].link.ping(agents[1].node, timeout: Self.wait) }
             #expect(failure?.code == .unavailable)
-            #expect(failure?.wasNotBegun == true)
+            #expect(failure?.isSafeToRetry == true)
             #expect(failure?.message.contains("is node c of site coast (worker), not node b") == true)
             #expect(agents[0].link.statistics.messagesUnreachable == 1)
             #expect(agents[0].link.statistics.messagesSent == 0)
@@ -109,7 +109,7 @@ struct PeersConnectionTests {
             agents[0].directory.learn(agents[1].node, address: agents[2].address, from: .replicated)
             agents[0].directory.learn(agents[1].node, address: agents[1].address, from: .contact)
             let first = await failure { _ = try await agents[0].link.ping(agents[1].node, timeout: Self.wait) }
-            #expect(first?.wasNotBegun == true)
+            #expect(first?.isSafeToRetry == true)
             clock.advance(.seconds(3))
             let standing = try await agents[0].link.ping(agents[1].node, timeout: Self.wait)
             #expect(standing.member == agents[1].member)
@@ -129,7 +129,7 @@ struct PeersConnectionTests {
             }
             // Within the pause nothing is tried, and everybody is told at once.
             let refused = await failure { _ = try await link.ping(other, timeout: Self.wait) }
-            #expect(refused?.wasNotBegun == true)
+            #expect(refused?.isSafeToRetry == true)
             #expect(refused?.message.hasPrefix("node b cannot be reached: no agent answers at 127.0.0.1:") == true)
             link.send([[1]], to: agents[1].member)
             #expect(link.statistics.failedConnections == 1)
@@ -237,15 +237,15 @@ struct PeersConnectionTests {
             agents[0].link.send([[1]], to: agents[1].member)
             let refusals = PeerRefusals()
             for await event in agents[0].events {
-                refusals.note(event)
+                refusals.record(event)
                 if case .certificateRefused = event { break }
             }
             let told = refusals.problems.map(\.message)
             #expect(told.count == 1 && told[0].hasPrefix("Node b cannot be reached: "), "\(told)")
             #expect(told[0].contains("it was revoked") && told[0].contains("godwit ca issue"), "\(told)")
-            refusals.note(.connected(agents[1].node))
+            refusals.record(.connected(agents[1].node))
             #expect(refusals.problems.isEmpty)
-            refusals.note(.refused(agents[1].node, RPCFailure(.conflict, "it is of another history")))
+            refusals.record(.refused(agents[1].node, RPCFailure(.conflict, "it is of another history")))
             #expect(refusals.problems.map(\.message) == ["Node b refuses this agent: it is of another history."])
             refusals.forget(agents[1].node)
             #expect(refusals.problems.isEmpty)
@@ -254,7 +254,7 @@ struct PeersConnectionTests {
 
     @Test func `Whose certificate has expired is called so, not silent`() async throws {
         try await PeersBench.with(["a", "b", "c"], expired: ["b"]) { _, agents in
-            let facts = OwnNode(
+            let facts = LocalNodeInfo(
                 cluster: ClusterID(rawValue: "flock"),
                 site: SiteID(rawValue: "coast"),
                 node: agents[0].node,
@@ -263,9 +263,9 @@ struct PeersConnectionTests {
                 capabilities: [],
                 startedAt: .now
             )
-            let others = OtherNodes(facts, link: agents[0].link, timeout: Self.wait)
+            let others = PeerQueries(facts, link: agents[0].link, timeout: Self.wait)
             let words = await others.statuses(of: agents[1...].map(\.node))
-            #expect(StatusHandler.Survey(answers: words).expired == [agents[1].node])
+            #expect(StatusHandler.Survey(answers: words).expiredNodes == [agents[1].node])
         }
     }
 
@@ -327,7 +327,7 @@ struct PeersConnectionTests {
                 _ = try await agents[0].link.ping(NodeID(rawValue: "z"), timeout: Self.wait)
             }
             #expect(failure?.message == "node \"z\" cannot be reached: its address is not known")
-            #expect(failure?.wasNotBegun == true)
+            #expect(failure?.isSafeToRetry == true)
         }
     }
 
@@ -360,7 +360,7 @@ struct PeersConnectionTests {
             call.cancel()
             let cancelled = await call.value
             #expect(cancelled?.code == .cancelled)
-            #expect(cancelled?.wasNotBegun == true)
+            #expect(cancelled?.isSafeToRetry == true)
             let late = await failure { _ = try await link.ping(node, timeout: .milliseconds(20)) }
             #expect(late?.code == .deadlineExceeded)
             #expect(late?.message == "node z could not be reached in time")
@@ -390,7 +390,7 @@ struct PeersConnectionTests {
                 isVoter: false
             )
             #expect(
-                answer == JoinAnswer(members: [member], leader: agents[0].node, keyring: [1, 2, 3], index: 7)
+                answer == JoinReply(members: [member], leader: agents[0].node, keyring: [1, 2, 3], index: 7)
             )
             let join = try #require(agents[0].delegate.joins.first)
             #expect(join.0 == request)

@@ -64,7 +64,7 @@ struct PeersInMemoryNetworkTests {
         // The other direction works.
         agents[1].link.send([[9]], to: agents[0].member)
         let refused = await failure { _ = try await agents[0].link.ping(agents[1].node, timeout: .seconds(60)) }
-        #expect(refused?.wasNotBegun == true)
+        #expect(refused?.isSafeToRetry == true)
         network.cut(from: agents[0].node, to: agents[1].node, false)
         agents[0].link.send([[4]], to: agents[1].member)
         #expect(await agents[1].delegate.messages(3).map(\.bytes) == [[1], [2], [4]])
@@ -94,7 +94,7 @@ struct PeersInMemoryNetworkTests {
         try await link.forward(
             ForwardedCall(
                 request: RPCRequest(method: .jobSubmit, payload: ByteBuffer(), peer: user),
-                flow: .once,
+                streaming: .unary,
                 target: .leader,
                 deadline: nil
             ),

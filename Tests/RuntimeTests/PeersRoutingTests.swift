@@ -71,7 +71,7 @@ struct PeersRoutingTests {
                 .invalid,
                 "the document has 1 problem",
                 problems: [
-                    DocumentProblem(place: SourcePosition(line: 3, column: 5), path: "resources.cpu", message: "no")
+                    DocumentProblem(position: SourcePosition(line: 3, column: 5), path: "resources.cpu", message: "no")
                 ]
             )
             agents[0].local.answer { call in
@@ -214,7 +214,7 @@ struct PeersRoutingTests {
             let user = try await bench.user(at: agents[1])
             let failure = await failure { _ = try await Self.submit(user, "x") }
             #expect(failure?.code == .unavailable)
-            #expect(failure?.wasNotBegun == true)
+            #expect(failure?.isSafeToRetry == true)
             #expect(
                 failure?.message
                     == "node b knows no leader at the moment (1 of 3 voters answer); ask an agent that reaches a quorum, or see what "
@@ -271,7 +271,7 @@ struct PeersRoutingTests {
             await agents[0].stop()
             let refusal = await refused
             #expect(refusal?.code == .unavailable)
-            #expect(refusal?.wasNotBegun == false)
+            #expect(refusal?.isSafeToRetry == false)
             #expect(agents[0].local.calls.count == 1)
             await user.close()
         }
@@ -428,7 +428,7 @@ struct PeersRoutingTests {
             #expect(await forward { _ in } == nil)
             let unknown = await forward { $0.method = 77 }
             #expect(unknown?.code == .unimplemented)
-            #expect(unknown?.wasNotBegun == true)
+            #expect(unknown?.isSafeToRetry == true)
             for method in [WireMethod.raft, .propose, .forward, .peerPing] {
                 #expect(await forward { $0.method = UInt32(method.rawValue) }?.code == .invalid)
             }

@@ -64,7 +64,7 @@ struct ReplicaGroupTests {
             guard let replica = network.replica(leader, from: sender()) else {
                 throw .notAppended("it cannot be reached")
             }
-            return try await replica.take(proposals)
+            return try await replica.appendForwarded(proposals)
         }
     }
 
@@ -194,7 +194,7 @@ struct ReplicaGroupTests {
         }
         network.isolate(replicas[0].member, false)
         let failure = await #expect(throws: ReplicationError.self) { _ = try await decision.value }
-        #expect(failure?.isUnknown == false)
+        #expect(failure?.isOutcomeUnknown == false)
         // What holds whoever leads is made under the next one; the decision is not, then or later.
         try await replicas[0].propose(Self.submission(2))
         #expect(await replicas[0].state.jobs.map(\.id) == [JobID(rawValue: "job2aaaaaaaa")])
@@ -300,7 +300,7 @@ struct ReplicaGroupTests {
         let replicas = try await Self.group(of: 3, voters: 3, on: network, founderStore: disk)
         try await replicas[0].propose(Self.submission(1))
         let backup = try await disk.load()
-        await replicas[0].handOver()
+        await replicas[0].transferLeadership()
         for number in 2...5 { try await replicas[1].propose(Self.submission(number)) }
         let reference = await replicas[1].state
         try await Self.until { await replicas[0].state == reference }
@@ -314,7 +314,7 @@ struct ReplicaGroupTests {
     @Test func leadershipIsHandedOverWithoutAnElectionTimeout() async throws {
         let network = Network()
         let replicas = try await Self.group(of: 3, voters: 3, on: network)
-        await replicas[0].handOver()
+        await replicas[0].transferLeadership()
         #expect(await !replicas[0].status.isLeader)
         #expect(try await replicas[0].propose(Self.submission(1)).acceptance != nil)
         await network.close()
@@ -325,7 +325,7 @@ struct ReplicaGroupTests {
         let replicas = try await Self.group(of: 3, voters: 3, on: network)
         let stopping = Task {
             unsafe withUnsafeCurrentTask { task in unsafe task?.cancel() }
-            await replicas[0].handOver()
+            await replicas[0].transferLeadership()
         }
         await stopping.value
         #expect(await !replicas[0].status.isLeader)

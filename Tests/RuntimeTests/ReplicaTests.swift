@@ -124,7 +124,7 @@ struct ReplicaTests {
         let replica = try await Self.replica(store, snapshotInterval: 10)
         for number in 1...25 {
             try await replica.propose(Self.submission(number))
-            await replica.snapshotting?.value
+            await replica.snapshotTask?.value
         }
         let stored = try await store.load()
         let last = try #require(stored.snapshot?.index)
@@ -148,7 +148,7 @@ struct ReplicaTests {
         var saved: [UInt64] = []
         for number in 1...300 {
             try await replica.propose(Self.submission(number))
-            await replica.snapshotting?.value
+            await replica.snapshotTask?.value
             let index = try await store.load().snapshot?.index ?? 0
             if index > 0, index != saved.last { saved.append(index) }
         }
@@ -170,7 +170,7 @@ struct ReplicaTests {
         #expect(try await replica.propose(revocation(0)).refusal == nil)
         #expect(try await store.load().snapshot?.index == 0)
         gate.open()
-        await replica.snapshotting?.value
+        await replica.snapshotTask?.value
         // What came meanwhile stays in the log.
         #expect(try await store.load().entries.count == 1)
         #expect(await replica.state.revocations.count == 1501)
@@ -189,7 +189,7 @@ struct ReplicaTests {
     @Test func listenerIsCalledBeforeTheProposerResumes() async throws {
         let replica = try await Self.replica(InMemoryStateStore())
         let heard = Mutex<[JobID]>([])
-        await replica.listen { jobs in heard.withLock { $0 += jobs } }
+        await replica.setChangeListener { jobs in heard.withLock { $0 += jobs } }
         try await replica.propose(Self.submission(1))
         #expect(heard.withLock { $0 } == [JobID(rawValue: "job1aaaaaaaa")])
     }

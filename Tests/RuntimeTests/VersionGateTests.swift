@@ -77,7 +77,7 @@ struct VersionGateTests {
             }
             let refusal = await failure { _ = try await agents[0].ask(.join, request, as: old) }
             #expect(refusal?.message.hasPrefix("Node b runs godwitd 0.1.0, which knows version 6") == true)
-            #expect(await agents[0].replica.isAlone)
+            #expect(await agents[0].replica.isOnlyMember)
         }
     }
 

@@ -72,7 +72,7 @@ struct PoolTests {
         #expect(bench.membership.state == .running)
         #expect(bench.membership.liveCount == 7)
         #expect(seed.membership.liveCount == 7)
-        #expect(bench.membership.members.root == seed.membership.members.root)
+        #expect(bench.membership.members.rootFingerprint == seed.membership.members.rootFingerprint)
     }
 
     @Test(
@@ -97,9 +97,9 @@ struct PoolTests {
             let answer = try seed.membership.answerExchange(request.span, now: seed.now)
             try restarted.exchangeSucceeded(id, answer: answer.span, now: origin)
         }
-        #expect(restarted.own.incarnation >= incarnation(isDead ? 101 : 100))
+        #expect(restarted.localMember.incarnation >= incarnation(isDead ? 101 : 100))
         try seed.hear(
-            [.alive(GossipEntry(node: name(1), endpoint: endpoint(1), incarnation: restarted.own.incarnation))],
+            [.alive(GossipEntry(node: name(1), endpoint: endpoint(1), incarnation: restarted.localMember.incarnation))],
             from: 1
         )
         #expect(seed.status(1) == .alive)
@@ -126,7 +126,7 @@ struct PoolTests {
         bench.membership.leave(now: bench.now)
         try bench.hear([.dead(key(0), incarnation(1), accuser: key(1))], from: 1)
         bench.wait(.seconds(3))
-        #expect(bench.membership.own.incarnation == incarnation(1))
+        #expect(bench.membership.localMember.incarnation == incarnation(1))
         #expect(bench.membership.state == .left)
         #expect(events(bench).filter { $0 == .leaveFinished }.count == 1)
         let told = try bench.sent().filter { $0.messages.contains(.left(key(0), incarnation(1))) }
@@ -152,9 +152,9 @@ struct PoolTests {
             let isTaken = bench.membership.publish(facts: [UInt8(value)], now: bench.now)
             #expect(isTaken)
         }
-        #expect(bench.membership.own.facts == NodeFacts(version: 1, bytes: [1]))
+        #expect(bench.membership.localMember.facts == NodeFacts(version: 1, bytes: [1]))
         bench.wait(.milliseconds(1_050))
-        #expect(bench.membership.own.facts == NodeFacts(version: 2, bytes: [10]))
+        #expect(bench.membership.localMember.facts == NodeFacts(version: 2, bytes: [10]))
     }
 
     @Test("facts that are too large are refused")
@@ -162,7 +162,7 @@ struct PoolTests {
         var bench = try Bench(of: 3)
         let isTaken = bench.membership.publish(facts: [UInt8](repeating: 1, count: 513), now: bench.now)
         #expect(!isTaken)
-        #expect(bench.membership.own.facts == .none)
+        #expect(bench.membership.localMember.facts == .none)
     }
 
     @Test("a wave of joins does not silence facts: a quarter of a full datagram is theirs")
@@ -182,7 +182,7 @@ struct PoolTests {
         bench.effects = []
         bench.wait(.milliseconds(25))
         let first = try #require(try bench.sent().first { $0.messages.count > 5 })
-        #expect(first.messages.contains(.facts(key(0), bench.membership.own.facts)))
+        #expect(first.messages.contains(.facts(key(0), bench.membership.localMember.facts)))
     }
 
     // MARK: Anti-entropy
@@ -191,11 +191,11 @@ struct PoolTests {
     func digests() throws {
         var bench = try Bench(of: 5)
         var other = try Bench(of: 5)
-        try bench.hear([.digest(root: other.membership.members.root, liveCount: 5)], from: 1)
+        try bench.hear([.digest(root: other.membership.members.rootFingerprint, liveCount: 5)], from: 1)
         let sent3 = try bench.sent()
         #expect(sent3.first?.messages == [.viewsAreEqual])
         other.membership.publish(facts: [1], now: other.now)
-        try bench.hear([.digest(root: other.membership.members.root, liveCount: 5)], from: 1)
+        try bench.hear([.digest(root: other.membership.members.rootFingerprint, liveCount: 5)], from: 1)
         let sent4 = try bench.sent()
         #expect(sent4.first?.messages.contains(where: \.isBuckets) == true)
     }
@@ -223,7 +223,7 @@ struct PoolTests {
         let question = request.bytes
         let answer = try peer.answerExchange(question.span, now: bench.now)
         try bench.membership.exchangeSucceeded(request.id, answer: answer.span, now: bench.now)
-        #expect(bench.membership.members.root == peer.members.root)
+        #expect(bench.membership.members.rootFingerprint == peer.members.rootFingerprint)
         #expect(peer.member(name(7))?.facts.version == 3)
         #expect(bench.membership.member(name(8))?.incarnation == incarnation(4))
     }

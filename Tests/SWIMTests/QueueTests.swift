@@ -128,7 +128,7 @@ struct TimerQueueTests {
         var queue = TimerQueue<Int>()
         queue.add(1, at: 10)
         #expect(queue.popDue(at: 9) == nil)
-        #expect(queue.first == 10)
+        #expect(queue.nextDeadline == 10)
     }
 }
 
@@ -158,13 +158,13 @@ struct MemberTableTests {
         let backward = MemberTable(
             (0..<50).reversed().map { Member(node: name($0), endpoint: endpoint($0), incarnation: incarnation(1)) }
         )
-        #expect(forward.root == backward.root)
-        #expect(forward.root != table(49).root)
+        #expect(forward.rootFingerprint == backward.rootFingerprint)
+        #expect(forward.rootFingerprint != table(49).rootFingerprint)
         var other = forward
         other.update(key(7)) { $0.incarnation = incarnation(2) }
-        #expect(forward.root != other.root)
+        #expect(forward.rootFingerprint != other.rootFingerprint)
         other.update(key(7)) { $0.incarnation = incarnation(1) }
-        #expect(forward.root == other.root)
+        #expect(forward.rootFingerprint == other.rootFingerprint)
     }
 
     @Test("random changes keep every count that a slow look would find")

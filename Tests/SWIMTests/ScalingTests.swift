@@ -68,8 +68,8 @@ struct ScalingTests {
 struct LocalHealthTests {
     private func score(after evidence: [LocalHealth.Evidence], from start: Int = 3) -> Int {
         var health = LocalHealth(limit: 8)
-        for _ in 0..<start { health.note(.refutedSuspicion) }
-        for item in evidence { health.note(item) }
+        for _ in 0..<start { health.record(.refutedSuspicion) }
+        for item in evidence { health.record(item) }
         return health.score
     }
 

@@ -18,7 +18,7 @@ struct SimulationTests {
         pool.crash(count / 2)
         let took = pool.run(atMost: .seconds(15)) { $0.allDetectedDeparture(of: count / 2) }
         #expect(try #require(took, "seed \(seed)") <= .seconds(4), "seed \(seed)")
-        #expect(pool.falseVerdicts { pool.isUp($0) }.isEmpty, "seed \(seed)")
+        #expect(pool.falsePositives { pool.isUp($0) }.isEmpty, "seed \(seed)")
     }
 
     @Test("completeness: a tenth of the pool at once is known to all within 8 s", arguments: [1, 2] as [UInt64])
@@ -28,7 +28,7 @@ struct SimulationTests {
         for index in 20..<30 { pool.crash(index) }
         let took = pool.run(atMost: .seconds(30)) { pool in (20..<30).allSatisfy { pool.allDetectedDeparture(of: $0) } }
         #expect(try #require(took, "seed \(seed)") <= .seconds(8), "seed \(seed)")
-        #expect(pool.falseVerdicts { pool.isUp($0) }.isEmpty, "seed \(seed)")
+        #expect(pool.falsePositives { pool.isUp($0) }.isEmpty, "seed \(seed)")
     }
 
     @Test("the WAN settings know a crash within 10 s at 80 ms and 1 % loss", arguments: [1, 2, 3, 4] as [UInt64])
@@ -62,7 +62,7 @@ struct SimulationTests {
         var pool = try SimulatedPool(seed: 5, settled: 30)
         if inbound { pool.network.lossTo[7] = 0.8 } else { pool.network.lossFrom[7] = 0.8 }
         pool.run(for: .seconds(60))
-        #expect(pool.falseVerdicts { $0 != 7 }.isEmpty, "seed 5")
+        #expect(pool.falsePositives { $0 != 7 }.isEmpty, "seed 5")
         #expect(pool.reports(.died, of: name(7)).isEmpty, "seed 5")
     }
 
@@ -71,7 +71,7 @@ struct SimulationTests {
         var pool = try SimulatedPool(seed: seed, settled: 32)
         for index in 0..<5 { pool.starve(index, period: .milliseconds(2_000), share: .milliseconds(100)) }
         pool.run(for: .seconds(60))
-        #expect(pool.falseVerdicts { $0 >= 5 }.isEmpty, "seed \(seed)")
+        #expect(pool.falsePositives { $0 >= 5 }.isEmpty, "seed \(seed)")
         let wrong = pool.records.filter { record in
             guard case .changed(let member, .died) = record.event else { return false }
             return (5..<32).contains { name($0) == member.node }
@@ -107,12 +107,12 @@ struct SimulationTests {
     func partition(count: Int, seed: UInt64) throws {
         var pool = try SimulatedPool(seed: seed, settled: count)
         pool.run(for: .seconds(2))
-        pool.network.isCut = { ($0 < count / 2) != ($1 < count / 2) }
+        pool.network.isPartitioned = { ($0 < count / 2) != ($1 < count / 2) }
         pool.run(for: .seconds(20))
         pool.crash(1)
         pool.run(for: .seconds(20))
         #expect(pool.nodes[0].membership.liveCount == count / 2 - 1, "seed \(seed)")
-        pool.network.isCut = { _, _ in false }
+        pool.network.isPartitioned = { _, _ in false }
         #expect(pool.run(atMost: .seconds(15)) { $0.hasConverged } != nil, "seed \(seed)")
         #expect(pool.reports(.returned, of: name(1)).isEmpty, "seed \(seed)")
     }
@@ -120,7 +120,7 @@ struct SimulationTests {
     @Test("a pair that cannot hear each other, in one direction only, harms nobody")
     func asymmetric() throws {
         var pool = try SimulatedPool(seed: 8, settled: 30)
-        pool.network.isCut = { $0 < 3 && $1 >= 27 }
+        pool.network.isPartitioned = { $0 < 3 && $1 >= 27 }
         pool.run(for: .seconds(60))
         #expect(pool.reports(.died).isEmpty, "seed 8")
     }
@@ -137,7 +137,7 @@ struct SimulationTests {
     func leave() throws {
         var pool = try SimulatedPool(seed: 2, settled: 50)
         pool.run(for: .seconds(2))
-        pool.act(on: 9) { $0.leave(now: $1) }
+        pool.withMembership(on: 9) { $0.leave(now: $1) }
         let took = pool.run(atMost: .seconds(10)) { $0.allDetectedDeparture(of: 9) }
         #expect(try #require(took) <= .seconds(2))
         pool.run(for: .seconds(5))
@@ -201,7 +201,7 @@ struct SimulationTests {
         configuration.gossipFanout = 1
         var pool = try SimulatedPool(seed: 4, settled: 60, configuration: configuration)
         pool.run(for: .seconds(3))
-        pool.act(on: 5) { $0.publish(facts: [9], now: $1) }
+        pool.withMembership(on: 5) { $0.publish(facts: [9], now: $1) }
         pool.run(for: .milliseconds(500))
         #expect(pool.reports(.factsChanged).count < 59)
         let took = pool.run(atMost: .seconds(20)) { pool in
@@ -229,7 +229,7 @@ struct SimulationTests {
         for round in 0..<30 {
             let index = try pool.add(seeds: [0])
             pool.run(for: .seconds(5))
-            if round % 2 == 0 { pool.crash(index) } else { pool.act(on: index) { $0.leave(now: $1) } }
+            if round % 2 == 0 { pool.crash(index) } else { pool.withMembership(on: index) { $0.leave(now: $1) } }
         }
         pool.run(for: .seconds(80))
         for index in pool.liveNodes {
@@ -250,7 +250,7 @@ struct SimulationTests {
             pool.run(for: .seconds(5))
             pool.crash(3)
             pool.run(for: .seconds(10))
-            return [pool.trace, pool.packets, pool.packetBytes, UInt64(pool.records.count)]
+            return [pool.trafficDigest, pool.packets, pool.packetBytes, UInt64(pool.records.count)]
         }
         #expect(try run(seed) == run(seed), "seed \(seed)")
         #expect(try run(seed) != run(seed + 1), "seed \(seed)")

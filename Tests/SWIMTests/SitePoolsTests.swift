@@ -20,7 +20,7 @@ struct SitePoolsTests {
             Self.node("d", "hill", gateway: true),
         ]
         let plans = nodes.map { PoolPlan(own: $0, nodes: nodes) }
-        #expect(plans.map(\.home) == [Self.coast, Self.coast, Self.hill, Self.hill])
+        #expect(plans.map(\.homePool) == [Self.coast, Self.coast, Self.hill, Self.hill])
         #expect(plans.map(\.isGateway) == [false, true, false, true])
         #expect(plans[0].members[.common]?.map(\.rawValue) == ["b", "d"])
         #expect(plans[0].members[Self.coast]?.map(\.rawValue) == ["a", "b"])
@@ -32,12 +32,12 @@ struct SitePoolsTests {
         let alone = [Self.node("a", "coast"), Self.node("b", "coast", gateway: true)]
         for node in alone {
             let plan = PoolPlan(own: node, nodes: alone)
-            #expect(plan.home == .common && !plan.isGateway && !plan.commonSpansSites)
+            #expect(plan.homePool == .common && !plan.isGateway && !plan.commonSpansSites)
         }
         let apart = [Self.node("a", "coast"), Self.node("b", "hill")]
         for node in apart {
             let plan = PoolPlan(own: node, nodes: apart)
-            #expect(plan.home == .common && plan.commonSpansSites && plan.members[.common]?.count == 2)
+            #expect(plan.homePool == .common && plan.commonSpansSites && plan.members[.common]?.count == 2)
         }
     }
 
@@ -47,7 +47,7 @@ struct SitePoolsTests {
             Self.node("a", "coast"), Self.node("b", "coast", gateway: true), Self.node("c", "hill"),
             Self.node("d", "hill"),
         ]
-        #expect(nodes.map { PoolPlan(own: $0, nodes: nodes).home } == [Self.coast, Self.coast, .common, .common])
+        #expect(nodes.map { PoolPlan(own: $0, nodes: nodes).homePool } == [Self.coast, Self.coast, .common, .common])
         #expect(PoolPlan(own: nodes[2], nodes: nodes).members[.common]?.map(\.rawValue) == ["b", "c", "d"])
     }
 
@@ -68,7 +68,7 @@ struct SitePoolsTests {
         func standIns(dead: Set<String>) -> [String] {
             nodes.prefix(4).filter {
                 PoolPlan(own: $0, nodes: nodes)
-                    .mustStandIn(own: MemberKey($0.node), view: view(dead: dead), gateways: gateways)
+                    .mustActAsBridge(own: MemberKey($0.node), view: view(dead: dead), gateways: gateways)
             }.map(\.node.rawValue)
         }
         #expect(standIns(dead: []) == [])
@@ -243,7 +243,7 @@ struct SitePoolsTests {
     @Test("detection inside a site does not depend on the ways between sites; a site that is cut off is not dead")
     func cutOff() throws {
         var cluster = try Self.settled([15, 15])
-        cluster.isCut = { $0 != $1 }
+        cluster.isPartitioned = { $0 != $1 }
         cluster.run(for: .seconds(30))
         for index in cluster.nodes.indices {
             let view = cluster.view(of: index)
@@ -260,7 +260,7 @@ struct SitePoolsTests {
             (0..<15).allSatisfy { $0 == 5 || cluster.status(of: 5, by: $0) == .dead }
         }
         #expect(known != nil)
-        cluster.isCut = { _, _ in false }
+        cluster.isPartitioned = { _, _ in false }
         let together = cluster.run(atMost: .seconds(60)) { cluster in
             cluster.nodes.indices.filter { $0 != 5 }.allSatisfy { index in
                 let view = cluster.view(of: index)
@@ -275,9 +275,9 @@ struct SitePoolsTests {
         func between(_ sites: [Int]) throws -> Double {
             var cluster = try Self.settled(sites)
             cluster.run(for: .seconds(30))
-            let before = cluster.bytesBetween
+            let before = cluster.interSiteBytes
             cluster.run(for: .seconds(60))
-            return Double(cluster.bytesBetween - before) / 60
+            return Double(cluster.interSiteBytes - before) / 60
         }
         let (small, large) = (try between([10, 10, 10]), try between([60, 60, 60]))
         #expect(large < 1.2 * small, "\(small) and \(large) bytes a second")
@@ -289,7 +289,7 @@ struct SitePoolsTests {
     func leavingAndMixed() throws {
         var cluster = try Self.settled([8, 8], gateways: 1)
         let home = PoolName(SiteID(rawValue: "site-0"))
-        cluster.act(on: 3, home) { $0.leave(now: $1) }
+        cluster.withMembership(on: 3, home) { $0.leave(now: $1) }
         let known = cluster.run(atMost: .seconds(10)) { cluster in
             (8..<16).allSatisfy { cluster.status(of: 3, by: $0) == .left }
         }

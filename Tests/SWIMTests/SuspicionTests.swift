@@ -80,7 +80,7 @@ struct SuspicionTests {
     func refutes() throws {
         var bench = try Bench(of: 5)
         try bench.hear([.suspect(key(0), incarnation(1), accusers: [key(1)])], from: 1)
-        #expect(bench.membership.own.incarnation == incarnation(2))
+        #expect(bench.membership.localMember.incarnation == incarnation(2))
         #expect(bench.membership.health.score == 1)
         let answer = try #require(try bench.sent().first)
         #expect(answer.to == endpoint(1))
@@ -94,7 +94,7 @@ struct SuspicionTests {
     func refutesDeath() throws {
         var bench = try Bench(of: 5)
         try bench.hear([.dead(key(0), incarnation(9), accuser: key(1))], from: 1)
-        #expect(bench.membership.own.incarnation == incarnation(10))
+        #expect(bench.membership.localMember.incarnation == incarnation(10))
         let sent4 = try bench.sent()
         #expect(sent4.first?.messages.contains(where: \.isAlive) == true)
     }
@@ -103,7 +103,7 @@ struct SuspicionTests {
     func oldAccusation() throws {
         var bench = try Bench(of: 5)
         try bench.hear([.suspect(key(0), incarnation(0), accusers: [key(1)])], from: 1)
-        #expect(bench.membership.own.incarnation == incarnation(1))
+        #expect(bench.membership.localMember.incarnation == incarnation(1))
         let sent5 = try bench.sent()
         #expect(sent5.first?.messages == [alive(0, 1)])
     }

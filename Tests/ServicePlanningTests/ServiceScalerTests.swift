@@ -41,10 +41,10 @@ private struct QueueModel {
         settings.instances = .range(minimum: instances.lowerBound, maximum: instances.upperBound)
         view = ServiceView(record: try #require(state.job(id)), settings: settings, status: .init(), instances: [])
         view.status.desired = 1
-        load = ServiceLoad(since: now)
+        load = ServiceLoad(collectingSince: now)
     }
 
-    mutating func elect() { (scaler, load) = (ServiceScaler(), ServiceLoad(since: now)) }
+    mutating func elect() { (scaler, load) = (ServiceScaler(), ServiceLoad(collectingSince: now)) }
 
     mutating func run(_ seconds: Double) {
         for _ in 0..<Int(seconds / Self.tick) {

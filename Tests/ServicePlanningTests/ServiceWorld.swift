@@ -56,7 +56,7 @@ struct ServiceWorld {
 
     init(instances: ServiceSettings.Instances, seed: UInt64 = 1) {
         random = SeededGenerator(seed: seed)
-        load = ServiceLoad(since: now)
+        load = ServiceLoad(collectingSince: now)
         settings.instances = instances
         settings.port = 8080
         settings.routes = [.http(host: "shop.example.org", path: "/", certificate: nil)]
@@ -113,7 +113,9 @@ struct ServiceWorld {
     }
 
     /// A new leader knows only the state.
-    mutating func elect() { (planner, scheduler, load) = (ServicePlanner(), Scheduler(), ServiceLoad(since: now)) }
+    mutating func elect() {
+        (planner, scheduler, load) = (ServicePlanner(), Scheduler(), ServiceLoad(collectingSince: now))
+    }
 
     mutating func exit(_ job: JobRecord, _ exit: ContainerExit = .exited(code: 1)) {
         must(.job(.exited(job: job.id, incarnation: job.incarnation, exit: exit, consumed: nil, time: now)))

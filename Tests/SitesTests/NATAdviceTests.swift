@@ -23,7 +23,7 @@ struct NATAdviceTests {
             let joining = try await bench.start("aw", joining: [bench.start("hw")])
             try await until { joining.relay.seedProblems.joined().contains("--site h --role gateway") }
             let other = try await bench.start("bw", joining: [bench.start("h1")])
-            try await until { await !other.relay.linked.isEmpty }
+            try await until { await !other.relay.linkedNodes.isEmpty }
             #expect(other.relay.seedProblems.isEmpty)
         }
     }
@@ -33,7 +33,7 @@ extension Relay {
     /// Notes failed attempts without dialling.
     fileprivate func advice(afterSilenceAt hosts: [String], of overlayNode: OverlayNode) throws -> String {
         for address in try hosts.map({ try PeerAddress($0) }) {
-            let failure = DialFailure(description: "nothing answers", blocked: address)
+            let failure = DialFailure(description: "nothing answers", blockedAddress: address)
             attempts[Target(address: address, overlayNode: overlayNode)] = Attempt(failure: failure)
         }
         return unreachableReasons(to: [overlayNode.site]).joined()

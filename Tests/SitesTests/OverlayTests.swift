@@ -67,7 +67,7 @@ struct OverlayTests {
             links = zip(links, possible).map { $0.intersection($1) }
             for one in gateways.indices.shuffled(using: &random) {
                 let (reached, linked) = (reach(one) { links[$0] }, Set(links[one].map { gateways[$0] }))
-                let wanted = plan.wanted(by: gateways[one], linked: linked) { reached.contains(index[$0] ?? -1) }
+                let wanted = plan.nodesToDial(from: gateways[one], linked: linked) { reached.contains(index[$0] ?? -1) }
                 for other in wanted.compactMap({ index[$0.node] }) where dials(one, other) {
                     links[one].insert(other)
                     links[other].insert(one)
@@ -101,13 +101,13 @@ struct OverlayTests {
             for _ in 0..<beats {
                 now += period
                 pulse.recordArrival(at: now)
-                pulse.measured(.milliseconds(20))
+                pulse.recordRoundTrip(.milliseconds(20))
             }
             return pulse.isLive(at: now + .seconds(1), silenceLimit: .milliseconds(450))
         }
-        #expect(!outlastsASecond(after: 10, of: LinkHealth.period))
+        #expect(!outlastsASecond(after: 10, of: LinkHealth.heartbeatInterval))
         #expect(outlastsASecond(after: 1, of: .milliseconds(800)))
-        #expect(!outlastsASecond(after: 100, of: LinkHealth.period))
+        #expect(!outlastsASecond(after: 100, of: LinkHealth.heartbeatInterval))
     }
 
     @Test func `Bulk traffic fills a slow link without delaying heartbeats`() {

@@ -51,7 +51,7 @@ struct RelayTests {
             let first = try await bench.start("a1", joining: [hub], on: loop)
             let second = try await bench.start("a2", joining: [hub])
             try await bench.start("aw", joining: [first, second])
-            try await until { await (first.relay.linked.count, second.relay.linked.count) == (2, 2) }
+            try await until { await (first.relay.linkedNodes.count, second.relay.linkedNodes.count) == (2, 2) }
             let stream = try await awaited { () -> (any Channel)? in
                 let route = await hub.relay.map.routes(from: overlayNode("h1"), avoiding: [overlayNode("a2").node])[
                     overlayNode("aw").node
@@ -156,7 +156,7 @@ struct RelayTests {
         try await SiteBench.with { bench in
             let hub = try await bench.start("h1")
             let liar = try await bench.start("x1", joining: [hub]).relay
-            try await until { await !liar.linked.isEmpty }
+            try await until { await !liar.linkedNodes.isEmpty }
             for name in ["b1", "x1"] { try await liar.advertise(as: name, to: overlayNode("h1").node) }
             try await until { await !hub.relay.map.isNewer(.max, of: overlayNode("x1").node) }
             let map = await hub.relay.map
@@ -183,10 +183,10 @@ struct RelayTests {
         try await SiteBench.with { bench in
             let gateway = try await bench.start("a1")
             let worker = try await bench.start("aw", joining: [gateway])
-            try await until { await !gateway.relay.linked.isEmpty }
+            try await until { await !gateway.relay.linkedNodes.isEmpty }
             worker.following.cancel()
             try await until {
-                await !worker.relay.follow(Roster(overlayNodes: [overlayNode("a1"), overlayNode("aw")]))
+                await !worker.relay.updateRoster(Roster(overlayNodes: [overlayNode("a1"), overlayNode("aw")]))
             }
             try await until { await gateway.relay.ticker == nil }
         }

@@ -39,7 +39,7 @@ final class SiteBench {
         }
 
         func route(to name: String) async -> [String]? {
-            await relay.trace(from: relay.own, to: overlayNode(name), isConnected: true)?.hops.map(\.node)
+            await relay.trace(from: relay.localNode, to: overlayNode(name), isConnected: true)?.hops.map(\.node)
         }
     }
 
@@ -96,7 +96,7 @@ final class SiteBench {
         let relay = Relay(settings, tls: tls, eventLoop: loop, logger: logger) { Self.now + clock }
         var configuration = RPCServerConfiguration(software: "test")
         configuration.limits.handshakeTimeout = TimeAmount(Self.never)
-        configuration.prelude = { relay.greetingReader() }
+        configuration.makePreTLSHandler = { relay.greetingReader() }
         let group = MultiThreadedEventLoopGroup.singleton
         let server = RPCServer(configuration: configuration, tls: tls.0, group: group, handler: OnlyEcho())
         let port = try await server.start(host: "127.0.0.1", port: 0).port ?? 0
@@ -116,7 +116,7 @@ final class SiteBench {
         await relay.start(server, at: []) { peers.routeAppeared(to: $0) }
         let following = Task { [roster] in
             _ = try? await until {
-                await relay.follow(roster)
+                await relay.updateRoster(roster)
                 return false
             }
         }

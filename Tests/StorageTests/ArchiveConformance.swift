@@ -53,7 +53,7 @@ import Testing
         let old = try await archive.expired(endedBy: Timestamp(rawValue: 2), orBelow: 2, limit: 9)
         let many = try await archive.expired(endedBy: .epoch, orBelow: 4, limit: 9)
         #expect(old + many == [1, 2, 1, 2, 3].map(id))
-        try await store.commit(StateBatch(forgotten: old))
+        try await store.commit(StateBatch(purgedJobs: old))
         #expect(try await archive.unknown(among: many) == old)
         #expect(try await Array(archive.syncedNumbers().ranges) == [1..<4, 6..<10])
         try await store.close()

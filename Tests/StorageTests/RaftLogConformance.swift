@@ -44,7 +44,7 @@ import Testing
         #expect(try await store.load() == before)
         try await store.commit(StateBatch(entries: [newer(7)]))
         #expect(try await store.load().entries == [newer(7)])
-        #expect(try await store.load().retained == [entry(4), entry(5), entry(6)])
+        #expect(try await store.load().retainedEntries == [entry(4), entry(5), entry(6)])
         try await store.close()
     }
 
@@ -156,7 +156,8 @@ import Testing
         let snapshot = StoredSnapshot(index: 6499, term: term, state: [6])
         try await store.save(snapshot, keeping: 1)
         #expect(
-            try await store.load() == StoredState(snapshot: snapshot, retained: [entry(6499)], entries: [entry(6500)])
+            try await store.load()
+                == StoredState(snapshot: snapshot, retainedEntries: [entry(6499)], entries: [entry(6500)])
         )
         try await store.close()
     }
@@ -168,18 +169,18 @@ import Testing
         try await store.save(first, keeping: 2)
         var expected = StoredState(
             snapshot: first,
-            retained: [entry(5), entry(6)],
+            retainedEntries: [entry(5), entry(6)],
             entries: (7...10).map { entry($0) }
         )
         #expect(try await store.load() == expected)
         #expect(try await store.statistics().logEntryCount == 6)
         // What was kept before counts for the next one.
         expected.snapshot = StoredSnapshot(index: 8, term: term, state: [8])
-        (expected.retained, expected.entries) = ((5...8).map { entry($0) }, [entry(9), entry(10)])
+        (expected.retainedEntries, expected.entries) = ((5...8).map { entry($0) }, [entry(9), entry(10)])
         try await store.save(StoredSnapshot(index: 8, term: term, state: [8]), keeping: 100)
         #expect(try await store.load() == expected)
         try await store.save(StoredSnapshot(index: 8, term: term, state: [8]), keeping: -1)
-        #expect(try await store.load().retained == [])
+        #expect(try await store.load().retainedEntries == [])
         #expect(try await store.load().entries == [entry(9), entry(10)])
         try await store.close()
     }

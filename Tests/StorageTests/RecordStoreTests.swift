@@ -90,9 +90,9 @@ struct RecordStoreTests {
             change(&query)
             return try await store.search(query).entries.map(\.sequence)
         }
-        #expect(try await numbers { $0.object = "web" } == [3, 1])
-        #expect(try await numbers { $0.object = "/data node" } == [3])
-        #expect(try await numbers { $0.object = "%" }.isEmpty)
+        #expect(try await numbers { $0.searchText = "web" } == [3, 1])
+        #expect(try await numbers { $0.searchText = "/data node" } == [3])
+        #expect(try await numbers { $0.searchText = "%" }.isEmpty)
         #expect(try await numbers { $0.by = "bo" } == [2])
         #expect(try await numbers { $0.kinds = ["request", "Changed"] } == [1])
         #expect(try await numbers { $0.period = Self.hour(24)..<Self.hour(48) } == [2])

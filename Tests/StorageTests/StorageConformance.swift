@@ -110,7 +110,7 @@ enum StoreKind: String, CaseIterable, Sendable {
         let store = try await kind.open(scratch)
         let samples = [sample(at: 1), sample(of: jobB, at: 1)]
         try await store.commit(StateBatch(decisions: [decision(1), decision(2, of: jobB)], samples: samples))
-        try await store.commit(StateBatch(forgotten: [jobA]))
+        try await store.commit(StateBatch(purgedJobs: [jobA]))
         #expect(try await store.decisions(of: nil, after: 0, limit: 9).map(\.decision.job) == [jobB])
         #expect(try await store.samples(of: jobA, from: .epoch, limit: 9) == [])
         #expect(try await store.samples(of: jobB, from: .epoch, limit: 9).count == 1)

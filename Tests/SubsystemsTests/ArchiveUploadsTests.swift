@@ -42,7 +42,7 @@ struct ArchiveUploadsTests {
         isLast: Bool = false,
         of name: String = "an-upload"
     ) async throws -> UInt64 {
-        try await uploads.take([1, 2, 3], at: offset, isLast: isLast, of: name, by: UserID(rawValue: "u")).received
+        try await uploads.append([1, 2, 3], at: offset, isLast: isLast, of: name, by: UserID(rawValue: "u")).received
     }
 
     @Test("pieces are taken in order, and the last one ends the upload")

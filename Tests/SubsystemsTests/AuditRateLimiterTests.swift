@@ -8,8 +8,8 @@ import Testing
 struct AuditRateLimiterTests {
     private var notes = AuditRateLimiter()
 
-    private mutating func add(_ what: String, _ kind: RequestNote.Kind = .requestRefused, by user: String = "eve") {
-        notes.add(RequestNote(kind, user: UserID(rawValue: user), address: "", what: what, time: .epoch))
+    private mutating func add(_ what: String, _ kind: AuditedRequest.Kind = .requestRefused, by user: String = "eve") {
+        notes.add(AuditedRequest(kind, user: UserID(rawValue: user), address: "", what: what, time: .epoch))
     }
 
     @Test mutating func aFloodIsCountedAndHidesNothingElse() {

@@ -53,10 +53,10 @@ struct LeaderFenceTests {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: false)
             #expect(!fence.mayRun && fence.hasExpired)
-            fence.note(isAlone: false, applied: 4, answer: (index: 5, sent: .now))
+            fence.update(isSingleNode: false, applied: 4, answer: (index: 5, sent: .now))
             #expect(!fence.mayRun, "what was decided up to entry 5 is not known here yet")
             #expect(try Self.until(lease) == nil)
-            fence.note(isAlone: false, applied: 5)
+            fence.update(isSingleNode: false, applied: 5)
             #expect(fence.mayRun && !fence.hasExpired)
             let left = try #require(try Self.until(lease)) - BootClock.nanoseconds()
             #expect(left > Duration.seconds(900).nanoseconds && left <= Duration.seconds(1000).nanoseconds)
@@ -66,7 +66,7 @@ struct LeaderFenceTests {
     @Test func theRightCountsFromWhenItWasAskedFor() throws {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: false)
-            fence.note(isAlone: false, applied: 9, answer: (index: 1, sent: .now - .seconds(1001)))
+            fence.update(isSingleNode: false, applied: 9, answer: (index: 1, sent: .now - .seconds(1001)))
             #expect(!fence.mayRun && fence.hasExpired)
         }
     }
@@ -78,7 +78,7 @@ struct LeaderFenceTests {
             let fence = Self.fence(lease, isAlone: false)
             #expect(!fence.mayRun, "nothing new is begun before a leader was heard")
             #expect(!fence.hasExpired, "what runs may go on until then")
-            fence.note(isAlone: false, applied: 1)
+            fence.update(isSingleNode: false, applied: 1)
             #expect(try Self.until(lease) == promised)
         }
     }
@@ -88,7 +88,7 @@ struct LeaderFenceTests {
             try lease.extend(until: .now + .seconds(9000))
             let fence = Self.fence(lease, isAlone: false)
             #expect(!fence.applySiteTimeout(.seconds(2000)))
-            fence.note(isAlone: false, applied: 1, answer: (index: 1, sent: .now))
+            fence.update(isSingleNode: false, applied: 1, answer: (index: 1, sent: .now))
             #expect(fence.applySiteTimeout(.seconds(2000)))
             let left = try #require(try Self.until(lease)) - BootClock.nanoseconds()
             #expect((1500...2000).contains(left / 1_000_000_000))
@@ -98,7 +98,7 @@ struct LeaderFenceTests {
     @Test func formerSingleNodeGetsAFullTimeoutToReachALeader() throws {
         try withLease { lease in
             let fence = Self.fence(lease, isAlone: true)
-            fence.note(isAlone: false, applied: 1)
+            fence.update(isSingleNode: false, applied: 1)
             #expect(!fence.mayRun && !fence.hasExpired)
             let left = try #require(try Self.until(lease)) - BootClock.nanoseconds()
             #expect(left > Duration.seconds(900).nanoseconds)
@@ -110,7 +110,7 @@ struct LeaderFenceTests {
             let bench = Bench()
             let broken = LeaseFile(path: lease.path + "/nowhere/lease")
             let fence = LeaderFence(FencingConfiguration(), lease: broken, isAlone: true, logger: bench.logger)
-            fence.note(isAlone: true, applied: 1)
+            fence.update(isSingleNode: true, applied: 1)
             #expect(bench.log.text.split(separator: "\n").count { $0.contains("lease.write.failed") } == 1)
         }
     }

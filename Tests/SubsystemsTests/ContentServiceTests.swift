@@ -25,7 +25,7 @@ struct ContentServiceTests {
     private func upload(_ files: [String], sending sent: String, to agent: ClusterAgent) async throws -> Manifest {
         try FileSystem.createFolder(scratch.folder)
         for file in files { try FileSystem.replace("\(scratch.folder)/\(file)", with: file) }
-        let manifest = try SourceFolder(HeldFile(scratch.folder)).manifest { _, _ in }
+        let manifest = try SourceFolder(PathDescriptor(scratch.folder)).manifest { _, _ in }
         var open = WireDatasetOpenRequest()
         open.name = Self.name.rawValue
         open.purpose = .upload
@@ -61,7 +61,7 @@ struct ContentServiceTests {
             let second = try await upload(["one", "two"], sending: "two", to: agent)
             #expect(try await commit(second, on: agent) == 2)
             for file in ["one", "two"] {
-                #expect(try FileSystem.readText("\(entry(second, on: agent).tree)/\(file)") == file)
+                #expect(try FileSystem.readText("\(entry(second, on: agent).treePath)/\(file)") == file)
             }
         }
     }
@@ -72,7 +72,7 @@ struct ContentServiceTests {
                 try await upload(["one"], sending: "eno", to: agent)
             }
             #expect(failure?.message.contains("SHA-256 differs") == true)
-            let manifest = try SourceFolder(HeldFile(scratch.folder)).manifest { _, _ in }
+            let manifest = try SourceFolder(PathDescriptor(scratch.folder)).manifest { _, _ in }
             await #expect(throws: RPCFailure.self) { try await commit(manifest, on: agent) }
             #expect(!entry(manifest, on: agent).hasTree)
         }
@@ -102,7 +102,7 @@ struct ContentServiceTests {
             try await commit(manifest, on: first)
             let version = DatasetVersionID(Self.name, 1)
             try await ClusterBench.until { await first.replica.state.datasets[version]?.holders.count == 2 }
-            #expect(try FileSystem.readText(entry(manifest, on: agents[1]).tree + "/one") == "one")
+            #expect(try FileSystem.readText(entry(manifest, on: agents[1]).treePath + "/one") == "one")
             _ = try await first.ask(.datasetWithdraw, WireDatasetWithdrawRequest.with { $0.name = "scans@1" })
             try await ClusterBench.until { agents.allSatisfy { !entry(manifest, on: $0).hasTree } }
         }

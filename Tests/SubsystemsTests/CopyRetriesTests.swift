@@ -9,11 +9,11 @@ final class CopyRetriesTests {
         JobGeneration(job: JobID(rawValue: "job1aaaaaaaa"), generation: CheckpointGeneration(rawValue: generation))
     }
     private let start = ContinuousClock.now
-    private var retries = CopyRetries(pause: .seconds(10), timeout: .seconds(30))
+    private var retries = CopyRetries(retryDelay: .seconds(10), timeout: .seconds(30))
 
     /// Whether there is another try of a generation that failed after so many seconds.
     private func failed(_ generation: UInt32, hasHolder: Bool = true, at seconds: Int) -> Bool {
-        retries.failed(Self.key(generation), hasHolder: hasHolder, now: start + .seconds(seconds))
+        retries.recordFailure(Self.key(generation), hasHolder: hasHolder, now: start + .seconds(seconds))
     }
 
     private func mayTry(_ generation: UInt32, at seconds: Int) -> Bool {

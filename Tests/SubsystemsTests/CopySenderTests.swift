@@ -16,7 +16,7 @@ struct CopySenderTests {
         var all: [Int] { copies.withLock { $0 } }
 
         /// Takes note of a piece, unless it is one of the index.
-        func add(_ piece: CopyPiece, of copy: Int) {
+        func add(_ piece: CopyChunk, of copy: Int) {
             if !piece.data.isEmpty { copies.withLock { $0.append(copy) } }
         }
     }
@@ -36,7 +36,7 @@ struct CopySenderTests {
                 rawBytes: .mebibytes(1),
                 storedBytes: .mebibytes(1),
                 ledger: .zero,
-                seal: ImageSeal(key: 1, digest: InMemoryCheckpointStore.digest(Self.job, generation))
+                seal: ImageEncryptionInfo(key: 1, digest: InMemoryCheckpointStore.digest(Self.job, generation))
             )
             store.put(record, hasLayer: false)
         }
@@ -108,7 +108,7 @@ struct CopySenderTests {
         let (pieces, time) = (Pieces(), CopyTime())
         let (begun, signal) = AsyncStream.makeStream(of: Void.self)
         let sender = CopySender(
-            images: store,
+            checkpointStore: store,
             bytesPerSecond: 600_000,
             now: { time.now },
             sleep: { pause in

@@ -13,7 +13,7 @@ import Transport
 struct CrossSiteGossipTests {
     /// Both the port and the links; all but `far` have a way.
     private final class Recorder: PeerRoutes, GossipLink {
-        typealias Attempt = @Sendable (PeerApproach) async throws -> RPCClient
+        typealias Attempt = @Sendable (ConnectionRoute) async throws -> RPCClient
         let sent = Mutex<[String]>([])
         let ownedLinks = OwnedLinks()
 
@@ -46,10 +46,10 @@ struct CrossSiteGossipTests {
             )
         }
         let recorder = Recorder()
-        let gossip = CrossSiteGossip(own: entries[0].node, site: entries[0].site, routes: recorder)
-        gossip.follow(entries)
+        let gossip = CrossSiteGossip(localNode: entries[0].node, site: entries[0].site, routes: recorder)
+        gossip.updateMembers(entries)
         #expect(gossip.endpoint(of: entries[0].node) == entries[0].endpoint)
-        let link = gossip.link(beside: recorder, eventLoop: MultiThreadedEventLoopGroup.singleton.next())
+        let link = gossip.link(fallback: recorder, eventLoop: MultiThreadedEventLoopGroup.singleton.next())
         for entry in entries.dropFirst() { link.send([], to: try #require(gossip.endpoint(of: entry.node))) }
         #expect(recorder.sent.withLock { $0 } == ["udp 2", "b1", "c1", "udp 3"])
     }

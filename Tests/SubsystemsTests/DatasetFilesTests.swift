@@ -18,7 +18,9 @@ struct DatasetFilesTests {
         return root
     }
 
-    private func manifest(of root: String) throws -> Manifest { try SourceFolder(HeldFile(root)).manifest { _, _ in } }
+    private func manifest(of root: String) throws -> Manifest {
+        try SourceFolder(PathDescriptor(root)).manifest { _, _ in }
+    }
 
     /// Each entry is its kind and its path.
     @Test(arguments: [
@@ -42,7 +44,8 @@ struct DatasetFilesTests {
             let asked = try target.prepare()
             let missing = try Selection(bitmap: asked.bitmap, offset: UInt64(asked.offset), in: target.manifest)
             let piece =
-                try ContentReader(missing, of: target.manifest, in: SourceFolder(HeldFile(source))).next() ?? Data()
+                try ContentReader(missing, of: target.manifest, in: SourceFolder(PathDescriptor(source))).next()
+                ?? Data()
             #expect(piece.count == expected)
             try ContentWriter(missing, into: target).append(piece.prefix(limit))
         }
@@ -68,7 +71,7 @@ struct DatasetFilesTests {
         let reader = ContentReader(
             Selection(indices: [1]),
             of: try manifest(of: source),
-            in: SourceFolder(try HeldFile(source))
+            in: SourceFolder(try PathDescriptor(source))
         )
         try FileSystem.removeAll("\(source)/\(path)")
         try FileManager.default.createSymbolicLink(atPath: "\(source)/\(path)", withDestinationPath: "\(other)/\(path)")

@@ -45,7 +45,7 @@ struct DatasetReplicaTests {
     /// Runs a pass, lets the wanted holders answer, and returns them.
     @discardableResult
     private mutating func pass(at seconds: Double = 0, succeeds: Bool) throws -> [NodeID] {
-        for command in controller.commands(for: state, doubted: [], now: Timestamp(seconds: seconds)) {
+        for command in controller.commands(for: state, suspects: [], now: Timestamp(seconds: seconds)) {
             try apply(.dataset(command))
         }
         let wanted = state.datasets[id]?.wantedHolders ?? []
@@ -101,7 +101,7 @@ struct DatasetReplicaTests {
         var lost = state
         _ = lost.apply(addition("2"))
         let dataset = try #require(lost.datasets[id.name])
-        let note = DatasetNote(dataset.versions[1], of: dataset, in: lost.datasets)
+        let note = DatasetSidecar(dataset.versions[1], of: dataset, in: lost.datasets)
         try apply(addition("3"))
         let accepted = [outsider, holder, holder].map {
             state.apply(.dataset(.adoptDatasetVersion(note, holders: [$0], by: olga, time: .epoch))).refusal == nil
@@ -126,10 +126,10 @@ struct DatasetReplicaTests {
             .init(.folder, path: "p1"), file("p1/scan", "1"), file("p1/label", "2"), file("p10", "2"),
         ])
         var search = FileSearch(paths: ["./p1/", "p"])
-        for manifest in [old, new] { search.learn(from: manifest) }
+        for manifest in [old, new] { search.collectDigests(from: manifest) }
         #expect(
             (old.entries + new.entries).filter(search.matches).map(\.path) == ["renamed", "p1", "p1/label", "p1/scan"]
         )
-        #expect(search.unmatched == ["p"])
+        #expect(search.unmatchedPaths == ["p"])
     }
 }

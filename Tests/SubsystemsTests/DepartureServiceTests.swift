@@ -53,7 +53,7 @@ struct DepartureServiceTests {
             replica: replica,
             directory: directory,
             peers: network.link(of: knot, member: replica.member, directory: directory),
-            forget: forget,
+            disconnect: forget,
             timeout: .milliseconds(100),
             logger: Bench().logger,
             now: { start }
@@ -150,7 +150,7 @@ struct DepartureServiceTests {
         ruff.departed.withLock { $0[Self.knot] = replica.member }
         await again.reconcile()
         #expect(again.reason?.contains("Removed by ada") == true && ended.withLock { $0 } == 1)
-        again.end(because: "twice")
+        again.stopAgent(because: "twice")
         #expect(ended.withLock { $0 } == 1)
         await replica.close()
     }
@@ -161,13 +161,13 @@ struct DepartureServiceTests {
         let ruff = Self.peer("ruff", on: network, directory)
         let started = Mutex(0)
         let member = Self.service(replica, network, directory)
-        #expect(try await member.begin { started.withLock { $0 += 1 } })
+        #expect(try await member.runUnlessRemoved { started.withLock { $0 += 1 } })
         #expect(member.reason == nil && started.withLock { $0 } == 1)
 
         _ = try await replica.propose(.node(.nodeLeft(NodeDeparture(node: Self.knot, by: Self.ada, time: Self.start))))
         ruff.departed.withLock { $0[Self.knot] = replica.member }
         let removed = Self.service(replica, network, directory)
-        let isMember = try await removed.begin {
+        let isMember = try await removed.runUnlessRemoved {
             while true { try await Task.sleep(for: .milliseconds(10)) }  // polls: it waits for what does not come
         }
         #expect(!isMember && removed.reason?.contains("has left the cluster") == true)

@@ -64,7 +64,7 @@ func callHandler<Request, Reply>(
         return next
     }
     let answers = Answers()
-    let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(), peer: peer, address: "192.0.2.7")
+    let request = RPCRequest(method: method.descriptor.number, payload: ByteBuffer(), peer: peer, address: "192.0.2.7")
     let call = RPCCall(request: request, deadline: nil, sink: answers)
     try await handler(requests[0], incoming.decoded(as: Request.self), Replies(call: call))
     return try answers.all.map(method.reply)

@@ -66,7 +66,7 @@ struct FileServiceTests {
             #expect(!entry(on: agent).hasContent)
             let replies = try await upload("456789", to: agent)
             #expect(replies.map(\.offsetBytes) == [4, 10])
-            #expect(try FileSystem.readText(entry(on: agent).content) == content)
+            #expect(try FileSystem.readText(entry(on: agent).contentPath) == content)
         }
     }
 
@@ -83,14 +83,14 @@ struct FileServiceTests {
         // Three nodes, because the leader of two soon demotes the other voter.
         try await ClusterBench.withFiles(["a", "b", "c"]) { first, agents in
             try await upload(content, to: first)
-            let holders = agents.dropFirst().filter { FileSystem.exists(entry(on: $0).content) }
+            let holders = agents.dropFirst().filter { FileSystem.exists(entry(on: $0).contentPath) }
             let second = try #require(holders.first)
-            let copy = entry(on: second).content
+            let copy = entry(on: second).contentPath
             try FileSystem.removeAll(copy)
             let job = try await second.runJob(
                 with: #""files": [{"from": "/sent", "to": "/in", "sha256": "\#(digest)"}]"#
             )
-            let supplies = try await second.fileServices.files.supplies(of: job.id, environment: [])
+            let supplies = try await second.fileServices.files.fetchInputs(of: job.id, environment: [])
             #expect(supplies.files == [ContainerFile(.shared(copy), at: "/in")])
             #expect(try FileSystem.readText(copy) == content)
         }
@@ -125,7 +125,7 @@ struct FileServiceTests {
             let job = try await agent.runJob(
                 with: #""env": {"N": "1"}, "files": [{"text": "n=${N}", "to": "/conf", "template": true}]"#
             )
-            let supplies = try await agent.fileServices.files.supplies(
+            let supplies = try await agent.fileServices.files.fetchInputs(
                 of: job.id,
                 environment: [.init(name: "N", value: "7")]
             )

@@ -34,7 +34,9 @@ struct FileStoreTests {
         let digest = try RunningDigest.of(text: "right")
         await #expect(throws: FileProblem.self) { try await scratch.add(Array("wrong".utf8), expecting: digest) }
         #expect(!scratch.store.entry(digest, of: ScratchStore.owner).hasContent)
-        #expect(try await FileSystem.readText(scratch.add(Array("right".utf8), expecting: digest).content) == "right")
+        #expect(
+            try await FileSystem.readText(scratch.add(Array("right".utf8), expecting: digest).contentPath) == "right"
+        )
         #expect(!scratch.store.entry(digest, of: UserID(rawValue: "bo")).hasContent)
     }
 
@@ -43,13 +45,13 @@ struct FileStoreTests {
         for byte in 0..<4 as Range<UInt8> {
             entries.append(try await scratch.add([UInt8](repeating: byte, count: 100 << 10)))
         }
-        let now = try #require(FileSystem.status(entries[3].content)?.modified)
+        let now = try #require(FileSystem.status(entries[3].contentPath)?.modified)
         for (rank, entry) in entries.enumerated() {
             let used = timeval(tv_sec: Int(now.seconds) - 10 + rank, tv_usec: 0)
-            #expect(unsafe utimes(FileSystem.parent(of: entry.content), [used, used]) == 0)
+            #expect(unsafe utimes(FileSystem.parent(of: entry.contentPath), [used, used]) == 0)
         }
         for (hours, left) in [(0, [0, 1, 2, 3]), (2, [0, 2, 3]), (8 * 24, [0])] {
-            scratch.store.collect(keeping: [entries[0]], now: now + .seconds(hours * 3600))
+            scratch.store.collectGarbage(keeping: [entries[0]], now: now + .seconds(hours * 3600))
             #expect(entries.indices.filter { entries[$0].hasContent } == left, "after \(hours) h")
         }
     }

@@ -63,11 +63,11 @@ struct GossipPoolsTests {
                 let begun = Mutex<UInt32>(100)
                 let registry = MetricsRegistry()
                 let pools = GossipPools(
-                    GossipPools.Base(
-                        own: plan,
+                    GossipPools.CommonSettings(
+                        localNode: plan,
                         cluster: cluster,
                         endpoint: port.endpoint,
-                        begin: {
+                        newSession: {
                             let number = begun.withLock { number in
                                 number += 1
                                 return number
@@ -96,7 +96,7 @@ struct GossipPoolsTests {
     /// What the agent's loop does twice a second: follows the list of the nodes.
     private static func follow(_ agents: [Agent], _ nodes: [Agent]) async throws {
         let list = nodes.map { GossipNode(plan: $0.plan, endpoint: $0.port.endpoint) }
-        for agent in agents { try await agent.pools.follow(list) }
+        for agent in agents { try await agent.pools.reconcile(list) }
     }
 
     /// Lets the agents run until the condition holds for each; how long they had their turn for it.
@@ -104,7 +104,7 @@ struct GossipPoolsTests {
     private static func wait(
         _ agents: [Agent],
         of nodes: [Agent],
-        until condition: ([SeenMember]) -> Bool
+        until condition: ([ObservedMember]) -> Bool
     ) async throws -> Duration {
         let clock = PatientClock()
         let start = clock.now

@@ -21,7 +21,7 @@ struct KeptOutputTransferTests {
         let lineage: UInt64 = 0
 
         func call(
-            _ method: MethodFacts,
+            _ method: MethodDescriptor,
             payload: ByteBuffer,
             on node: NodeID,
             until deadline: ContinuousClock.Instant?
@@ -34,7 +34,7 @@ struct KeptOutputTransferTests {
         }
 
         func stream(
-            _ method: MethodFacts,
+            _ method: MethodDescriptor,
             payload: ByteBuffer,
             from node: NodeID,
             connectingWithin connectTimeout: Duration?,
@@ -45,11 +45,16 @@ struct KeptOutputTransferTests {
             try await outputs.send(order) { try await receive(ByteBuffer(message: $0)) }
         }
 
-        func call(_: MethodFacts, payload: ByteBuffer, at: PeerAddress, until: ContinuousClock.Instant) -> ByteBuffer {
+        func call(
+            _: MethodDescriptor,
+            payload: ByteBuffer,
+            at: PeerAddress,
+            until: ContinuousClock.Instant
+        ) -> ByteBuffer {
             payload
         }
         func exchange(
-            _: MethodFacts,
+            _: MethodDescriptor,
             payload: ByteBuffer,
             then: RPCIncoming,
             with: NodeID,
@@ -72,7 +77,7 @@ struct KeptOutputTransferTests {
             try machine.keep(folder + "/output", as: .with { ($0.id, $0.user) = ("\(user)-1", user) })
         }
         let refuse: @Sendable () async throws -> Void = { throw ContainerError(.diskFull, "No room.", remedy: "") }
-        let lack = try await leader.takeAll(from: NodeID(rawValue: "m-1"), through: Machine(outputs: machine)) {
+        let lack = try await leader.transferAll(from: NodeID(rawValue: "m-1"), through: Machine(outputs: machine)) {
             $0.user == "ada" ? refuse : nil
         }
         #expect(lack == "No room." && machine.ids == ["ada-1"] && leader.ids == ["bo-1"])

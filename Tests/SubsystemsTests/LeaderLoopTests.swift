@@ -38,7 +38,7 @@ struct LeaderLoopTests {
         _ others: [String],
         suspects: Set<NodeID> = [],
         controllers: [any LeaderController] = [
-            AnnouncementController(), LossController(), PlacementController(), KeyringController(),
+            AnnouncementController(), NodeLossController(), PlacementController(), KeyringController(),
         ]
     ) async throws -> Rig {
         let (bench, clocks) = (Bench(), Clocks())
@@ -82,14 +82,14 @@ struct LeaderLoopTests {
 
     @Test func nodeIsLostOnlyAfterItsLeaseExpires() async throws {
         let rig = try await Self.rig(["b", "c"])
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         let delay = FencingConfiguration().lossDelay
         rig.clocks.advance(delay - .seconds(1))
         #expect(await rig.leadership.renew(Self.b) != nil)
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         #expect(await rig.replica.state.nodes.allSatisfy { $0.state == .active })
         rig.clocks.advance(.seconds(2))
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         #expect(await rig.replica.state.node(Self.c)?.state == .lost)
         #expect(await rig.replica.state.node(Self.b)?.state == .active, "counted from its last request")
         #expect(await rig.replica.state.node(NodeID(rawValue: "a"))?.state == .active, "a leader does not lose itself")
@@ -114,7 +114,7 @@ struct LeaderLoopTests {
             logger: bench.logger
         )
         _ = try await bench.running(Bench.specification("first") { $0.resources.memory = .gibibytes(3) })
-        #expect(await leader.concern() == .jobs)
+        #expect(await leader.idleWakeScope() == .jobs)
         let second = Bench.specification("second") { job in
             if isScheduled { job.schedule = .init(when: "R//PT1H") } else { job.resources.memory = .gibibytes(3) }
         }
@@ -129,8 +129,8 @@ struct LeaderLoopTests {
             submission.flow?.schedule = ScheduleStatus(due: bench.time.now, zone: nil)
         }
         try await bench.propose(.job(.submit(submission)))
-        #expect(await leader.concern() == nil)
-        #expect(try await Self.rig(["b"]).leader.concern() == nil)
+        #expect(await leader.idleWakeScope() == nil)
+        #expect(try await Self.rig(["b"]).leader.idleWakeScope() == nil)
         await bench.stop()
     }
 
@@ -149,9 +149,9 @@ struct LeaderLoopTests {
 
     @Test func aLossIsNotDeclaredAfterARenewalNorInAnotherTerm() async throws {
         let rig = try await Self.rig(["b", "c"])
-        let term = try #require(await rig.leadership.follow())
+        let term = try #require(await rig.leadership.syncWithReplica())
         rig.clocks.advance(FencingConfiguration().lossDelay)
-        #expect(LossController().steps(try #require(await rig.leadership.view(in: term))).count == 2)
+        #expect(NodeLossController().steps(try #require(await rig.leadership.view(in: term))).count == 2)
         #expect(await rig.leadership.renew(Self.b) != nil)
         try await rig.leadership.declareLost(Self.b, in: term)
         try await rig.leadership.declareLost(Self.c, in: Term(rawValue: term.rawValue - 1))
@@ -177,15 +177,15 @@ struct LeaderLoopTests {
         var controllers: [any LeaderController] = [KeyringController()]
         controllers.insert(Counting(), at: place)
         let rig = try await Self.rig(["b"], controllers: controllers)
-        for _ in 0..<3 { await rig.leader.pass() }
+        for _ in 0..<3 { await rig.leader.runAllControllers() }
         #expect(await rig.replica.state.audit.filter { $0.by == "counting" }.map(\.what) == told)
     }
 
     @Test func theAnswerNamesTheEndOfTheLogSoThatNothingDecidedBeforeIsMissed() async throws {
         let rig = try await Self.rig(["b"])
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         rig.clocks.advance(FencingConfiguration().lossDelay + .seconds(1))
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         let lost = await rig.replica.status.applied
         let index = try #require(await rig.leadership.renew(Self.b))
         #expect(index >= lost)
@@ -194,7 +194,7 @@ struct LeaderLoopTests {
     @Test func nothingIsPlacedOnASuspectOrSilentNode() async throws {
         for isDoubted in [true, false] {
             let rig = try await Self.rig(["b"], suspects: isDoubted ? [Self.b] : [])
-            await rig.leader.pass()
+            await rig.leader.runAllControllers()
             if !isDoubted { rig.clocks.advance(.seconds(5)) }
             for number in 0..<4 {
                 let submission = Submission(
@@ -205,7 +205,7 @@ struct LeaderLoopTests {
                 )
                 try await rig.replica.propose(.job(.submit(submission)))
             }
-            await rig.leader.pass()
+            await rig.leader.runAllControllers()
             let places = await rig.replica.state.liveJobs.compactMap(\.assignedNode)
             #expect(!places.isEmpty)
             #expect(!places.contains(Self.b), "doubted: \(isDoubted)")
@@ -218,26 +218,26 @@ struct LeaderLoopTests {
             let bytes = try #require(await rig.replica.state.keyring).secret.bytes
             return try GossipKeyring.decode(bytes.span)
         }
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         let first = try await keyring()
         #expect(first.keyNumbers.count == 1)
         var next = first
         let number = try next.addRandomKey()
         let stored = StoredKeyring(version: 2, secret: SecretBytes(next.encoded()), time: rig.clocks.now)
         #expect(try await rig.replica.propose(.trust(.setKeyring(stored))).acceptance != nil)
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         #expect(try await keyring().sendingNumber == first.sendingNumber, "not used before all have it")
         rig.clocks.advance(.seconds(10))
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         #expect(try await keyring().sendingNumber == number)
         #expect(try await keyring().keyNumbers.count == 2, "the older one is still understood")
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         #expect(try await keyring().keyNumbers.count == 2)
         rig.clocks.advance(.seconds(10))
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         #expect(try await keyring().keyNumbers == [number])
         rig.clocks.advance(.seconds(60))
-        await rig.leader.pass()
+        await rig.leader.runAllControllers()
         #expect(await rig.replica.state.keyring?.version == 4)
     }
 }

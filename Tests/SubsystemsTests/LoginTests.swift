@@ -20,7 +20,7 @@ final class LoginTests {
 
     init() throws {
         server = try ScriptedProvider()
-        verifier = IDTokenVerifier(http: server, pause: .zero)
+        verifier = IDTokenVerifier(http: server, minimumFetchInterval: .zero)
         provider.mappings = [GroupMapping(group: "physics", role: .submit)]
         try server.publish(key)
     }
@@ -88,7 +88,7 @@ final class LoginTests {
     }
 
     @Test func `Fetches are a pause apart`() async throws {
-        let slow = IDTokenVerifier(http: server, pause: .milliseconds(20))
+        let slow = IDTokenVerifier(http: server, minimumFetchInterval: .milliseconds(20))
         let (token, began) = (try ProviderKey("two").token(claims()), ContinuousClock.now)
         for _ in 0..<3 { _ = try? await slow.verify(token, of: provider.openID, now: Timestamp(seconds: now)) }
         #expect(began.duration(to: .now) >= .milliseconds(40))
@@ -188,7 +188,7 @@ final class LoginTests {
     {
         let client = try await OpenIDClient(provider.openID, scopes: ["email"], http: server)
         let secret = "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk"
-        let address = try client.address(
+        let address = try client.authorizationURL(
             redirect: "http://127.0.0.1:1/callback",
             state: "s",
             nonce: "n",
@@ -238,7 +238,7 @@ final class LoginTests {
         try server.answer("token_endpoint", with: ["id_token": "t"])
         let request = try await client.requestDeviceCode(verifier: secret)
         _ = try await client.wait(for: request) { _ in }
-        #expect(request.address == "v")
+        #expect(request.verificationURL == "v")
         let challenge = "code_challenge=E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM&code_challenge_method=S256"
         #expect(server.lastForm("device_authorization_endpoint").contains(challenge))
         #expect(server.lastForm("token_endpoint").contains("code_verifier=\(secret)"))

@@ -19,15 +19,19 @@ import YAML
     private func report(
         _ power: PowerState,
         suspends: Bool = false,
-        listed condition: FoundMachine.Condition?,
+        listed condition: ProviderMachine.Condition?,
         token: String = "a",
         wasAccepted: Bool = true,
         absence: Duration = .seconds(60)
     ) -> MachineReport? {
         var record = MachineRecord(NodeID(rawValue: "m-1"), of: "m", at: Self.now)
         (record.power, record.suspends, record.token) = (power, suspends, "a")
-        let found = condition.map { FoundMachine(MachineIdentity(clusterID: "o", name: "m-1", token: token), $0) }
-        return Inventory(found: found.map { [$0] } ?? []).report(on: record, wasAccepted: wasAccepted, absence: absence)
+        let found = condition.map { ProviderMachine(MachineIdentity(clusterID: "o", name: "m-1", token: token), $0) }
+        return Inventory(listedMachines: found.map { [$0] } ?? []).report(
+            on: record,
+            wasAccepted: wasAccepted,
+            absence: absence
+        )
     }
 
     @Test func `A machine has stopped only by a list that is newer than the order`() {
@@ -51,7 +55,10 @@ import YAML
     @Test func `A listing replaces an earlier listing's report, but not that of an output fetch`() {
         var record = MachineRecord(NodeID(rawValue: "m-1"), of: "m", at: Self.now)
         record.power = .draining
-        #expect(Inventory.merge(.suspended, into: .emptied(keeper: nil), of: record) == .emptied(keeper: nil))
+        #expect(
+            Inventory.merge(.suspended, into: .outputEvacuated(keeper: nil), of: record)
+                == .outputEvacuated(keeper: nil)
+        )
         #expect(Inventory.merge(nil, into: .suspended, of: record) == nil)
         record.power = .booting
         #expect(Inventory.merge(nil, into: .refused("quota"), of: record) == .refused("quota"))
@@ -67,7 +74,11 @@ import YAML
 
     @Test func `Only a marked machine is an orphan`() {
         let marks = ["b", ""].map { MachineIdentity(clusterID: "o", name: "m-1", token: $0) }
-        #expect(Inventory(found: marks.map { FoundMachine($0, .running) }).orphans(in: MachineTable()) == [marks[0]])
+        #expect(
+            Inventory(listedMachines: marks.map { ProviderMachine($0, .running) }).orphans(in: MachineTable()) == [
+                marks[0]
+            ]
+        )
     }
 }
 
@@ -91,7 +102,12 @@ import YAML
 
     @Test func `Administrators' values are quoted in the text for cloud-init`() throws {
         let url = "https://example.org/a\"; reboot #.deb"
-        let launch = Launch(className: "m", options: ["package": url], seeds: ["a:1", "b:2"], identity: "KEY\nCERT\n")
+        let launch = LaunchParameters(
+            className: "m",
+            options: ["package": url],
+            seeds: ["a:1", "b:2"],
+            identity: "KEY\nCERT\n"
+        )
         let text = CloudInit.text(name: "m-1", launch)
         func texts(_ node: DocumentNode) -> [String] {
             switch node.content {
@@ -120,12 +136,12 @@ import YAML
             OutputFolders(stateFolder: folder + "/from"), OutputFolders(stateFolder: folder + "/to")
         )
         let name = NodeID(rawValue: "m-1")
-        try await keeper.keep(from: name) { take in try await machine.send(since: .epoch) { try take($0) } }
+        try await keeper.receiveLogs(from: name) { take in try await machine.send(since: .epoch) { try take($0) } }
         #expect(try FileSystem.readText(folder + "/to/logs/job/1/log") == "ours")
         #expect(try FileSystem.readText(folder + "/to/logs/job/2/log") == large)
 
         let piece = WireOutputFetchReply.with { ($0.job, $0.incarnation, $0.file) = ("../../state", 1, "log") }
-        func escape() async throws { try await keeper.keep(from: name) { take in try take(piece) } }
+        func escape() async throws { try await keeper.receiveLogs(from: name) { take in try take(piece) } }
         await #expect(throws: FolderTransfer.Failure.self) { try await escape() }
         #expect(try FileSystem.list(folder + "/to").sorted() == ["logs", "logs-arriving"])
     }

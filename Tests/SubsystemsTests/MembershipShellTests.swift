@@ -78,13 +78,13 @@ struct MembershipShellTests {
         var counter: UInt64 = 0
         func send(cluster: String = "flock", keyring: GossipKeyring = MembershipPool.key, _ bytes: [UInt8]) throws {
             counter += 1
-            let seal = try GossipSeal(
+            let seal = try GossipCipher(
                 cluster: ClusterID(rawValue: cluster),
                 sender: datagram.sender.rawValue,
                 keyring: keyring,
                 session: .init(salt: 1, firstCounter: counter)
             )
-            let sealed = try seal.seal(bytes)
+            let sealed = try seal.encrypt(bytes)
             pool.network.carry(sealed, from: .init(ipv4: 1, port: 1), to: MembershipPool.endpoint(0))
         }
         let other = GossipKeyring(key: Array(repeating: 7, count: 32))

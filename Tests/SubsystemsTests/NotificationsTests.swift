@@ -33,7 +33,7 @@ struct NotificationsTests {
         bench.host.end(bench.key(id), .exited(code: 0))
         try await bench.until(id, "it has ended") { !$0.pendingNotifications.isEmpty }
         let notifier = Notifier(rules, sendmail: "/absent", http: server)
-        let service = NotificationService(replica: bench.replica, notifier: notifier, pauses: [.zero]) {
+        let service = NotificationService(replica: bench.replica, notifier: notifier, retryDelays: [.zero]) {
             bench.time.now
         }
         let running = Task { try await service.run() }

@@ -24,7 +24,7 @@ struct ObjectStorageTests {
 
     private let scratch = ScratchStore()
     private let place: S3Location
-    private let tries = TransferRetries(pauses: [.zero, .zero])
+    private let tries = TransferRetries(delays: [.zero, .zero])
     private let moved = HTTPResponse(status: 301, headers: ["x-amz-bucket-region": "eu-west-1"])
 
     init() throws { place = try #require(S3Location(text: "s3://b/k")) }
@@ -38,7 +38,7 @@ struct ObjectStorageTests {
     }
 
     private func put(_ storage: ObjectStorage, through server: Server) async throws {
-        try await storage.put(scratch.add(Array("abc".utf8)).content, at: place, through: server, tries) { _ in }
+        try await storage.put(scratch.add(Array("abc".utf8)).contentPath, at: place, through: server, tries) { _ in }
     }
 
     @Test func `The region that S3 names is followed and remembered`() async throws {
@@ -60,7 +60,7 @@ struct ObjectStorageTests {
         let secret = Array("AWS_ACCESS_KEY_ID=K\nAWS_SECRET_ACCESS_KEY=S".utf8)
         let since = try #require(Timestamp(text: "2026-01-01T00:00:00Z"))
         let listing = try BucketListing(of: place, secret: secret, named: "s3")
-        #expect(try await listing.leftovers(beside: scratch.folder, since: since, through: server) == ["/stale"])
+        #expect(try await listing.leftovers(missingFrom: scratch.folder, since: since, through: server) == ["/stale"])
     }
 
     @Test func `A public bucket is read without a signature, in its own region`() throws {

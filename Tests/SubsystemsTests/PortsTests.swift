@@ -26,7 +26,7 @@ struct PortsTests {
         table.add(0, to: target, for: "ada", now: now)
         #expect(refusal(0, "bob") == .notFound)
         #expect(refusal(0, after: PassTable.lifetime) == .notFound)
-        #expect(refusal(PassTable.numberLimit) == .notFound)
+        #expect(refusal(PassTable.connectionsPerPass) == .notFound)
         for number in 0..<UInt32(PassTable.userLimit) { #expect(refusal(number) == nil) }
         #expect(refusal(100) == .exhausted)
         table.endConnection(of: "ada")

@@ -19,18 +19,18 @@ struct RealStorageTests {
 
     private func put(_ bytes: [UInt8], at place: S3Location, with storage: ObjectStorage) async throws -> [Int64] {
         var pieces: [Int64] = []
-        try await storage.put(scratch.add(bytes).content, at: place, through: http, TransferRetries(pauses: [])) {
+        try await storage.put(scratch.add(bytes).contentPath, at: place, through: http, TransferRetries(delays: [])) {
             if $0 > 0 { pieces.append($0) }
         }
         return pieces
     }
 
     private func get(_ place: S3Location, with storage: ObjectStorage) async throws -> [UInt8] {
-        let download = Download(store: scratch.store, http: http, retries: TransferRetries(pauses: []))
+        let download = Download(store: scratch.store, http: http, retries: TransferRetries(delays: []))
         let digest = try await download.fetch("\(place)", for: ScratchStore.owner, expecting: nil, Progress()) {
             storage.request("GET", place)
         }
-        return try FileSystem.read(scratch.store.entry(digest, of: ScratchStore.owner).content, limit: 16 << 20)
+        return try FileSystem.read(scratch.store.entry(digest, of: ScratchStore.owner).contentPath, limit: 16 << 20)
     }
 
     @Test(arguments: [("empty", 0, 0), ("deep/a b+c=\u{E9}%", 1000, 1), ("parts", 11 << 20, 3)])
@@ -48,7 +48,7 @@ struct RealStorageTests {
     @Test func `A probe leaves neither an object nor an upload`() async throws {
         let storage = try ObjectStorage(secret: login, named: "s3")
         let bucket = try #require(S3Location(text: "s3://results"))
-        try await storage.probe(bucket.appending("probed"), through: http, TransferRetries(pauses: []))
+        try await storage.probe(bucket.appending("probed"), through: http, TransferRetries(delays: []))
         for query in ["list-type=2", "uploads="] {
             let answer = try await http.send(storage.request("GET", bucket, query: query))
             #expect(answer.isSuccess && !answer.text.contains("probed"), "\(answer.text)")
@@ -65,7 +65,7 @@ struct RealStorageTests {
             let problem = await #expect(throws: FileProblem.self) { try await put([1], at: place, with: storage) }
             #expect(problem?.description.contains(code) == true)
             let early = await #expect(throws: FileProblem.self) {
-                try await storage.probe(place, through: http, TransferRetries(pauses: []))
+                try await storage.probe(place, through: http, TransferRetries(delays: []))
             }
             #expect(early?.description.contains(code) == true)
         }

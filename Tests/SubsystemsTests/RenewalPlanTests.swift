@@ -20,7 +20,7 @@ struct RenewalPlanTests {
                 role: .worker
             ),
             serial: "1",
-            issued: issued,
+            issuedAt: issued,
             notAfter: issued + lifetime
         )
     }
@@ -32,25 +32,25 @@ struct RenewalPlanTests {
         let half = Self.start + Self.day * 365 / 2
         #expect(
             plan.next(certificate, issuers: Self.issuers, now: half - .seconds(1))
-                == .wait(until: plan.due(certificate))
+                == .wait(until: plan.renewalTime(certificate))
         )
-        #expect(plan.due(certificate) >= half && plan.due(certificate) <= half + Self.day * 19)
-        guard case .ask = plan.next(certificate, issuers: Self.issuers, now: plan.due(certificate)) else {
+        #expect(plan.renewalTime(certificate) >= half && plan.renewalTime(certificate) <= half + Self.day * 19)
+        guard case .ask = plan.next(certificate, issuers: Self.issuers, now: plan.renewalTime(certificate)) else {
             Issue.record("it is time, and nobody is asked")
             return
         }
-        #expect(plan.next(certificate, issuers: [], now: plan.due(certificate)) == .noIssuer)
+        #expect(plan.next(certificate, issuers: [], now: plan.renewalTime(certificate)) == .noIssuer)
     }
 
     @Test func `After a failure the next issuer is asked, after pauses that grow to an hour`() {
         var plan = RenewalPlan(jitter: 0)
         let certificate = Self.certificate()
-        var now = plan.due(certificate)
+        var now = plan.renewalTime(certificate)
         var (asked, pauses): ([NodeID], [Duration]) = ([], [])
         for _ in 0..<9 {
             guard case .ask(let issuer) = plan.next(certificate, issuers: Self.issuers, now: now) else { break }
             asked.append(issuer)
-            plan.failed(certificate, now: now, random: 0.999)
+            plan.recordFailure(certificate, now: now, random: 0.999)
             guard case .wait(let until) = plan.next(certificate, issuers: Self.issuers, now: now) else { break }
             pauses.append(until - now)
             now = until
@@ -59,14 +59,14 @@ struct RenewalPlanTests {
         #expect(pauses.count == 9 && zip(pauses, pauses.dropFirst()).allSatisfy { $0 <= $1 })
         #expect(pauses[0] <= .seconds(60) && pauses[0] >= .seconds(30))
         #expect(pauses[8] <= .seconds(3600) && pauses[8] >= .seconds(1800))
-        plan.succeeded()
+        plan.recordSuccess()
         #expect(plan == RenewalPlan(jitter: 0))
     }
 
     @Test func `Shortly before the end it is tried more often, and never without a pause`() {
         var plan = RenewalPlan(jitter: 0)
         let certificate = Self.certificate(lifetime: .seconds(600))
-        for _ in 0..<12 { plan.failed(certificate, now: certificate.notAfter - .seconds(80), random: 0) }
+        for _ in 0..<12 { plan.recordFailure(certificate, now: certificate.notAfter - .seconds(80), random: 0) }
         guard
             case .wait(let until) = plan.next(
                 certificate,
@@ -78,7 +78,7 @@ struct RenewalPlanTests {
             return
         }
         #expect(until == certificate.notAfter - .seconds(75))
-        plan.failed(certificate, now: certificate.notAfter + .seconds(5), random: 0)
+        plan.recordFailure(certificate, now: certificate.notAfter + .seconds(5), random: 0)
         guard
             case .wait(let later) = plan.next(
                 certificate,
@@ -118,7 +118,7 @@ struct RenewalPlanTests {
                         renewed.append(now)
                         break loop
                     }
-                    plan.failed(certificate, now: now, random: generator.unit())
+                    plan.recordFailure(certificate, now: now, random: generator.unit())
                 case .noIssuer: break loop
                 }
             }

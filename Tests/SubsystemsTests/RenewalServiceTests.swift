@@ -67,7 +67,7 @@ struct RenewalServiceTests {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let log = Bench()
         try await PeersBench.with(["issuer"]) { bench, agents in
-            try bench.authority.delegate(site: coast, now: now).save(to: "\(folder)/issuer")
+            try bench.authority.issueIntermediate(site: coast, now: now).save(to: "\(folder)/issuer")
             try bench.authority.issueNode(
                 asking,
                 site: coast,
@@ -146,7 +146,7 @@ struct RenewalServiceTests {
             let mode = try FileManager.default.attributesOfItem(atPath: "\(scene.folder)/node.pem")[.posixPermissions]
             #expect(mode as? Int == 0o600)
             // The connection from before carries on; a new one shows the new certificate and is let in.
-            #expect(try await scene.link.ping(scene.issuing.node, timeout: .seconds(60)).leads)
+            #expect(try await scene.link.ping(scene.issuing.node, timeout: .seconds(60)).isLeader)
             #expect(try await scene.link.client(of: scene.issuing.node, .cluster, within: .seconds(60)) === open)
             _ = try await scene.link.client(of: scene.issuing.node, .users, within: .seconds(60))
             let audit = await scene.replica.state.audit.last
@@ -215,7 +215,7 @@ struct RenewalServiceTests {
         let certificate = CertificateSummary(
             identity: identity,
             serial: "1",
-            issued: Self.now - .seconds(100),
+            issuedAt: Self.now - .seconds(100),
             notAfter: Self.now + .seconds(50)
         )
         let record = await (try Self.replica(Bench())).state.node(Self.asking)

@@ -10,7 +10,7 @@ struct ReportScheduleTests {
         var schedule = ReportSchedule()
         func isSent(_ report: ServiceReport) -> Bool {
             guard schedule.isDue(report) else { return false }
-            schedule.note(report, isDelivered: true)
+            schedule.record(report, isDelivered: true)
             return true
         }
         var idle = ServiceReport()
@@ -19,8 +19,8 @@ struct ReportScheduleTests {
         waiting.proxy?[job]?.waiting = 1
         draining.proxy?[job]?.servers[job, default: ProxyTraffic.Server()].isEnabled = false
         #expect([idle, waiting, draining, idle, idle].map(isSent) == [false, true, true, true, false])
-        #expect(schedule.pause(after: draining, hasInstances: false) == ReportSchedule.busyPeriod)
-        #expect(schedule.pause(after: idle, hasInstances: false) == nil)
+        #expect(schedule.delay(after: draining, hasInstances: false) == ReportSchedule.busyPeriod)
+        #expect(schedule.delay(after: idle, hasInstances: false) == nil)
         idle.usage[job] = InstanceUsage()
         #expect(Array(repeating: idle, count: 5).map(isSent) == [false, false, false, true, false])
     }

@@ -30,15 +30,15 @@ struct SystemCheckpointStoreTests {
         let store = SystemCheckpointStore(store: images, spaceLimit: .kibibytes(50))
         let piece = [UInt8](repeating: 7, count: 10 << 10)
         do {
-            let first = try await store.incoming(job: Self.job, generation: .init(rawValue: 1), sharing: true)
-            let second = try await store.incoming(job: Self.job, generation: .init(rawValue: 2), sharing: true)
+            let first = try await store.openIncoming(job: Self.job, generation: .init(rawValue: 1), sharing: true)
+            let second = try await store.openIncoming(job: Self.job, generation: .init(rawValue: 2), sharing: true)
             for offset: UInt64 in [0, 10, 20] { try await first.write(piece, at: offset << 10) }
             try await second.write(piece, at: 0)
             await #expect(throws: CopyProblem.self) { try await second.write([7], at: 10 << 10) }
             await #expect(throws: CopyProblem.self) { try await first.write([7], at: 30 << 10) }
         }
         #expect(try FileSystem.list(folder).sorted() == [".disk", ".lock"])
-        let again = try await store.incoming(job: Self.job, generation: .init(rawValue: 1), sharing: true)
+        let again = try await store.openIncoming(job: Self.job, generation: .init(rawValue: 1), sharing: true)
         for offset: UInt64 in [0, 10, 20, 30] { try await again.write(piece, at: offset << 10) }
     }
 
@@ -64,10 +64,10 @@ struct SystemCheckpointStoreTests {
                 try await store.check(job: Self.job, generation: first)
             }
             await #expect(throws: CopyProblem.unavailable(reason: absence)) {
-                _ = try await store.incoming(job: Self.job, generation: first, sharing: true)
+                _ = try await store.openIncoming(job: Self.job, generation: first, sharing: true)
             }
             await #expect(throws: CopyProblem.unavailable(reason: absence)) {
-                _ = try await store.outgoing(job: Self.job, generation: first, held: [])
+                _ = try await store.openOutgoing(job: Self.job, generation: first, held: [])
             }
             #expect(await store.isNearlyFull())
             #expect(try FileSystem.list(folder) == [".lock"])
@@ -79,7 +79,7 @@ struct SystemCheckpointStoreTests {
             try FileSystem.move(state + "/mounted", to: folder)
             #expect(store.disk.mountProblem() == nil)
             await #expect(throws: CopyProblem.self) {
-                _ = try await store.outgoing(job: Self.job, generation: first, held: [])
+                _ = try await store.openOutgoing(job: Self.job, generation: first, held: [])
             }
         }
         // It is gone for good; the remedy is what the message says.

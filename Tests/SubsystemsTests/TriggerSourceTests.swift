@@ -26,7 +26,7 @@ struct TriggerSourceTests {
             isOpen: Bool = false,
             _ change: (inout FileCompletionTracker.File) -> Void = { _ in }
         ) -> Duration? {
-            var file = FileCompletionTracker.File(path: [1], version: "\(changed)", changed: at(changed))
+            var file = FileCompletionTracker.File(path: [1], version: "\(changed)", changeTime: at(changed))
             change(&file)
             defer { files.endListing() }
             return files.delay(of: file, closed: closed.map(at), now: at(now)) { isOpen }
@@ -46,13 +46,15 @@ struct TriggerSourceTests {
     @Test func `A writer that stalls for hours keeps its file from counting`() {
         var folder = Folder()
         let delays = [folder.delay(at: 10, isOpen: true), folder.delay(at: 9000, isOpen: true), folder.delay(at: 9001)]
-        #expect(delays == [FileCompletionTracker.openPause, FileCompletionTracker.openPause, nil])
+        #expect(
+            delays == [FileCompletionTracker.openFileRecheckDelay, FileCompletionTracker.openFileRecheckDelay, nil]
+        )
     }
 
     @Test(arguments: [-60, 60, 86_400])
     func `On NFS a file must be seen unchanged, whatever the server's clock says`(skew: Int) {
         var folder = Folder()
-        let delays = [0, 4, 5].map { now in folder.delay(at: now, changed: skew) { $0.isShared = true } }
+        let delays = [0, 4, 5].map { now in folder.delay(at: now, changed: skew) { $0.isOnNetwork = true } }
         #expect(delays == [.seconds(5), .seconds(1), nil])
     }
 
@@ -125,7 +127,9 @@ struct TriggerSourceTests {
             study("b", isStable: false)
         )
         let listing = try await Self.list(.dicom(url: "http://orthanc.invalid"), from: server)
-        #expect(listing.objects.map { "\($0.name) \($0.version) \($0.arrived)" } == ["a 2 2026-11-21T09:00:00.000Z"])
-        #expect(listing.summary.unfinished == 1 && listing.summary.skipped.unusableCount == 1)
+        #expect(
+            listing.objects.map { "\($0.name) \($0.version) \($0.arrivalTime)" } == ["a 2 2026-11-21T09:00:00.000Z"]
+        )
+        #expect(listing.summary.unfinishedCount == 1 && listing.summary.skipped.unusableCount == 1)
     }
 }

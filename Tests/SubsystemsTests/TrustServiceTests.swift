@@ -185,7 +185,7 @@ struct TrustServiceTests {
             func isLetIn(_ node: NodeID, of issuer: CertificateAuthority) async throws -> Bool {
                 try await scene.isLetIn(issuer.issueNode(node, site: Self.tundra, role: .worker, now: Self.now))
             }
-            for issuer in [scene.second, try scene.first.delegate(site: Self.tundra, now: Self.now)] {
+            for issuer in [scene.second, try scene.first.issueIntermediate(site: Self.tundra, now: Self.now)] {
                 #expect(try await isLetIn(plover, of: issuer))
                 #expect(try await !isLetIn(ruff, of: issuer))
             }
@@ -214,7 +214,7 @@ struct TrustServiceTests {
 
     @Test func `A delegate gains nothing by an authority that it makes under its own name`() async throws {
         try await Self.with { scene in
-            let delegate = try scene.first.delegate(now: Self.now)
+            let delegate = try scene.first.issueIntermediate(now: Self.now)
             let key = try PrivateKey.random()
             let twin = try CertificateDraft(
                 subject: [(NID_organizationName, "flock"), (NID_commonName, "flock delegate for nodes")],
@@ -242,7 +242,7 @@ struct TrustServiceTests {
 
     @Test func `A renewed certificate that peers would refuse is not taken`() throws {
         let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "flock"), now: Self.now)
-        let delegate = try authority.delegate(now: Self.now)
+        let delegate = try authority.issueIntermediate(now: Self.now)
         let old = try authority.issueNode(
             NodeID(rawValue: "ruff"),
             site: Self.coast,
@@ -252,7 +252,7 @@ struct TrustServiceTests {
         )
         let (pending, list) = (try PendingCertificate(of: old), RevocationList())
         func refusal(issuerAhead: Duration = .zero) throws -> String? {
-            let answer = try delegate.answer(
+            let answer = try delegate.signRequest(
                 pending.request,
                 from: old.identity,
                 now: Self.now + issuerAhead,
@@ -284,7 +284,7 @@ struct TrustServiceTests {
             )
             let shown = try old.certificate.summary(issuer: scene.second.certificate, anchor: scene.second.certificate)
             for (name, authority) in [("first", scene.first), ("second", scene.second)] {
-                try authority.delegate(now: Self.now).save(to: "\(scene.folder)/\(name)")
+                try authority.issueIntermediate(now: Self.now).save(to: "\(scene.folder)/\(name)")
                 let issuer = CertificateIssuer(
                     node: node,
                     folder: "\(scene.folder)/\(name)",
@@ -294,7 +294,7 @@ struct TrustServiceTests {
                     now: { Self.now + .seconds(60) }
                 )
                 let refusal = await failure {
-                    _ = try await issuer.answer(PendingCertificate(of: old).request, from: old.identity, shown)
+                    _ = try await issuer.signRenewal(PendingCertificate(of: old).request, from: old.identity, shown)
                 }
                 #expect(refusal?.code == (name == "first" ? .forbidden : nil))
             }
@@ -310,7 +310,7 @@ struct TrustServiceTests {
         let metadata = SnapshotMetadata(index: 1, term: term, membership: Raft.Membership(voters: [own, other]))
         var batch = StateBatch(
             hardState: HardState(term: term, vote: nil, commit: 1).encoded(),
-            snapshot: ReplicaDisk.stored(Snapshot(metadata: metadata, data: []))
+            snapshot: ReplicaDisk.storedSnapshot(Snapshot(metadata: metadata, data: []))
         )
         batch.entries = [LogEntry(index: 2, term: term, command: entry.encoded())]
         try await store.bind(toMember: own.rawValue)

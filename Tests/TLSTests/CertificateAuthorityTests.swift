@@ -212,7 +212,7 @@ struct CertificateAuthorityTests {
             lifetime: .seconds(1000)
         )
         let summary = try bundle.certificate.summary
-        #expect(summary.issued == Self.now && summary.notAfter == Self.now + .seconds(1000))
+        #expect(summary.issuedAt == Self.now && summary.notAfter == Self.now + .seconds(1000))
         #expect(summary.renewal(at: Self.now + .seconds(500)) == .notDue)
         #expect(summary.renewalProblem(at: Self.now + .seconds(500), file: "/x.pem") == nil)
         #expect(summary.renewal(at: Self.now + .seconds(501)) == .due)
@@ -247,7 +247,7 @@ struct CertificateAuthorityTests {
             }
             // Damage to a part that says nothing (a line end, the authority's signature) may pass; a crash or another
             // error may not.
-            do { _ = try IdentityBundle(pem: bytes, place: "test") } catch { #expect(error is TLSError) }
+            do { _ = try IdentityBundle(pem: bytes, source: "test") } catch { #expect(error is TLSError) }
         }
     }
 }

@@ -21,17 +21,22 @@ struct CertificateRequestTests {
 
     private func renewed(by authority: CertificateAuthority) throws -> IdentityBundle {
         let pending = try PendingCertificate(of: old)
-        let answer = try authority.answer(pending.request, from: old.identity, now: thisSecond, lifetime: Self.hour * 2)
+        let answer = try authority.signRequest(
+            pending.request,
+            from: old.identity,
+            now: thisSecond,
+            lifetime: Self.hour * 2
+        )
         return try pending.completed(with: answer.pem, now: thisSecond)
     }
 
     @Test func `The new one is for the same node and lives as long again`() throws {
-        for authority in [cluster.authority, try cluster.authority.delegate(now: thisSecond)] {
+        for authority in [cluster.authority, try cluster.authority.issueIntermediate(now: thisSecond)] {
             let bundle = try renewed(by: authority)
             #expect(bundle.identity == old.identity)
             #expect(bundle.certificate.notAfter == thisSecond + Self.hour * 2)
             #expect(bundle.certificate.serial != old.certificate.serial)
-            let read = try IdentityBundle(pem: Array(bundle.pem.utf8), place: "test")
+            let read = try IdentityBundle(pem: Array(bundle.pem.utf8), source: "test")
             #expect(try connect(read, cluster.node).server.witness.peers.count == 1)
             #expect(try connect(cluster.user, read).client.witness.peers.count == 1)
         }
@@ -40,7 +45,7 @@ struct CertificateRequestTests {
     @Test func `A request for another identity is refused, whoever brings it`() throws {
         let pending = try PendingCertificate(of: cluster.node)
         let error = #expect(throws: TLSError.self) {
-            try cluster.authority.answer(pending.request, from: old.identity, now: thisSecond, lifetime: Self.hour)
+            try cluster.authority.signRequest(pending.request, from: old.identity, now: thisSecond, lifetime: Self.hour)
         }
         #expect(
             error?.code == .wrongPeer && error?.message.contains("node/knot") == true,
@@ -48,14 +53,14 @@ struct CertificateRequestTests {
         )
         let user = try PendingCertificate(of: cluster.user)
         #expect(throws: TLSError.self) {
-            try cluster.authority.answer(
+            try cluster.authority.signRequest(
                 user.request,
                 from: cluster.user.identity,
                 now: thisSecond,
                 lifetime: Self.hour
             )
         }
-        let elsewhere = try cluster.authority.delegate(site: SiteID(rawValue: "tundra"), now: thisSecond)
+        let elsewhere = try cluster.authority.issueIntermediate(site: SiteID(rawValue: "tundra"), now: thisSecond)
         #expect(throws: TLSError.self) { try renewed(by: elsewhere) }
     }
 
@@ -68,7 +73,7 @@ struct CertificateRequestTests {
         forged[last] = forged[last] == UInt8(ascii: "A") ? UInt8(ascii: "B") : UInt8(ascii: "A")
         for request in [[], Array("hello".utf8), [UInt8](repeating: 65, count: 20_000), forged] {
             #expect(throws: TLSError.self) {
-                try cluster.authority.answer(request, from: old.identity, now: thisSecond, lifetime: Self.hour)
+                try cluster.authority.signRequest(request, from: old.identity, now: thisSecond, lifetime: Self.hour)
             }
         }
     }
@@ -77,7 +82,7 @@ struct CertificateRequestTests {
         let stranger = try Cluster("flock", now: thisSecond - .seconds(1)).authority
         #expect(throws: TLSError.self) { try renewed(by: stranger) }
         let pending = try PendingCertificate(of: old)
-        let short = try cluster.authority.answer(
+        let short = try cluster.authority.signRequest(
             pending.request,
             from: old.identity,
             now: thisSecond,
@@ -85,7 +90,7 @@ struct CertificateRequestTests {
         )
         #expect(throws: TLSError.self) { try pending.completed(with: short.pem, now: thisSecond) }
         let other = try PendingCertificate(of: old)
-        let long = try cluster.authority.answer(
+        let long = try cluster.authority.signRequest(
             other.request,
             from: old.identity,
             now: thisSecond,
@@ -99,7 +104,12 @@ struct CertificateRequestTests {
     @Test func `An issuer of an authority that was added later is believed, and the old ones stay`() throws {
         let second = try Cluster(now: thisSecond - .seconds(1)).authority
         let pending = try PendingCertificate(of: old)
-        let answer = try second.answer(pending.request, from: old.identity, now: thisSecond, lifetime: Self.hour * 2)
+        let answer = try second.signRequest(
+            pending.request,
+            from: old.identity,
+            now: thisSecond,
+            lifetime: Self.hour * 2
+        )
         #expect(throws: TLSError.self) { try pending.completed(with: answer.pem, now: thisSecond) }
         let bundle = try pending.completed(with: answer.pem, trusting: [second.certificate], now: thisSecond)
         #expect(bundle.ownAuthority?.fingerprint == second.certificate.fingerprint)

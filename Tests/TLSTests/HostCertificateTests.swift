@@ -7,7 +7,7 @@ import Testing
 struct HostCertificateTests {
     @Test func `A host's certificate has its chain, and is no identity in the cluster`() throws {
         let root = try Cluster().authority
-        let issued = try root.delegate(now: thisSecond).issue(host: "shop.example.org", now: thisSecond)
+        let issued = try root.issueIntermediate(now: thisSecond).issue(host: "shop.example.org", now: thisSecond)
         let chain = try PEMContents(Array(issued.pem.utf8)).certificates
         #expect(chain.count == 2 && chain[0].authority(among: [root.certificate], through: [chain[1]]) != nil)
         #expect(throws: TLSError.self) { try chain[0].identity }

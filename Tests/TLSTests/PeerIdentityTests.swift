@@ -25,13 +25,13 @@ struct PeerIdentityTests {
     }
 
     @Test func `Two roles have a right in common that is within both`() {
-        for first in UserRight.roles {
-            for second in UserRight.roles {
+        for first in AccessRole.roles {
+            for second in AccessRole.roles {
                 let common = first.permissions.intersection(second.permissions)
-                #expect(UserRight(common).permissions == common)
+                #expect(AccessRole(common).permissions == common)
             }
         }
-        #expect(UserRight(role: UserRight.readOwn.rawValue) == nil)
+        #expect(AccessRole(role: AccessRole.readOwn.rawValue) == nil)
     }
 
     @Test(arguments: [

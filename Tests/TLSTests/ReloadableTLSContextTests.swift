@@ -90,7 +90,7 @@ struct ReloadableTLSContextTests {
             let agent = try ReloadableTLSContext(path: path)
             let both = try readAuthorities(
                 pem: Array((here.authority.certificate.pem + there.authority.certificate.pem).utf8),
-                place: "test"
+                source: "test"
             )
             #expect(both.count == 2)
             let visitor = try TLSContext(.client, there.user, trusting: both)

@@ -88,8 +88,8 @@ struct RevocationListTests {
         let certificate = try #require(pair.server.witness.certificates.first)
         let shown = try cluster.user.certificate.summary
         #expect(certificate.identity == shown.identity && certificate.serial == shown.serial)
-        #expect(certificate.issued == shown.issued && certificate.notAfter == shown.notAfter)
-        #expect(certificate.authority == cluster.authority.certificate.fingerprintDigits)
+        #expect(certificate.issuedAt == shown.issuedAt && certificate.notAfter == shown.notAfter)
+        #expect(certificate.rootFingerprint == cluster.authority.certificate.fingerprintDigits)
         let list = RevocationList()
         #expect(!list.revokes(certificate))
         list.replace(with: [.identity(cluster.user.identity.uri, issuedUntil: thisSecond)])

@@ -104,7 +104,7 @@ struct TLSHandlerTests {
                 (ours.user.pem.components(separatedBy: "-----BEGIN CERTIFICATE-----").prefix(2)
                     .joined(separator: "-----BEGIN CERTIFICATE-----") + theirs.authority.certificate.pem).utf8
             ),
-            place: "test"
+            source: "test"
         )
         let refusedByServer = try connect(mixed, theirs.node)
         #expect((refusedByServer.server.witness.errors.first as? TLSError)?.code == .authorityUnknown)

@@ -72,7 +72,7 @@ struct TokenKeyTests {
         #expect(throws: TLSError.self) { try leader.signer(of: [1, 2, 3], signature) }
     }
 
-    private func user(_ name: String, _ right: UserRight) -> PeerIdentity {
+    private func user(_ name: String, _ right: AccessRole) -> PeerIdentity {
         .user(cluster: cluster.authority.cluster, user: UserID(rawValue: name), right: right)
     }
 
@@ -121,13 +121,13 @@ struct TokenKeyTests {
         let stranger = try TokenKey.random()
         let visitor = try stranger.bundle(as: .invitee(cluster: cluster.authority.cluster, invitation: .login))
         #expect(try admitted(visitor) == nil)
-        register { $0.admitsVisitors = true }
-        #expect(try admitted(visitor)?.isVisitor == true)
+        register { $0.allowsAnonymous = true }
+        #expect(try admitted(visitor)?.isAnonymous == true)
         #expect(try admitted(stranger.bundle(as: user("login", .read))) == nil)
     }
 
     @Test func `Only a root CA vouches for an invited user`() throws {
-        let intermediate = try cluster.authority.delegate(now: thisSecond)
+        let intermediate = try cluster.authority.issueIntermediate(now: thisSecond)
         #expect(cluster.authority.canIssue(for: cluster.user.identity, under: list, now: thisSecond))
         #expect(!intermediate.canIssue(for: cluster.user.identity, under: list, now: thisSecond))
         #expect(intermediate.canIssue(for: cluster.node.identity, under: list, now: thisSecond))

@@ -56,7 +56,7 @@ struct BothWaysTests {
         var server = RPCServerConfiguration.deferred
         server.limits.receiveWindowBytes = 1
         try await withClient(server: server) { call in
-            #expect(call.incoming.isExpected)
+            #expect(call.incoming.isBidirectional)
             var count = 0
             for try await _ in call.incoming { count += 1 }
             call.sink.reply(ByteBuffer(integer: count))
@@ -169,7 +169,7 @@ struct BothWaysTests {
             let first = client.open()
             let refusal = await failure { _ = try await client.open().rest() }
             #expect(refusal?.code == .exhausted)
-            #expect(refusal?.wasNotBegun == true)
+            #expect(refusal?.isSafeToRetry == true)
             for try await _ in client.stream(.jobLogs, payload: ByteBuffer()) {}
             first.cancel()
             for _ in 0..<2 { try await Self.expectMirror(client, count: 1, length: 1) }
@@ -197,7 +197,7 @@ struct BothWaysTests {
         let first = ProtocolVersion(rawValue: 1)
         if isAgentOlder { server.versions = first...first } else { client.versions = first...first }
         try await withClient(server: server, client: client) { call in
-            #expect(!call.incoming.isExpected)
+            #expect(!call.incoming.isBidirectional)
             try await Self.mirror(call)
             call.sink.reply(call.payload)
         } body: { client in
@@ -206,7 +206,7 @@ struct BothWaysTests {
             call.finish()
             let ofReading = await failure { _ = try await call.rest() }
             #expect(ofSending?.code == .unimplemented)
-            #expect(ofSending?.wasNotBegun == true)
+            #expect(ofSending?.isSafeToRetry == true)
             #expect(ofReading == ofSending)
             let answer = try await client.call(.status, payload: Self.piece, timeout: nil)
             #expect(answer == Self.piece)
@@ -215,7 +215,7 @@ struct BothWaysTests {
 
     @Test func `A relay loses nothing to an agent that refuses`() async throws {
         try await withClient { call in
-            guard call.method == .jobLogs else { throw RPCFailure(.unavailable, "not here", wasNotBegun: true) }
+            guard call.method == .jobLogs else { throw RPCFailure(.unavailable, "not here", isSafeToRetry: true) }
             try await Self.mirror(call)
         } body: { far in
             try await withClient { call in

@@ -23,7 +23,7 @@ struct TestCluster: Sendable {
         )
     }
 
-    func user(_ right: UserRight = .admin, lifetime: Duration = .seconds(3600)) throws -> IdentityBundle {
+    func user(_ right: AccessRole = .admin, lifetime: Duration = .seconds(3600)) throws -> IdentityBundle {
         try authority.issueUser(UserID(rawValue: "ada"), right: right, now: Self.now, lifetime: lifetime)
     }
 }

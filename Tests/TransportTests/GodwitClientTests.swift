@@ -233,7 +233,11 @@ struct GodwitClientTests {
     @Test func `Mistakes are public errors`() async throws {
         try await withAgent { call in
             #expect(call.method == .jobSubmit)
-            let problem = DocumentProblem(place: SourcePosition(line: 2, column: 7), path: "image", message: "is empty")
+            let problem = DocumentProblem(
+                position: SourcePosition(line: 2, column: 7),
+                path: "image",
+                message: "is empty"
+            )
             throw RPCFailure(.invalid, "one problem", problems: [problem])
         } body: { connect in
             let client = try await connect()

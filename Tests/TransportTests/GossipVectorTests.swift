@@ -47,8 +47,8 @@ struct GossipVectorTests {
         let meaning = try Self.meaning(name, Case.self)
         let datagram = Self.bytes(meaning.datagram)
         let sender = datagram[1..<9].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        func seal(_ name: UInt64) throws -> GossipSeal {
-            try GossipSeal(
+        func seal(_ name: UInt64) throws -> GossipCipher {
+            try GossipCipher(
                 cluster: ClusterID(rawValue: meaning.cluster),
                 pool: meaning.pool,
                 tag: meaning.pool.isEmpty ? 0 : 0xF808_B448,
@@ -57,8 +57,8 @@ struct GossipVectorTests {
                 session: .init(salt: meaning.salt, firstCounter: meaning.counter)
             )
         }
-        #expect(try seal(sender).seal(datagram) == Self.vector(name))
-        #expect(try seal(sender &+ 1).open(Self.vector(name), now: ContinuousClock().systemEpoch) == datagram)
+        #expect(try seal(sender).encrypt(datagram) == Self.vector(name))
+        #expect(try seal(sender &+ 1).decrypt(Self.vector(name), now: ContinuousClock().systemEpoch) == datagram)
     }
 
     @Test func keyringsAreWrittenAndRead() throws {

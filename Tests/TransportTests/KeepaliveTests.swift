@@ -22,7 +22,7 @@ struct KeepaliveTests {
             connection = RPCClientConnection(
                 configuration: configuration,
                 identity: agent,
-                place: "knot",
+                peerName: "knot",
                 greeting: channel.eventLoop.makePromise()
             )
             try channel.pipeline.syncOperations.addHandler(connection)

@@ -148,7 +148,7 @@ struct RPCTests {
             "the document has 1 problem",
             problems: [
                 DocumentProblem(
-                    place: SourcePosition(line: 3, column: 5),
+                    position: SourcePosition(line: 3, column: 5),
                     path: "resources.cpu",
                     message: "use 1 to 64"
                 )
@@ -335,7 +335,7 @@ struct RPCTests {
         let cluster = try TestCluster()
         let started = Signal<Void>()
         var configuration = RPCServerConfiguration.deferred
-        configuration.isEndless = { $0.method == .jobWatch }
+        configuration.isLongRunning = { $0.method == .jobWatch }
         try await withServer(cluster, configuration: configuration) { _ in
             started.give(())
             await untilCancelled()

@@ -52,7 +52,7 @@ struct RefusalTests {
         let stranger = try theirs.user().pem
         let leafEnd = try #require(stranger.range(of: "-----END CERTIFICATE-----\n"))
         let mixed = String(stranger[..<leafEnd.upperBound]) + (try ours.authority.certificate.pem)
-        let bundle = try IdentityBundle(pem: Array(mixed.utf8), place: "test")
+        let bundle = try IdentityBundle(pem: Array(mixed.utf8), source: "test")
         let refused = Signal<String>()
         let configuration = RPCServerConfiguration(software: "x", limits: .agent.deferred) { event in
             if case .refused(_, let reason) = event { refused.give(reason) }

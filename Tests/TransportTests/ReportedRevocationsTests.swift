@@ -21,7 +21,7 @@ struct ReportedRevocationsTests {
             of: CertificateSummary(
                 identity: identity,
                 serial: serial,
-                issued: Timestamp(seconds: issued),
+                issuedAt: Timestamp(seconds: issued),
                 notAfter: .epoch
             )
         )

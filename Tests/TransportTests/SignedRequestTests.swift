@@ -63,7 +63,12 @@ struct SignedRequestTests {
         let judge = try TLSContext(.server, node, trusting: [ofSite.certificate])
         let good = [
             try authority.issueUser(ada, right: .admin, now: now), try ofSite.issueUser(ada, right: .admin, now: now),
-            try authority.delegate(now: now).issueNode(NodeID(rawValue: "b"), site: site, role: .worker, now: now),
+            try authority.issueIntermediate(now: now).issueNode(
+                NodeID(rawValue: "b"),
+                site: site,
+                role: .worker,
+                now: now
+            ),
         ]
         for bundle in good { #expect(signer(try submission(of: bundle), judge) == bundle.identity) }
         judge.revocations.replace(with: [.serial(good[0].certificate.serial), .serial(good[2].chain[0].serial)])

@@ -27,8 +27,8 @@ struct RouteTableTests {
     }
 
     /// A route that calls no method is open to every user.
-    private static func roles(_ method: MethodFacts?) -> String {
-        guard case .user(let least) = method?.right ?? .user(.read) else { return "nobody" }
-        return UserRight.roles.filter { $0.satisfies(least) }.map { "`\($0)`" }.joined(separator: ", ")
+    private static func roles(_ method: MethodDescriptor?) -> String {
+        guard case .user(let least) = method?.permission ?? .user(.read) else { return "nobody" }
+        return AccessRole.roles.filter { $0.satisfies(least) }.map { "`\($0)`" }.joined(separator: ", ")
     }
 }

@@ -148,7 +148,7 @@ struct TESTests {
         let (keys, now) = (TESSubmissionKeys(), ContinuousClock.now)
         let answered = await keys.key(for: "task", isLegacy: false, now: now)
         let open = await keys.key(for: "task", isLegacy: false, now: now)
-        await keys.answered(answered)
+        await keys.markConfirmed(answered)
         #expect(open != answered)
         #expect(await keys.key(for: "other", isLegacy: true, now: now) != open)
         #expect(await keys.key(for: "task", isLegacy: true, now: now + .seconds(600)) != open)

@@ -42,15 +42,15 @@ struct TransferTests {
         let space = UploadSpace(folder: NSTemporaryDirectory(), limitBytes: limit)
         do {
             let files = UploadedFiles(in: space, seenAt: ["etc"])
-            try files.begin("./a/b")
+            try files.beginFile("./a/b")
             try files.append([1, 2, 3])
             #expect(try files.read("/etc/a/b") == [1, 2, 3])
             for path in ["/etc/passwd", "/etc/../../etc/passwd", "/a/b"] { #expect(files.status(path) == nil) }
-            for name in ["../c", "a/b", "a/b/c", "/"] { #expect(throws: APIError.self) { try files.begin(name) } }
+            for name in ["../c", "a/b", "a/b/c", "/"] { #expect(throws: APIError.self) { try files.beginFile(name) } }
             #expect(throws: APIError.self) { try files.append([4, 5]) }
-            #expect(throws: APIError.self) { try files.begin("empty") }
+            #expect(throws: APIError.self) { try files.beginFile("empty") }
         }
-        try space.take(limit)
+        try space.reserve(limit)
     }
 
     @Test func `Python reads an archive`() async throws {

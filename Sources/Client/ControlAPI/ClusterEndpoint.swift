@@ -12,24 +12,24 @@ package struct ClusterEndpoint: Sendable {
     /// The CA certificates.
     ///
     /// The list is empty only while a first login fetches them, and agents are not verified then.
-    package let authorities: [Certificate]
+    package let caCertificates: [Certificate]
     /// Tried in this order.
     package var agents: [AgentAddress]
     /// The local cache of revoked agent certificates, or nil to keep none.
     package var revocations: RevocationFile?
 
-    package init(cluster: ClusterID, authorities: [Certificate], agents: [AgentAddress]) {
+    package init(cluster: ClusterID, caCertificates: [Certificate], agents: [AgentAddress]) {
         self.cluster = cluster
-        self.authorities = authorities
+        self.caCertificates = caCertificates
         self.agents = agents
     }
 
     /// Reads the cluster's name from its CA certificates; throws `RPCFailure` when none has one.
-    package init(authorities: [Certificate], agents: [AgentAddress]) throws {
-        guard let cluster = authorities.compactMap(\.authorityCluster).first else {
+    package init(caCertificates: [Certificate], agents: [AgentAddress]) throws {
+        guard let cluster = caCertificates.compactMap(\.authorityCluster).first else {
             throw RPCFailure(.invalid, "this is not the CA certificate of a Godwit cluster; name its ca.crt")
         }
-        self.init(cluster: cluster, authorities: authorities, agents: agents)
+        self.init(cluster: cluster, caCertificates: caCertificates, agents: agents)
     }
 
     /// The credentials of a token's holder.
@@ -40,7 +40,7 @@ package struct ClusterEndpoint: Sendable {
             token.user.map { .user(cluster: cluster, user: $0, right: .read) }
             ?? .invitee(cluster: cluster, invitation: InvitationID(keyHash: token.key.hash))
         return Credentials(
-            identity: try token.key.bundle(as: identity, trusting: authorities),
+            identity: try token.key.bundle(as: identity, trusting: caCertificates),
             agents: agents,
             revocations: revocations
         )

@@ -117,17 +117,17 @@ package final class ControlClient: Sendable {
         _ request: Request = Request(),
         timeout: Duration? = nil
     ) async throws -> Reply {
-        assert(method.facts.flow == .once)
+        assert(method.descriptor.streaming == .unary)
         let payload = try method.payload(request, signedBy: signer)
         return try await method.reply(
-            rpc.call(method.facts.number, payload: payload, timeout: timeout ?? method.timeout(request))
+            rpc.call(method.descriptor.number, payload: payload, timeout: timeout ?? method.timeout(request))
         )
     }
 
     /// Calls a method that answers with a stream; leaving the loop over it ends the call.
     package func stream<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) -> RPCStream<Reply> {
-        assert(method.facts.flow == .replies)
-        return RPCStream(bytes: rpc.stream(method.facts.number, payload: firstMessage(method, request)))
+        assert(method.descriptor.streaming == .serverStream)
+        return RPCStream(bytes: rpc.stream(method.descriptor.number, payload: firstMessage(method, request)))
     }
 
     /// Calls a method that streams both ways, with its first request.
@@ -135,8 +135,8 @@ package final class ControlClient: Sendable {
         _ method: Method<Request, Reply>,
         _ request: Request
     ) -> RPCExchange<Request, Reply> {
-        assert(method.facts.flow == .bothWays)
-        return RPCExchange(bytes: rpc.exchange(method.facts.number, payload: firstMessage(method, request)))
+        assert(method.descriptor.streaming == .bidirectional)
+        return RPCExchange(bytes: rpc.exchange(method.descriptor.number, payload: firstMessage(method, request)))
     }
 
     /// Encodes a request; if signing fails it is sent unsigned, and an agent that needs the signature refuses it.

@@ -69,8 +69,8 @@ package struct Credentials: Sendable {
         _ environment: (String) -> String?,
         _ contexts: Contexts?
     ) throws -> [AgentAddress] {
-        if !explicitAgents.isEmpty { return try explicitAgents.flatMap { try split($0, place: "--agent") } }
-        if let text = environment("GODWIT_AGENT") { return try split(text, place: "$GODWIT_AGENT") }
+        if !explicitAgents.isEmpty { return try explicitAgents.flatMap { try split($0, origin: "--agent") } }
+        if let text = environment("GODWIT_AGENT") { return try split(text, origin: "$GODWIT_AGENT") }
         if let contexts {
             let name = contexts.current
             let file = contexts.agentFile(of: contexts.current)
@@ -80,8 +80,8 @@ package struct Credentials: Sendable {
         return [AgentAddress(host: "127.0.0.1")]
     }
 
-    private static func split(_ text: String, place: String) throws -> [AgentAddress] {
-        try text.split { $0 == "," || $0.isWhitespace }.map { try AgentAddress($0, place: place) }
+    private static func split(_ text: String, origin: String) throws -> [AgentAddress] {
+        try text.split { $0 == "," || $0.isWhitespace }.map { try AgentAddress($0, place: origin) }
     }
 }
 

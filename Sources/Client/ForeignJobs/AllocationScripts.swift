@@ -2,21 +2,21 @@
 ///
 /// They run through `job exec`, which lacks the variables that the launcher has set. So the launcher records those.
 package enum AllocationScripts {
-    private static let record = #""/dev/shm/.godwit-job-$GODWIT_JOB_NUMBER""#
+    private static let recordPath = #""/dev/shm/.godwit-job-$GODWIT_JOB_NUMBER""#
     /// Loads the record, after waiting for a launcher that has only just started.
     private static let prelude = """
         godwit_tries=0
-        until [ -s \(record) ] && [ -O \(record) ]; do
+        until [ -s \(recordPath) ] && [ -O \(recordPath) ]; do
           [ $((godwit_tries += 1)) -le 75 ] || { echo "this job takes no steps; use 'godwit job exec'" >&2; exit 1; }
           sleep 0.2
         done
-        . \(record)
+        . \(recordPath)
         unset GODWIT_JOB_KEY
 
         """
 
     /// The script of an allocation, which ends when it is released, or after a minute without a heartbeat.
-    package static let holder = """
+    package static let holderScript = """
         #!/bin/sh
         cd "${0%/*}"
         idle=0
@@ -31,10 +31,10 @@ package enum AllocationScripts {
         """
 
     /// Keeps an allocation until this command is killed, which the agent does when its client disconnects.
-    package static let heartbeat = command(#"while echo >"$godwit_files/held"; do sleep 5; done"#)
+    package static let heartbeatCommand = command(#"while echo >"$godwit_files/held"; do sleep 5; done"#)
 
     /// Prints the variables that describe the allocation, one assignment on each line.
-    package static let variables = command(
+    package static let printVariablesCommand = command(
         """
         for name in JOB_ID JOBID JOB_NAME JOB_PARTITION JOB_ACCOUNT JOB_NODELIST NODELIST JOB_NUM_NODES NNODES NTASKS \
         NPROCS TASKS_PER_NODE NTASKS_PER_NODE JOB_CPUS_PER_NODE CPUS_PER_TASK MEM_PER_NODE MEM_PER_CPU GPUS \
@@ -46,13 +46,17 @@ package enum AllocationScripts {
     )
 
     /// Ends an allocation with an exit code.
-    package static func release(status: Int32) -> [String] { command("echo \(status) >\"$godwit_files/released\"") }
+    package static func releaseCommand(status: Int32) -> [String] {
+        command("echo \(status) >\"$godwit_files/released\"")
+    }
 
     /// Stores its input in a private file and prints the path, since secrets must not be passed as arguments.
-    package static let upload = command(#"file=$(mktemp /dev/shm/.godwit-XXXXXX) && cat >"$file" && echo "$file""#)
+    package static let uploadCommand = command(
+        #"file=$(mktemp /dev/shm/.godwit-XXXXXX) && cat >"$file" && echo "$file""#
+    )
 
     /// Runs an uploaded ``step(environment:folder:umask:)``; the path and the step's command follow.
-    package static let run = command(
+    package static let runStepCommand = command(
         #"[ -z "$godwit_on_node" ] || [ ! -x /bin/bash ] || exec /bin/bash -p "$@"; exec /bin/sh "$@""#
     )
 
@@ -75,10 +79,10 @@ package enum AllocationScripts {
     }
 
     /// The launcher's line that writes the record.
-    static func recording(_ script: BatchScript) -> String {
+    static func writeRecordCommand(_ script: BatchScript) -> String {
         let values = (script.launchVariables.sorted() + ["godwit_files"]).map { "\($0)='$\($0)'" }
         let text = "export \(values.joined(separator: " ")) godwit_on_node=\(script.draft.runsOnNodeFiles ? "1" : "")"
-        return "[ ! -x /.godwit-init ] || (set -C; umask 077; echo \"\(text)\" >\(record)) 2>/dev/null || :"
+        return "[ ! -x /.godwit-init ] || (set -C; umask 077; echo \"\(text)\" >\(recordPath)) 2>/dev/null || :"
     }
 
     private static func command(_ text: String) -> [String] { ["/bin/sh", "-c", prelude + text, "srun"] }

@@ -12,11 +12,11 @@ enum ApptainerUse {
     static func isPossible(in draft: Draft) -> Bool { draft.runsOnNodeFiles || draft.submitter.sbatch != nil }
 
     /// Asks for nested containers if the command needs them, unless a `#GODWIT` line decides that.
-    static func note(_ command: [String], line: Int, in draft: Draft) {
+    static func requestNestingIfNeeded(_ command: [String], line: Int, in draft: Draft) {
         guard isPossible(in: draft), !draft.has(key), startsContainer(command), draft.scriptKeys?.sets(key) != true
         else { return }
         let place = SourcePosition(line: line, column: 1)
-        draft.set(key, .bare("true", at: place), because: "the script runs Apptainer")
+        draft.set(key, .unquoted("true", at: place), because: "the script runs Apptainer")
     }
 
     /// The program may be anywhere in the command, because Nextflow starts it through `env`.

@@ -48,7 +48,7 @@ extension BatchScript {
             } else {
                 draft.setVariable(name, value)
                 if InheritedVariables.function(named: name) != nil { needsBash = true }
-                draft.reasons["env.\(name)"] = "from the submitter's environment"
+                draft.keyComments["env.\(name)"] = "from the submitter's environment"
             }
         }
         guard submitter.isPrinted else { return }

@@ -49,15 +49,16 @@ extension BatchScript {
 
     /// Mounts the target of a link, and returns false if that is not allowed.
     private func mount(_ source: String, at target: String, for link: String, _ line: Int, _ isNamed: Bool) -> Bool {
-        let subject = link.lies(in: folder) ? String(link.dropFirst(folder.count + 1)) : link
+        let subject = link.isContained(in: folder) ? String(link.dropFirst(folder.count + 1)) : link
         let systemFolders = Draft.programFolders + ["/dev", "/proc", "/sys"]
         // A mount there would replace the container's own files.
-        guard !systemFolders.contains(where: { target.lies(in: $0) }), !["/", "/tmp", "/var", "/run"].contains(target)
+        guard !systemFolders.contains(where: { target.isContained(in: $0) }),
+            !["/", "/tmp", "/var", "/run"].contains(target)
         else {
             return false
         }
         draft.needsAllowedFolders = true
-        let allowed = draft.submitter.allowedFolders?.filter { source.lies(in: $0.path) }
+        let allowed = draft.submitter.allowedFolders?.filter { source.isContained(in: $0.path) }
         guard allowed?.isEmpty != true else {
             let reason = "it links to \(source), which you may not mount, so the link dangles in the container"
             draft.remark(line, subject, isNamed ? .paths : nil, reason)

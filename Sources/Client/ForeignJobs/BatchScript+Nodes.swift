@@ -23,7 +23,7 @@ struct TaskLayout {
 // Scripts with several nodes or tasks.
 extension BatchScript {
     /// Makes the job a multi-node job if needed, and configures `mpirun` for its tasks.
-    func spread(_ layout: TaskLayout, at place: SourcePosition) {
+    func applyTaskLayout(_ layout: TaskLayout, at place: SourcePosition) {
         guard layout.nodes > 1 else {
             guard layout.tasks > 1 else { return }
             for (name, value) in GangLaunch.mpiVariables.sorted(by: <) where draft.variable(name) == nil {
@@ -31,9 +31,9 @@ extension BatchScript {
             }
             return writeHostFiles(layout, host: "localhost")
         }
-        draft.set("nodes.count", .bare("\(layout.nodes)", at: place))
-        draft.set("nodes.ranks", .bare("\(layout.maxTasksPerNode)", at: place))
-        draft.set("launch", .bare("mpi"), because: "the script runs on the first node")
+        draft.set("nodes.count", .unquoted("\(layout.nodes)", at: place))
+        draft.set("nodes.ranks", .unquoted("\(layout.maxTasksPerNode)", at: place))
+        draft.set("launch", .unquoted("mpi"), because: "the script runs on the first node")
         // The default host files give every node the same number of tasks.
         if !layout.tasks.isMultiple(of: layout.nodes) { writeHostFiles(layout, host: Self.hostOfMember) }
     }

@@ -11,7 +11,7 @@ final class BatchScript {
     /// The name of a file for a standard stream.
     struct StreamFile {
         /// The name, quoted for the shell.
-        var word: String
+        var shellWord: String
         /// The absolute path shown to users, with `$GODWIT_TASK_INDEX` for the index and `*` for other run-time values.
         var displayPath: String
         /// Whether all tasks of an array use the same file.
@@ -21,7 +21,7 @@ final class BatchScript {
     /// Linux takes no argument longer than 128 KiB.
     private static let byteLimit = 120 << 10
     /// What a login shell runs after its profile.
-    static let pathRestoration = "PATH=${0%/*}:$PATH; "
+    static let restorePathCommand = "PATH=${0%/*}:$PATH; "
 
     let draft: Draft
     let lines: [String]
@@ -30,7 +30,7 @@ final class BatchScript {
     /// Shell commands that the launcher runs before the script.
     var setupCommands: [String] = []
     /// Helper programs, such as `srun`, that are added to the script's `PATH`.
-    var programs: [(name: String, text: String)] = []
+    var helperPrograms: [(name: String, text: String)] = []
     /// Lines of shell that point the standard streams to their files.
     private var redirections: [String] = []
     /// The absolute paths of those files, as far as they are known before the start.
@@ -92,7 +92,7 @@ final class BatchScript {
     func directives(given texts: [String], to flag: String) -> [Directive] {
         texts.compactMap { text in
             let words = splitWords(text, isDirective: false)
-            if words == nil { draft.refuse(.nowhere, flag, "the quotes are not closed; close them") }
+            if words == nil { draft.refuse(.wholeFile, flag, "the quotes are not closed; close them") }
             return words.map { (0, $0) }
         }
     }
@@ -115,7 +115,7 @@ final class BatchScript {
     ///
     /// A file is emptied once and then appended to, so that several writers do not overwrite each other's lines.
     func redirect(output: StreamFile, errors: StreamFile, input: StreamFile? = nil, appends: Bool = false) {
-        let isJoined = errors.word == output.word
+        let isJoined = errors.shellWord == output.shellWord
         for file in isJoined ? [output] : [output, errors] {
             streamPaths.append(file.displayPath)
             let parent = absolute("..", from: file.displayPath)
@@ -124,14 +124,18 @@ final class BatchScript {
             }
             guard !appends else { continue }
             if !draft.has("array") || !file.isSharedByTasks {
-                redirections.append(": >" + file.word)
-            } else if let stamp = draft.submitter.files.stamp(file.displayPath) {
+                redirections.append(": >" + file.shellWord)
+            } else if let stamp = draft.submitter.files.modificationStamp(file.displayPath) {
                 // Truncate only if the file is unchanged since the submission, so that earlier tasks' lines stay.
-                redirections.append("[ \"$(stat -Lc %Y.%s -- \(file.word))\" != \(stamp) ] || : >\(file.word)")
+                redirections.append(
+                    "[ \"$(stat -Lc %Y.%s -- \(file.shellWord))\" != \(stamp) ] || : >\(file.shellWord)"
+                )
             }
         }
         if let input { streamPaths.append(input.displayPath) }
-        let streams = [input.map { "<" + $0.word }, ">>" + output.word, isJoined ? "2>&1" : "2>>" + errors.word]
+        let streams = [
+            input.map { "<" + $0.shellWord }, ">>" + output.shellWord, isJoined ? "2>&1" : "2>>" + errors.shellWord,
+        ]
         redirections.append("exec " + streams.compactMap(\.self).joined(separator: " "))
         let logFile = [errors, output].first { $0.displayPath != "/dev/null" }
         if let path = logFile?.displayPath, !path.unicodeScalars.contains(where: \.isControl) {
@@ -179,17 +183,17 @@ final class BatchScript {
         if exportsAll { inheritEnvironment() }
         let scanner = ScriptScanner(script: self)
         followLinks(in: streamPaths.map { (0, $0) } + [(0, folder)] + scanner.namedPaths)
-        scanner.remark()
-        SiteModules(script: self).provide()
+        scanner.addRemarks()
+        SiteModules(script: self).enable()
         if submitter.sbatch?.isAllocation != true, draft.scriptKeys?.sets("failOnOOM") != true {
-            draft.set("failOnOOM", .bare("true"))
+            draft.set("failOnOOM", .unquoted("true"))
         }
         let (text, format) = argument(of: content)
         if text.utf8.count > Self.byteLimit {
-            draft.refuse(.nowhere, "", "the script is larger than 120 KiB; move a part into a file that it calls")
+            draft.refuse(.wholeFile, "", "the script is larger than 120 KiB; move a part into a file that it calls")
         }
         if draft.mounts.contains(where: { $0.target == "/" }) {
-            draft.refuse(.nowhere, "", "the script would mount the node's root folder; run it in another folder")
+            draft.refuse(.wholeFile, "", "the script would mount the node's root folder; run it in another folder")
         }
         // With -p, bash passes the user's functions and BASH_ENV on without running them.
         let launcherShell = needsBash ? ["/bin/bash", "-p"] : ["/bin/sh"]
@@ -197,7 +201,8 @@ final class BatchScript {
             helper.replacing("#!/bin/sh\n", with: "#!\(launcherShell.joined(separator: " "))\n", maxReplacements: 1)
         }
         let isGenerated = submitter.sbatch?.streams ?? .files != .files
-        let files = [("script", isGenerated ? adapted(text) : text)] + programs.map { ($0.name, adapted($0.text)) }
+        let files =
+            [("script", isGenerated ? adapted(text) : text)] + helperPrograms.map { ($0.name, adapted($0.text)) }
         // Exit code 125 distinguishes a failure of the launcher from one of the script.
         var launcher = ["set -e", "trap 'exit 125' EXIT"] + setupCommands + ["godwit_files=$(mktemp -d)"]
         launcher += zip(1..., files).map {
@@ -205,14 +210,16 @@ final class BatchScript {
             "printf \($0 == 1 ? format : "%s") \"${\($0)}\" >\"$godwit_files/\($1.0)\""
         }
         launcher += ["shift \(files.count)", "chmod +x \"$godwit_files\"/*", "export PATH=\"$godwit_files:$PATH\""]
-        if launchVariables.contains("SLURM_JOB_ID") { launcher.append(AllocationScripts.recording(self)) }
+        if launchVariables.contains("SLURM_JOB_ID") { launcher.append(AllocationScripts.writeRecordCommand(self)) }
         launcher += ["umask 0" + String(submitter.umask, radix: 8)] + redirections
         launcher += ["trap - EXIT", Self.scriptStart]
         draft.command = launcherShell + ["-c", launcher.joined(separator: "\n") + "\n", "godwit"]
         draft.arguments = files.map(\.1) + submitter.arguments
-        draft.reasons["command"] = "starts the script with the variables and output files that it expects"
-        draft.reasons["arguments"] = (["the script"] + programs.map(\.name) + ["its arguments"]).joined(separator: ", ")
-        draft.reasons["mounts"] = "the node must have these folders, for example on a shared file system"
+        draft.keyComments["command"] = "starts the script with the variables and output files that it expects"
+        draft.keyComments["arguments"] = (["the script"] + helperPrograms.map(\.name) + ["its arguments"]).joined(
+            separator: ", "
+        )
+        draft.keyComments["mounts"] = "the node must have these folders, for example on a shared file system"
         draft.set("workingDirectory", .text(folder))
         // For a job without an image, the cluster chooses the Unix user.
         if !draft.runsOnNodeFiles { draft.set("user", .text(submitter.user), because: "the submitter") }
@@ -234,7 +241,7 @@ final class BatchScript {
         {
             // A login shell's profile resets PATH. Restore it without adding a line, so that line numbers stay the
             // same.
-            bytes.insert(contentsOf: Self.pathRestoration.utf8, at: end + 1)
+            bytes.insert(contentsOf: Self.restorePathCommand.utf8, at: end + 1)
         }
         return (lines[0].hasPrefix("#!") ? [] : Array("#!\(interpreter)\n".utf8)) + bytes
     }
@@ -261,9 +268,9 @@ final class BatchScript {
     ///
     /// On cancellation and at the time limit, every process gets SIGTERM, and then SIGKILL after the grace period.
     func stopAllProcesses(grace seconds: Int) {
-        draft.set("stop.signal", .bare("TERM"))
+        draft.set("stop.signal", .unquoted("TERM"))
         draft.set("stop.grace", .seconds(seconds))
-        draft.set("stop.allProcesses", .bare("true"))
-        draft.set("stop.atTimeLimit", .bare("true"))
+        draft.set("stop.allProcesses", .unquoted("true"))
+        draft.set("stop.atTimeLimit", .unquoted("true"))
     }
 }

@@ -30,7 +30,7 @@ enum ChronosSchedule {
         if let zone = root["scheduleTimeZone"], let name = zone.text, !name.isEmpty {
             let fixedOffset = name.hasPrefix("GMT") ? offset(name.dropFirst(3)) : nil
             if fixedOffset == nil {
-                draft.set("schedule.zone", .text(zones.first { $0.head == name }?.tail ?? name, at: zone.place))
+                draft.set("schedule.zone", .text(zones.first { $0.head == name }?.tail ?? name, at: zone.position))
             }
             if let moment {
                 start = moment.text + (fixedOffset ?? "")
@@ -38,7 +38,7 @@ enum ChronosSchedule {
             }
         }
         if moment != nil { parts[1] = start }
-        draft.set("schedule.when", .text(parts.joined(separator: "/"), at: field.place), because: reason)
+        draft.set("schedule.when", .text(parts.joined(separator: "/"), at: field.position), because: reason)
         let date = parts.last?.prefix { $0 != "T" } ?? ""
         if let day = moment.flatMap({ Int($0.text.dropFirst(8).prefix(2)) }), day > 28, date.contains("M") {
             field.remark(

@@ -33,24 +33,32 @@ struct ChronosWorkflow {
             }
             draft.needsSecretNames = draft.needsSecretNames || jobDraft.needsSecretNames
             if let missing = parents.first(where: { !names.contains($0) }) {
-                draft.refuse(node.place, "parents", "'\(missing)' is not among these jobs; submit its file with them")
+                draft.refuse(
+                    node.position,
+                    "parents",
+                    "'\(missing)' is not among these jobs; submit its file with them"
+                )
             }
             if parents.isEmpty == (job["schedule"] == nil) {
-                draft.refuse(node.place, "schedule", "a Chronos job has either a schedule or parents; give it one")
+                draft.refuse(node.position, "schedule", "a Chronos job has either a schedule or parents; give it one")
             } else if let first = schedule, let other = job["schedule"], !Self.isSame(first, other) {
                 let message =
                     "'\(draft.name)' has a different schedule, but a workflow has only one; submit them separately"
-                draft.refuse(node.place, "schedule", message)
+                draft.refuse(node.position, "schedule", message)
             } else if schedule == nil, parents.isEmpty {
                 schedule = job["schedule"]
                 draft.name = jobDraft.name
             }
             let pairs = job.pairs.filter { $0.key.text != "schedule" }.map { ($0.text, $1) }
-            let after = DocumentNode.list(parents.map { .text(label(from: $0)) }, at: node.place)
-            jobs.append(.mapping(pairs + (parents.isEmpty ? [] : [("after", after)]), at: node.place))
+            let after = DocumentNode.list(parents.map { .text(label(from: $0)) }, at: node.position)
+            jobs.append(.mapping(pairs + (parents.isEmpty ? [] : [("after", after)]), at: node.position))
         }
         if schedule == nil, draft.problems.isEmpty {
-            draft.refuse(.nowhere, "", "none of these jobs has a schedule; include the scheduled job that starts them")
+            draft.refuse(
+                .wholeFile,
+                "",
+                "none of these jobs has a schedule; include the scheduled job that starts them"
+            )
         }
         guard let schedule, draft.problems.isEmpty else { throw DocumentProblems(draft.problems) }
         draft.remark(0, "parents", nil, "the jobs are one workflow, and a run lasts until the last of them has ended")

@@ -17,7 +17,7 @@ extension ComposeService {
                 }
                 guard let source = source(of: definition, isSecret: key == "secrets") else { continue }
                 let target = (isShortSyntax ? nil : use["target"]).flatMap(text) ?? name
-                var placement = PlacedFile(source, at: absolute(target, from: folder), for: use)
+                var placement = DraftFile(source, at: absolute(target, from: folder), for: use)
                 if !isShortSyntax, let mode = use["mode"], isExecutable(mode: text(mode)) {
                     if case .secret = source {
                         mode.remark(.privileges, "a secret's file cannot be executable")
@@ -26,13 +26,13 @@ extension ComposeService {
                     }
                 }
                 placement.isReadableByAll = draft.isService && isReadableByAll(mode: use.node["mode"]?.scalar)
-                draft.place(placement)
-                definition.remarkOnUnreadFields([Omission("name labels", nil, Reason.bookkeeping)])
+                draft.addFile(placement)
+                definition.remarkOnUnreadFields([UnsupportedKeys("name labels", nil, RemarkText.bookkeeping)])
             }
         }
     }
 
-    private func source(of definition: Field, isSecret: Bool) -> PlacedFile.Source? {
+    private func source(of definition: Field, isSecret: Bool) -> DraftFile.Source? {
         if let file = definition["file"], var path = text(file) {
             if path.hasPrefix("~/"), let home = draft.submitter.environment("HOME") { path = home + path.dropFirst() }
             guard !path.isEmpty else { return file.reportInvalid("a path") }

@@ -2,14 +2,18 @@ import JobModel
 
 // Converts ports, health checks and dependencies when a Compose service is deployed as a Godwit service.
 extension ComposeService {
-    static let serviceOmissions = [
-        Omission("networks links", nil, "all services share the cluster's network, and find each other by name"),
-        Omission("network_mode aliases ipv4_address ipv6_address", .network, Reason.ownAddress),
-        Omission("container_name", nil, "other services find it by the name of the service"),
-        Omission("restart_policy", nil, Reason.restarts),
-        Omission("update_config rollback_config", nil, Reason.updates),
-        Omission("start_interval app_protocol ports.name ports.mode depends_on.required", nil, Reason.bookkeeping),
-        Omission("profiles", .start, "the service runs regardless of its profiles"),
+    static let unsupportedServiceKeys = [
+        UnsupportedKeys("networks links", nil, "all services share the cluster's network, and find each other by name"),
+        UnsupportedKeys("network_mode aliases ipv4_address ipv6_address", .network, RemarkText.ownAddress),
+        UnsupportedKeys("container_name", nil, "other services find it by the name of the service"),
+        UnsupportedKeys("restart_policy", nil, RemarkText.restarts),
+        UnsupportedKeys("update_config rollback_config", nil, RemarkText.updates),
+        UnsupportedKeys(
+            "start_interval app_protocol ports.name ports.mode depends_on.required",
+            nil,
+            RemarkText.bookkeeping
+        ),
+        UnsupportedKeys("profiles", .start, "the service runs regardless of its profiles"),
     ]
 
     /// The name that Compose gives the project.
@@ -31,13 +35,13 @@ extension ComposeService {
             )
         }
         draft.setInstances(service["deploy"]?["replicas"] ?? service["scale"])
-        if service["deploy"]?["mode"]?.text == "global" { draft.set("instances", .bare("everyNode")) }
+        if service["deploy"]?["mode"]?.text == "global" { draft.set("instances", .unquoted("everyNode")) }
         if let restart = service["restart"], !["always", "unless-stopped"].contains(text(restart)) {
-            restart.remark(.service, Reason.restarts)
+            restart.remark(.service, RemarkText.restarts)
         }
         for port in service["ports"]?.elements ?? [] { read(port: port) }
         for field in service["expose"]?.elements ?? [] {
-            if let port = text(field).flatMap(nonNegativeInteger) { draft.claimPort(port, at: field.place) }
+            if let port = text(field).flatMap(nonNegativeInteger) { draft.claimPort(port, at: field.position) }
         }
         if let check = service["healthcheck"] { read(check: check) }
         if let others = service["depends_on"] { read(dependencies: others) }
@@ -45,7 +49,7 @@ extension ComposeService {
             link.remark(.network, "a service has no alias; use its own name")
         }
         if let networks = service["networks"], networks.node.pairs.contains(where: { !$0.value.pairs.isEmpty }) {
-            networks.remark(.network, Reason.ownAddress + ", and no alias")
+            networks.remark(.network, RemarkText.ownAddress + ", and no alias")
         }
     }
 
@@ -62,7 +66,7 @@ extension ComposeService {
         guard kind ?? "tcp" == "tcp", let target = parts.popLast().flatMap(nonNegativeInteger) else {
             return field.remark(.ports, "only single TCP ports have routes; this one is left out")
         }
-        let isServicePort = draft.claimPort(target, at: field.place)
+        let isServicePort = draft.claimPort(target, at: field.position)
         guard let published = parts.popLast().flatMap(nonNegativeInteger), published > 0 else {
             return field.remark(nil, "no port is published; convert the file and add a route")
         }
@@ -70,7 +74,7 @@ extension ComposeService {
         guard parts.isEmpty || parts == ["0.0.0.0"] else {
             return field.remark(.ports, "a route would listen on all addresses, so none is added; use 'godwit forward'")
         }
-        if isServicePort { draft.route(tcp: published, for: field) } else { field.remark(.ports, Reason.onePort) }
+        if isServicePort { draft.route(tcp: published, for: field) } else { field.remark(.ports, RemarkText.onePort) }
     }
 
     private func read(check: Field) {
@@ -86,7 +90,7 @@ extension ComposeService {
         // Health checks are stored unencrypted, so expand them with `text`, which records each exposed variable.
         var words = test.elements.compactMap(text)
         let form = test.isList && !words.isEmpty ? words.removeFirst() : "CMD-SHELL"
-        guard form != "NONE", !words.isEmpty else { return check.remark(nil, Reason.health) }
+        guard form != "NONE", !words.isEmpty else { return check.remark(nil, RemarkText.health) }
         let command = form == "CMD" ? words : ["/bin/sh", "-c", words.joined(separator: " ")]
         guard draft.setProbe("health", .command(command), for: test) else { return }
         func time(_ key: String) -> Duration? {
@@ -94,7 +98,7 @@ extension ComposeService {
                 text(field).flatMap { try? Duration(text: $0) } ?? field.reportInvalid("a duration")
             }
         }
-        draft.setTiming(
+        draft.setProbeTiming(
             "health",
             interval: time("interval") ?? .seconds(30),
             timeout: time("timeout") ?? .seconds(30),

@@ -6,41 +6,49 @@ import JobModel
 struct ComposeService {
     let draft: Draft
 
-    private static let omissions = [
-        Omission("version .name container_name expose init", nil, Reason.bookkeeping),
-        Omission(".volumes .networks .secrets .configs", nil, "it is left out; each use of it is reported separately"),
-        Omission("uid gid", nil, "the file is accessible to the container's user"),
-        Omission("logging", nil, Reason.logs),
-        Omission("mem_reservation reservations.memory", nil, "memory is reserved only up to its limit"),
-        Omission("healthcheck", nil, Reason.health),
-        Omission("networks network_mode", nil, Reason.network),
-        Omission("domainname extra_hosts dns dns_search links external_links", .network, Reason.network),
-        Omission("ports", .ports, Reason.ports),
-        Omission("extends include", .files, "other files are not read; copy their settings into this file"),
-        Omission("volumes_from", .volumes, Reason.volumes),
-        Omission("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
-        Omission("build", .files, "nothing is built; the image must exist"),
-        Omission("tty stdin_open", .unknown, "the program has no terminal and no input"),
-        Omission("read_only", nil, Reason.privileges),
-        Omission("privileged devices security_opt group_add pid ipc runtime", .privileges, Reason.privileges),
-        Omission("sysctls", .limits, Reason.limits),
-        Omission("placement platform", .placement, Reason.placement),
-        Omission("restart_policy", .service, Reason.service),
+    private static let unsupportedKeys = [
+        UnsupportedKeys("version .name container_name expose init", nil, RemarkText.bookkeeping),
+        UnsupportedKeys(
+            ".volumes .networks .secrets .configs",
+            nil,
+            "it is left out; each use of it is reported separately"
+        ),
+        UnsupportedKeys("uid gid", nil, "the file is accessible to the container's user"),
+        UnsupportedKeys("logging", nil, RemarkText.logs),
+        UnsupportedKeys("mem_reservation reservations.memory", nil, "memory is reserved only up to its limit"),
+        UnsupportedKeys("healthcheck", nil, RemarkText.health),
+        UnsupportedKeys("networks network_mode", nil, RemarkText.network),
+        UnsupportedKeys("domainname extra_hosts dns dns_search links external_links", .network, RemarkText.network),
+        UnsupportedKeys("ports", .ports, RemarkText.ports),
+        UnsupportedKeys("extends include", .files, "other files are not read; copy their settings into this file"),
+        UnsupportedKeys("volumes_from", .volumes, RemarkText.volumes),
+        UnsupportedKeys("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
+        UnsupportedKeys("build", .files, "nothing is built; the image must exist"),
+        UnsupportedKeys("tty stdin_open", .unknown, "the program has no terminal and no input"),
+        UnsupportedKeys("read_only", nil, RemarkText.privileges),
+        UnsupportedKeys(
+            "privileged devices security_opt group_add pid ipc runtime",
+            .privileges,
+            RemarkText.privileges
+        ),
+        UnsupportedKeys("sysctls", .limits, RemarkText.limits),
+        UnsupportedKeys("placement platform", .placement, RemarkText.placement),
+        UnsupportedKeys("restart_policy", .service, RemarkText.service),
     ]
 
     func read(_ root: Field) {
         guard let services = root["services"]?.entries,
             let service = draft.isService ? draft.chooseService(among: services) : services.first
         else {
-            return draft.refuse(root.place, "services", "the file has no service; add one")
+            return draft.refuse(root.position, "services", "the file has no service; add one")
         }
         for other in services where other !== service {
-            if draft.isService { other.markHandled() } else { other.remark(.containers, Reason.containers) }
+            if draft.isService { other.markHandled() } else { other.remark(.containers, RemarkText.containers) }
         }
         draft.name = service.key
         if draft.isService { draft.project = "compose/" + projectName(of: root) }
         for (key, path) in [("image", "image"), ("working_dir", "workingDirectory"), ("user", "user")] {
-            if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.place)) }
+            if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.position)) }
         }
         draft.command = words(service["entrypoint"])
         draft.arguments = words(service["command"])
@@ -55,29 +63,29 @@ struct ComposeService {
         if let environment = service["environment"] { read(environment: environment) }
         for volume in service["volumes"]?.elements ?? [] { read(volume: volume) }
         for field in service["tmpfs"]?.elements ?? [] {
-            if let path = text(field)?.cut(at: ":").head { draft.placeScratch(at: path, for: field) }
+            if let path = text(field)?.cut(at: ":").head { draft.addScratchFolder(at: path, for: field) }
         }
         readFiles(of: service, root: root)
-        if let field = service["pull_policy"], let word = text(field), !draft.setPull(word, from: field) {
+        if let field = service["pull_policy"], let word = text(field), !draft.setPullPolicy(word, from: field) {
             field.remark(word == "build" ? .files : nil, "the registry is asked at the first start of each job")
         }
         service["labels"]?.copyAsLabels()
         if draft.isService { read(service: service) } else { read(job: service) }
         readResources(service)
         readContainer(service)
-        root.remarkOnUnreadFields(Self.omissions + (draft.isService ? Self.serviceOmissions : []))
+        root.remarkOnUnreadFields(Self.unsupportedKeys + (draft.isService ? Self.unsupportedServiceKeys : []))
     }
 
     private func read(job service: Field) {
         if let restart = service["restart"], let (policy, count) = text(restart)?.cut(at: ":") {
             if policy == "on-failure" {
-                draft.retry(count.flatMap(nonNegativeInteger) ?? .max, at: restart.place.line)
+                draft.setRetries(count.flatMap(nonNegativeInteger) ?? .max, at: restart.position.line)
             } else if policy != "no" {
-                restart.remark(.service, Reason.service)
+                restart.remark(.service, RemarkText.service)
             }
         }
         if let replicas = service["deploy"]?["replicas"] ?? service["scale"], let count = replicas.count {
-            if count > 1 { draft.set("array", .bare("\(count)", at: replicas.place)) }
+            if count > 1 { draft.set("array", .unquoted("\(count)", at: replicas.position)) }
             if count == 0 { replicas.remark(.start, "one container still runs") }
         }
     }
@@ -97,12 +105,12 @@ struct ComposeService {
         }
         let isRequired = isShortSyntax || field["required"]?.flag != false
         let isRaw = !isShortSyntax && field["format"]?.text == "raw"
-        guard let bytes = draft.submitter.file(absolute(path, from: draft.submitter.fileFolder)) else {
+        guard let bytes = draft.submitter.readFile(absolute(path, from: draft.submitter.fileFolder)) else {
             return field.remark(isRequired ? .files : nil, "the file cannot be read, so its variables are not set")
         }
         let lines: [String]
         do { lines = try EnvironmentFile.lines(bytes) } catch {
-            return draft.refuse(field.place, field.path, "line \(error.place.line) of the file: \(error.message)")
+            return draft.refuse(field.position, field.path, "line \(error.position.line) of the file: \(error.message)")
         }
         for line in lines {
             let (name, written) = line.cut(at: "=")
@@ -137,7 +145,7 @@ struct ComposeService {
         if let field = service["hostname"], let name = text(field) { draft.setHostname(name, from: field) }
         if let field = service["shm_size"] { draft.setSharedMemory(text(field), from: field) }
         if let field = service["stop_signal"], let name = text(field), !name.isEmpty {
-            draft.set("stop.signal", .text(name, at: field.place))
+            draft.set("stop.signal", .text(name, at: field.position))
         }
         if let field = service["stop_grace_period"] {
             draft.setStopGrace(text(field).flatMap { try? Duration(text: $0) }, from: field)
@@ -154,7 +162,7 @@ struct ComposeService {
         let type = volume.node.scalar == nil ? volume["type"]?.text : nil
         if type == "tmpfs", let target = volume["target"].flatMap(text) {
             volume["tmpfs"]?.markHandled()
-            return draft.placeScratch(at: target, for: volume)
+            return draft.addScratchFolder(at: target, for: volume)
         }
         // An anonymous volume starts with the image's content and is never reused, so a plain folder can replace it.
         if type == "volume", volume["source"] == nil, let target = volume["target"].flatMap(text) { parts = [target] }
@@ -162,7 +170,7 @@ struct ComposeService {
             if draft.isService {
                 volume.remark(.volumes, "its files are lost at each restart; convert the file and add volumes")
             }
-            return draft.place(PlacedFile(.folder, at: parts[0], for: volume))
+            return draft.addFile(DraftFile(.folder, at: parts[0], for: volume))
         }
         if type == "bind" || type == "volume" {
             parts = [volume["source"], volume["target"]].compactMap { $0.flatMap(text) }
@@ -173,7 +181,7 @@ struct ComposeService {
             parts[0] = home + parts[0].dropFirst()
         }
         guard (2...3).contains(parts.count), !parts[0].hasPrefix("~") else {
-            return volume.remark(.volumes, Reason.volumes)
+            return volume.remark(.volumes, RemarkText.volumes)
         }
         let options = parts.dropFirst(2).flatMap { $0.parts(between: ",") }
         if !Set(options).isSubset(of: ["ro", "rw", "z", "Z", "cached", "delegated", "consistent"]) {
@@ -192,7 +200,7 @@ struct ComposeService {
         }
         let source = absolute(parts[0], from: draft.submitter.fileFolder)
         draft.mount(source, at: parts[1], isReadOnly: options.contains("ro"))
-        draft.reasons["mounts"] = "these must exist on the node; they are not created"
+        draft.keyComments["mounts"] = "these must exist on the node; they are not created"
     }
 
     private func readResources(_ service: Field) {
@@ -202,22 +210,22 @@ struct ComposeService {
             guard let field, let count = text(field).flatMap(decimalNumber) ?? field.reportInvalid("a number") else {
                 continue
             }
-            if count > 0 { draft.set("resources.\(key)", .cpus(count, at: field.place)) }
+            if count > 0 { draft.set("resources.\(key)", .cpus(count, at: field.position)) }
         }
         if let field = resources?["limits"]?["memory"] ?? service["mem_limit"],
             let bytes = text(field).flatMap({ binaryBytes($0, unit: 1) }) ?? field.reportInvalid("a size such as 512m"),
             bytes > 0
         {
-            draft.set("resources.memory", .memory(bytes, at: field.place))
+            draft.set("resources.memory", .memory(bytes, at: field.position))
         }
         for device in resources?["reservations"]?["devices"]?.elements ?? [] {
             guard device["capabilities"]?.texts.contains("gpu") == true else {
-                device.remark(.privileges, Reason.privileges)
+                device.remark(.privileges, RemarkText.privileges)
                 continue
             }
             device["driver"]?.markHandled()
             let count = device["count"]?.text.flatMap(nonNegativeInteger)
-            draft.set("resources.gpus", .bare("\(count ?? 1)", at: device.place))
+            draft.set("resources.gpus", .unquoted("\(count ?? 1)", at: device.position))
             if count == nil { device.remark(.limits, "the job gets one GPU; write count for more") }
         }
     }
@@ -268,10 +276,12 @@ struct ComposeService {
             rest = rest.dropFirst(inner.count + (next == "{" ? 2 : 0))
             var value = variable(name, of: field, isNeeded: operatorSign == nil)
             if modifier.first == ":", value == "" { value = nil }
-            if operatorSign == "?", value == nil { draft.refuse(field.place, field.path, "\(name) is not set; set it") }
+            if operatorSign == "?", value == nil {
+                draft.refuse(field.position, field.path, "\(name) is not set; set it")
+            }
             let expansion =
                 operatorSign == "+" ? value.map { _ in operand } : value ?? (operatorSign == "-" ? operand : nil)
-            guard draft.count(expansion ?? "") else { break }
+            guard draft.countExpansion(expansion ?? "") else { break }
             segments += [
                 .text(result),
                 operatorSign == "+" || value == nil ? .text(expansion ?? "") : .value(expansion ?? "", of: name),

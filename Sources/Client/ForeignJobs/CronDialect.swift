@@ -29,7 +29,7 @@ enum CronDialect {
         guard let written = field.text else { return }
         var fields = written.fields
         if self == .kubernetes, let (key, zone) = fields.first?.cut(at: "="), ["TZ", "CRON_TZ"].contains(key) {
-            draft.set("schedule.zone", .text(zone ?? "", at: field.place))
+            draft.set("schedule.zone", .text(zone ?? "", at: field.position))
             fields.removeFirst()
         }
         if self == .kubernetes, fields.count == 2, fields[0] == "@every" {
@@ -38,21 +38,21 @@ enum CronDialect {
                 return
             }
             field.remark(nil, "the first run starts immediately, not after one period as in the original system")
-            return draft.set("schedule.when", .text("R//PT\(max(1, period.components.seconds))S", at: field.place))
+            return draft.set("schedule.when", .text("R//PT\(max(1, period.components.seconds))S", at: field.position))
         }
         if self == .nomad, fields.count == 7, ["0", "00"].contains(fields[0]) { fields.removeFirst() }
         if self == .nomad, fields.count == 6, ["*", "?"].contains(fields[5]) { fields.removeLast() }
         guard self != .nomad || fields.count <= 5 else {
             let message =
                 "a schedule has no seconds and no year here; write five fields, or convert the file and write "
-            return draft.refuse(field.place, field.path, message + "an interval such as R//PT30S")
+            return draft.refuse(field.position, field.path, message + "an interval such as R//PT30S")
         }
         if fields.count == 5 { fields = translated(fields, of: field) }
         let line = fields.joined(separator: " ")
         let reason =
             line == written.lowercased() || line == written
             ? nil : "what '\(written.prefix(80))' means in the original system"
-        draft.set("schedule.when", .text(reason == nil ? written : line, at: field.place), because: reason)
+        draft.set("schedule.when", .text(reason == nil ? written : line, at: field.position), because: reason)
         if let zone = draft.text(of: "schedule.zone"), !zone.hasSuffix("UTC"), fields.count == 5,
             isInClockChangeHours(fields)
         {

@@ -4,7 +4,7 @@ import JobModel
 extension Draft {
     func setHostname(_ text: String, from field: Field) {
         if ContainerSetup.isHostname(text) {
-            set("hostname", .text(text, at: field.place))
+            set("hostname", .text(text, at: field.position))
         } else if !text.isEmpty {
             field.remark(.network, "it cannot be a host name here; the container has the job's name")
         }
@@ -14,25 +14,25 @@ extension Draft {
         guard let bytes = text.flatMap({ binaryBytes($0, unit: 1) }) ?? field.reportInvalid("a size such as 512m"),
             bytes > 0
         else { return }
-        set("resources.sharedMemory", .memory(bytes, at: field.place))
+        set("resources.sharedMemory", .memory(bytes, at: field.position))
     }
 
     func setStopGrace(_ grace: Duration?, from field: Field) {
         guard let grace = grace ?? field.reportInvalid("a duration") else { return }
         let maximumGrace = ContainerSetup.gracePeriodRange.upperBound
         if grace > maximumGrace { field.remark(.signal, "the grace period is at most \(maximumGrace.documentText)") }
-        set("stop.grace", .bare(min(grace, maximumGrace).documentText, at: field.place))
+        set("stop.grace", .unquoted(min(grace, maximumGrace).documentText, at: field.position))
     }
 
     /// Sets CPUs that the other system guarantees: the job runs only on a node that has them free.
     func requireCPUs(_ count: Double, at place: SourcePosition, because reason: String? = nil) {
         set("resources.cpus", .cpus(count, at: place), because: reason)
-        set("resources.requireCpus", .bare("true"))
+        set("resources.requireCpus", .unquoted("true"))
     }
 
     func setUlimit(_ name: String, _ text: String, from field: Field) {
-        guard Ulimit.Name(rawValue: name) != nil else { return field.remark(.limits, Reason.limits) }
-        set("ulimits.\(name)", .text(text, at: field.place))
+        guard Ulimit.Name(rawValue: name) != nil else { return field.remark(.limits, RemarkText.limits) }
+        set("ulimits.\(name)", .text(text, at: field.position))
     }
 
     /// Adds to the list `capabilities.add` or `capabilities.drop`.
@@ -45,7 +45,7 @@ extension Draft {
         capabilities[key, default: []].insert(name)
         let names = capabilities[key, default: []].sorted()
         let exceedsDefaults = key == "add" && !LinuxCapability.beyondDefaults(names).isEmpty
-        let list = DocumentNode.list(names.map { .bare($0) }, at: field.place)
+        let list = DocumentNode.list(names.map { .unquoted($0) }, at: field.position)
         set("capabilities.\(key)", list, because: exceedsDefaults ? "the node must allow these" : nil)
     }
 

@@ -1,7 +1,7 @@
 import JobModel
 
 /// A file, folder or secret to create in the container.
-struct PlacedFile {
+struct DraftFile {
     /// The source of the content.
     enum Source: Equatable {
         /// A URL, or a path on the submitting machine.
@@ -36,13 +36,13 @@ struct PlacedFile {
             switch source {
             case .from(let text): ("from", .text(text))
             case .text(let text): ("text", .text(text))
-            case .folder: ("folder", .bare("true"))
+            case .folder: ("folder", .unquoted("true"))
             case .secret(let name): ("name", .text(name))
             }
         var pairs = [start, ("to", .text(target))]
         for case (let key, let text?) in [("sha256", digest), ("login", login)] { pairs.append((key, .text(text))) }
         if isReadableByAll, secret != nil { pairs.append(("mode", .text("0444"))) }
-        if unpacks || isExecutable { pairs.append((unpacks ? "unpack" : "executable", .bare("true"))) }
+        if unpacks || isExecutable { pairs.append((unpacks ? "unpack" : "executable", .unquoted("true"))) }
         return .mapping(pairs, at: SourcePosition(line: origin.line, column: 1))
     }
 }
@@ -53,21 +53,22 @@ extension Draft {
     static let archiveExtensions = "tar tar.gz tgz tar.bz2 tbz2 tar.xz txz tar.zst tzst zip".fields
 
     /// Adds a file to the container, replacing an earlier one at the same path.
-    func place(_ new: PlacedFile) {
+    func addFile(_ new: DraftFile) {
         if case .text(let text) = new.source, text.utf8.count > InputFile.textLimit {
             return remark(new.origin.line, new.origin.subject, .files, "it is longer than 64 KiB, and is not written")
         }
         // Bound the work, because a manifest could mount a volume with many files at thousands of paths.
-        guard placedFiles.count < 4 * JobFiles.entryLimit else { return remarkOnTooManyFiles() }
-        guard !new.unpacks, let old = placedFiles.firstIndex(where: { $0.target == new.target && !$0.unpacks }) else {
-            return placedFiles.append(new)
+        guard containerFiles.count < 4 * JobFiles.entryLimit else { return remarkOnTooManyFiles() }
+        guard !new.unpacks, let old = containerFiles.firstIndex(where: { $0.target == new.target && !$0.unpacks })
+        else {
+            return containerFiles.append(new)
         }
-        placedFiles[old] = new
+        containerFiles[old] = new
     }
 
     /// Replaces an ephemeral volume with a plain folder in the container.
-    func placeScratch(at target: String, for field: Field) {
-        place(PlacedFile(.folder, at: target, for: field))
+    func addScratchFolder(at target: String, for field: Field) {
+        addFile(DraftFile(.folder, at: target, for: field))
         let reason = "it is a plain folder on disk, new for each attempt, and the image's files there stay visible"
         remark(field.line, field.path, nil, reason)
     }
@@ -91,12 +92,12 @@ extension Draft {
     }
 
     /// The file for an http, https or `s3://BUCKET/KEY` URL; nil, with a remark, for any other.
-    func download(_ url: String, to target: String, for field: Field) -> PlacedFile? {
-        guard !(url + target).contains(Self.index) else {
+    func download(_ url: String, to target: String, for field: Field) -> DraftFile? {
+        guard !(url + target).contains(Self.taskIndexPlaceholder) else {
             field.remark(.index, "it is not fetched: all tasks get the same files")
             return nil
         }
-        var placement = PlacedFile(.from(url), at: target, for: field)
+        var placement = DraftFile(.from(url), at: target, for: field)
         if let place = S3Location(text: url), !place.key.isEmpty, !url.hasSuffix("/") {
             placement.login = secret("s3." + place.bucket, holding: "the S3 credentials", for: field)
             return placement.login == nil ? nil : placement
@@ -121,7 +122,7 @@ extension Draft {
     /// Returns the Godwit secret name for another system's secret, and adds a remark on how to store its value.
     func secret(_ written: String, holding content: String = "it", for field: Field) -> String? {
         let name = written.split { !$0.isIdentifierCharacter && $0 != "-" }.joined(separator: ".")
-        guard SecretUse.isName(name) else {
+        guard SecretUse.isValidName(name) else {
             field.remark(.secrets, "it is left out: its name is not a valid secret name")
             return nil
         }
@@ -155,12 +156,12 @@ extension Draft {
 
     /// Sets the image pull policy from a Kubernetes or Compose value; false for an unknown one.
     @discardableResult
-    func setPull(_ word: String, from field: Field) -> Bool {
+    func setPullPolicy(_ word: String, from field: Field) -> Bool {
         switch word.lowercased() {
-        case "always": set("pull", .bare("always"), because: "at the first start; retries keep that image")
-        case "missing", "ifnotpresent", "if_not_present": set("pull", .bare("missing"))
+        case "always": set("pull", .unquoted("always"), because: "at the first start; retries keep that image")
+        case "missing", "ifnotpresent", "if_not_present": set("pull", .unquoted("missing"))
         case "never":
-            set("pull", .bare("missing"))
+            set("pull", .unquoted("missing"))
             field.remark(nil, "a node that has no copy asks the registry; --image ./image.tar sends your own")
         default: return false
         }
@@ -178,7 +179,7 @@ extension Draft {
             return "no mail is sent: the file names no address such as ada@example.org"
         }
         set("notify.mail", .text(address), because: "where administrators allow it")
-        set("notify.on", .bare(onlyOnFailure ? "failure" : "end"))
+        set("notify.on", .unquoted(onlyOnFailure ? "failure" : "end"))
         return addresses.count > 1 ? "only \(address) gets mail" : nil
     }
 
@@ -193,8 +194,8 @@ extension Draft {
         if runsOnNodeFiles { mountPoints += Self.programFolders + automaticMounts }
         var files = [DocumentNode]()
         var secrets = [DocumentNode]()
-        for file in placedFiles {
-            let mountPoint = file.target == "/" ? "/" : mountPoints.first { file.target.lies(in: $0) }
+        for file in containerFiles {
+            let mountPoint = file.target == "/" ? "/" : mountPoints.first { file.target.isContained(in: $0) }
             if file.source == .folder, file.origin.line == 0, mountPoint == file.target { continue }
             if let mountPoint {
                 let difference: Difference = file.source == .folder ? .volumes : file.secret == nil ? .files : .secrets

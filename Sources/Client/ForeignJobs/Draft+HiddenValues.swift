@@ -27,7 +27,7 @@ extension Draft {
     /// Joins segments into a command argument, and records the values that `hideValues` must replace with references.
     func word(of segments: [TextSegment]) -> String {
         let text = segments.text
-        if segments.contains(where: { $0.variable != nil }) { wordsWithValues[text] = segments }
+        if segments.contains(where: { $0.variable != nil }) { interpolatedArguments[text] = segments }
         return text
     }
 
@@ -54,10 +54,10 @@ extension Draft {
             // Nomad's `meta` holds names and versions rather than secrets.
             remark(line, path, name.hasPrefix("NOMAD_META_") ? nil : .secrets, reason)
         }
-        guard (command + arguments).contains(where: { wordsWithValues[$0] != nil }) else { return }
+        guard (command + arguments).contains(where: { interpolatedArguments[$0] != nil }) else { return }
         command = command.map(template)
         arguments = arguments.map(template)
-        set("expandCommand", .bare("true"), because: "other users do not see the values of env")
+        set("expandCommand", .unquoted("true"), because: "other users do not see the values of env")
     }
 
     /// Rewrites an argument with the `${NAME}` references that `expandCommand` expands.
@@ -72,7 +72,7 @@ extension Draft {
             result += "${\(name)}"
             literal = ""
         }
-        for segment in wordsWithValues[word] ?? [.text(word)] {
+        for segment in interpolatedArguments[word] ?? [.text(word)] {
             for (position, part) in segment.content.parts(between: "\0").enumerated() {
                 if position > 0 { refer(to: "GODWIT_TASK_INDEX") }
                 guard let name = segment.variable, !part.isEmpty else {

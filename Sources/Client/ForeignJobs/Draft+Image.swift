@@ -19,37 +19,41 @@ extension Draft {
     var automaticMounts: [String] { runsOnNodeFiles ? submitter.automaticMounts.map { absolute($0, from: "/") } : [] }
 
     /// The source of the job's programs, for messages.
-    var software: String { runsOnNodeFiles ? "the node" : "the image" }
+    var softwareDescription: String { runsOnNodeFiles ? "the node" : "the image" }
 
     /// Describes the files that the job can see, for messages.
-    var visibleFiles: String {
+    var visibleFilesDescription: String {
         let base = runsOnNodeFiles ? "the node's programs, read-only" : "the image"
         let folders = automaticMounts + mounts.map(\.source)
         return folders.isEmpty ? base : "\(base)\(runsOnNodeFiles ? "," : "") and \(folders.joined(separator: ", "))"
     }
 
     /// Whether an absolute path is inside a node folder that is mounted, explicitly or automatically.
-    func isMounted(_ path: String) -> Bool { (mounts.map(\.target) + automaticMounts).contains { path.lies(in: $0) } }
+    func isMounted(_ path: String) -> Bool {
+        (mounts.map(\.target) + automaticMounts).contains { path.isContained(in: $0) }
+    }
 
     /// Whether an absolute path probably exists in the container even if nothing is mounted there.
     func containerHas(_ path: String) -> Bool {
         let builtInFolders = "/dev /proc /sys /tmp".fields + (runsOnNodeFiles ? [] : ["/var", "/run"])
-        return (Self.programFolders + builtInFolders + placedFiles.map(\.target)).contains { path.lies(in: $0) }
+        return (Self.programFolders + builtInFolders + containerFiles.map(\.target)).contains {
+            path.isContained(in: $0)
+        }
     }
 
     /// Adds a remark on the files that a task can see, if the original system ran it without a container.
     func remarkOnVisibleFiles(line: Int, subject: String) {
         guard runsOnNodeFiles else {
-            let reason = "in the original system it sees the node's files; here it sees only \(visibleFiles)"
+            let reason = "in the original system it sees the node's files; here it sees only \(visibleFilesDescription)"
             return remark(line, subject, .paths, reason)
         }
-        remark(line, subject, nil, "it sees only \(visibleFiles)")
+        remark(line, subject, nil, "it sees only \(visibleFilesDescription)")
         // A Marathon app ID looks like a path but is not one.
         var reported: Set<String> = [variable("MARATHON_APP_ID") ?? ""]
         for word in (command + arguments + variables.map(\.value)).flatMap(pathWords)
         where word.hasPrefix("/") && word.dropFirst().first?.isLetter == true && reported.insert(word).inserted {
             let path = absolute(word, from: "/")
-            if !isMounted(path), !containerHas(path) { remark(0, word, .paths, Reason.pathNotMounted) }
+            if !isMounted(path), !containerHas(path) { remark(0, word, .paths, RemarkText.pathNotMounted) }
         }
     }
 
@@ -72,12 +76,12 @@ extension Draft {
             let remedy =
                 "name one that has its programs, as in \(flag) python:3.12 or \(flag) ./folder; "
                 + "administrators can set a default with 'godwit access scripts'"
-            return refuse(.nowhere, "image", "the file names no image, and every job runs in one; \(remedy)")
+            return refuse(.wholeFile, "image", "the file names no image, and every job runs in one; \(remedy)")
         }
         if submitter.image == nil {
             remark(0, "", nil, "the file names no image; the cluster's default is \(imageDescription)")
         }
         guard isOnNode, let user = remove("user") else { return }
-        remark(user.place.line, "user", .privileges, "with the node's software, a job runs as your Unix user")
+        remark(user.position.line, "user", .privileges, "with the node's software, a job runs as your Unix user")
     }
 }

@@ -25,7 +25,7 @@ extension Draft {
             let kind = submitter.qsubOptions.isEmpty || hasLineStarting("#SBATCH") ? found : .pbs
             if !(kind == .pbs ? submitter.sbatchOptions : submitter.qsubOptions).isEmpty {
                 let (wrongFlag, rightFlag) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
-                refuse(.nowhere, wrongFlag, "this is a \(kind.rawValue); use \(rightFlag)")
+                refuse(.wholeFile, wrongFlag, "this is a \(kind.rawValue); use \(rightFlag)")
             }
             guard !isService else {
                 refuseAsJob("a \(kind.rawValue)")
@@ -55,10 +55,10 @@ extension Draft {
         }
         if kind == .chronos, isService { refuseAsJob("a Chronos job") }
         if kind != nil, !submitter.arguments.isEmpty {
-            refuse(.nowhere, "", "only a script takes arguments; write them into the file")
+            refuse(.wholeFile, "", "only a script takes arguments; write them into the file")
         }
         if kind != nil, !(submitter.sbatchOptions + submitter.qsubOptions).isEmpty {
-            refuse(.nowhere, "", "--sbatch and --qsub are for scripts; write the settings into the file")
+            refuse(.wholeFile, "", "--sbatch and --qsub are for scripts; write the settings into the file")
         }
         return kind
     }
@@ -76,7 +76,7 @@ extension Draft {
             }
             return .kubernetes
         }
-        for other in documents.dropFirst() { remark(other.place.line, "", .documents, "only the first one is read") }
+        for other in documents.dropFirst() { remark(other.position.line, "", .documents, "only the first one is read") }
         if has("functions") {
             OSCARFunction(draft: self).read(Field(root, draft: self))
             return .oscar
@@ -120,7 +120,7 @@ extension ForeignJob {
         let starts = lines.indices.filter { $0 == 0 || lines[$0].hasPrefix("---") && lines[$0].fields.first == "---" }
         guard starts.count <= documentLimit else {
             let message = "the file has more than \(documentLimit) documents; give the job a file of its own"
-            throw DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
+            throw DocumentProblems([DocumentProblem(position: .wholeFile, path: "", message: message)])
         }
         return zip(starts, starts.dropFirst() + [lines.count]).map { start, end in
             String(repeating: "\n", count: start) + lines[start..<end].joined(separator: "\n")

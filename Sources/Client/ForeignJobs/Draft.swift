@@ -6,7 +6,7 @@ import JobModel
 /// A remark tells the user about a setting that the conversion changed or dropped.
 final class Draft {
     /// The placeholder for the task index in commands and variables; no input text has a zero byte.
-    static let index = "\0"
+    static let taskIndexPlaceholder = "\0"
 
     let submitter: Submitter
     var name = ""
@@ -17,11 +17,11 @@ final class Draft {
     private(set) var remarks: [Remark] = []
     private(set) var problems: [DocumentProblem] = []
     /// The explanatory comments of the converted file, by key path.
-    var reasons: [String: String] = [:]
+    var keyComments: [String: String] = [:]
     /// The Linux capabilities under the keys `add` and `drop`.
     var capabilities: [String: Set<String>] = [:]
     /// Files, folders and secrets, in the order in which they are put into the container.
-    var placedFiles: [PlacedFile] = []
+    var containerFiles: [DraftFile] = []
     /// Whether the conversion depends on ``Submitter/secretNames``.
     var needsSecretNames = false
     /// Whether the conversion depends on ``Submitter/allowedFolders``.
@@ -31,7 +31,7 @@ final class Draft {
     /// The secret's name for each environment variable that is set from a secret.
     private(set) var secretVariables: [String: String] = [:]
     /// The command arguments that contain values of variables, each mapped to its literal and variable segments.
-    var wordsWithValues: [String: [TextSegment]] = [:]
+    var interpolatedArguments: [String: [TextSegment]] = [:]
     /// Values of environment variables that were copied into fields that other users can see.
     var exposedValues: [(segment: TextSegment, line: Int, path: String)] = []
     /// The Godwit job keys that a batch script sets in its comments; nil unless the file is a script.
@@ -41,7 +41,7 @@ final class Draft {
     /// The workflow document, if the file is converted into several jobs.
     var workflow: DocumentNode?
     /// The index of the service being converted, or nil when converting a job.
-    var servicePosition: Int?
+    var serviceIndex: Int?
     var serviceCount = 1
     /// Whether that service becomes a function.
     var isFunction = false
@@ -50,7 +50,7 @@ final class Draft {
     var hasAccessRule = false
     /// The project name, which distinguishes this file's services from same-named ones in other files.
     var project: String?
-    var awaitedServices: [String] = []
+    var serviceDependencies: [String] = []
     private var values: [(path: String, node: DocumentNode)] = []
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
@@ -73,7 +73,7 @@ final class Draft {
     func set(_ path: String, _ node: DocumentNode, because reason: String? = nil) {
         values.removeAll { $0.path == path }
         values.append((path, node))
-        reasons[path] = reason
+        keyComments[path] = reason
     }
 
     func has(_ key: String) -> Bool { values.contains { $0.path == key || $0.path.hasPrefix(key + ".") } }
@@ -101,17 +101,17 @@ final class Draft {
 
     /// Appends a variable's value to a text, or returns false if the total expansion exceeds its size limit.
     func append(_ value: String, to text: inout String) -> Bool {
-        guard count(value) else { return false }
+        guard countExpansion(value) else { return false }
         text += value
         return true
     }
 
     /// Counts a value towards the expansion size limit, and returns false if the limit is exceeded.
-    func count(_ value: String) -> Bool {
+    func countExpansion(_ value: String) -> Bool {
         // Variables that refer to each other can grow exponentially.
         expansionBytes += value.utf8.count
         guard expansionBytes <= 1 << 20 else {
-            if problems.isEmpty { refuse(.nowhere, "", "the variables expand to more than 1 MiB; make them shorter") }
+            if problems.isEmpty { refuse(.wholeFile, "", "the variables expand to more than 1 MiB; make them shorter") }
             return false
         }
         return true
@@ -128,13 +128,13 @@ final class Draft {
     }
 
     func refuse(_ place: SourcePosition, _ subject: String, _ message: String) {
-        problems.append(DocumentProblem(place: place, path: String(subject.prefix(100)), message: message))
+        problems.append(DocumentProblem(position: place, path: String(subject.prefix(100)), message: message))
     }
 
     /// Sets the number of retries, capped at Godwit's maximum.
-    func retry(_ count: Int, at line: Int, because reason: String? = nil) {
+    func setRetries(_ count: Int, at line: Int, because reason: String? = nil) {
         if count > 100 { remark(line, "", .retries, "the job is retried at most 100 times") }
-        if count > 0 { set("retries.limit", .bare("\(min(count, 100))"), because: reason) }
+        if count > 0 { set("retries.limit", .unquoted("\(min(count, 100))"), because: reason) }
     }
 
     /// Remarks on variables of the other system that the command reads and that are not set here.
@@ -171,14 +171,16 @@ final class Draft {
         hideValues()
         substituteTaskIndex(isOnNode: isOnNode)
         variables.removeAll { secretVariables[$0.name] != nil }
-        if !command.isEmpty { set("command", .list(command.map { .text($0) }), because: reasons["command"]) }
-        if !arguments.isEmpty { set("arguments", .list(arguments.map { .text($0) }), because: reasons["arguments"]) }
+        if !command.isEmpty { set("command", .list(command.map { .text($0) }), because: keyComments["command"]) }
+        if !arguments.isEmpty {
+            set("arguments", .list(arguments.map { .text($0) }), because: keyComments["arguments"])
+        }
         if !variables.isEmpty { set("env", .mapping(variables.map { ($0.name, .text($0.value)) })) }
         let folders: [DocumentNode] = mounts.map {
             let paths: [(String, DocumentNode)] = [("source", .text($0.source)), ("target", .text($0.target))]
-            return .mapping($0.isReadOnly ? paths + [("readOnly", .bare("true"))] : paths)
+            return .mapping($0.isReadOnly ? paths + [("readOnly", .unquoted("true"))] : paths)
         }
-        if !folders.isEmpty { set("mounts", .list(folders), because: reasons["mounts"]) }
+        if !folders.isEmpty { set("mounts", .list(folders), because: keyComments["mounts"]) }
         let converted = DocumentNode.mapping(Self.keyOrder.compactMap { key in node(of: key).map { (key, $0) } })
         let document = scriptKeys?.adding(to: converted, of: self) ?? converted
         guard problems.isEmpty else { throw DocumentProblems(problems) }
@@ -193,12 +195,12 @@ final class Draft {
         if scriptKeys?.setsRecovery == true {
             // The script's own setting also overrides --no-requeue, which workflow engines add automatically.
             _ = remove(key)
-            reasons[key] = nil
+            keyComments[key] = nil
         } else if !has(key), scriptKeys != nil, submitter.restoresScripts {
-            set(key, .bare("restore"), because: "the cluster's default for scripts")
+            set(key, .unquoted("restore"), because: "the cluster's default for scripts")
         } else if !has(key) {
             let reason = "as in the original system, a lost job restarts; with restore it resumes from a checkpoint"
-            set(key, .bare("restart"), because: reason)
+            set(key, .unquoted("restart"), because: reason)
         }
     }
 
@@ -209,26 +211,31 @@ final class Draft {
     }
 
     /// Quotes a text as one shell word, replacing ``taskIndexPlaceholder`` with `$GODWIT_TASK_INDEX`.
-    static func word(_ text: String) -> String {
+    static func shellWord(_ text: String) -> String {
         let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellQuoted($0) }
         return parts.joined(separator: "\"$GODWIT_TASK_INDEX\"")
     }
 
     /// Substitutes the task index through a shell wrapper, because a container learns it only when it starts.
     private func substituteTaskIndex(isOnNode: Bool) {
-        let indexedVariables = variables.filter { $0.value.contains(Self.index) && secretVariables[$0.name] == nil }
-        guard !indexedVariables.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else {
+        let indexedVariables = variables.filter {
+            $0.value.contains(Self.taskIndexPlaceholder) && secretVariables[$0.name] == nil
+        }
+        guard
+            !indexedVariables.isEmpty
+                || (command + arguments).contains(where: { $0.contains(Self.taskIndexPlaceholder) })
+        else {
             return
         }
-        defer { variables.removeAll { $0.value.contains(Self.index) } }
+        defer { variables.removeAll { $0.value.contains(Self.taskIndexPlaceholder) } }
         guard !command.isEmpty, (variables.map(\.name) + secretVariables.keys).allSatisfy(isVariableName)
         else {
             let names = indexedVariables.map(\.name).joined(separator: ", ")
             let requirement =
                 command.isEmpty ? "the file must name the program" : "all variable names must be valid in a shell"
             remark(0, names, .index, "not set: a shell has to copy it from GODWIT_TASK_INDEX, for which \(requirement)")
-            command = command.map { $0.replacing(Self.index, with: "") }
-            arguments = arguments.map { $0.replacing(Self.index, with: "") }
+            command = command.map { $0.replacing(Self.taskIndexPlaceholder, with: "") }
+            arguments = arguments.map { $0.replacing(Self.taskIndexPlaceholder, with: "") }
             return
         }
         // The text around the index stays in the environment, where other users cannot see it.
@@ -241,53 +248,59 @@ final class Draft {
             command = ["/bin/sh", "-c", exports + "exec \"$@\"\n", "sh"] + command + arguments
             arguments = []
         } else {
-            let program = (command + arguments).map(Self.word).joined(separator: " ")
+            let program = (command + arguments).map(Self.shellWord).joined(separator: " ")
             command = ["/bin/sh", "-c", exports + "exec \(program)\n"]
             arguments = []
         }
-        reasons["command"] = "a shell passes the task index to the program"
+        keyComments["command"] = "a shell passes the task index to the program"
         if !isOnNode { remark(0, "", nil, "the image needs /bin/sh, which passes the task index to the program") }
     }
 }
 
 extension SourcePosition {
     /// The position of a problem that concerns the whole file.
-    static let nowhere = SourcePosition(line: 0, column: 0)
+    static let wholeFile = SourcePosition(line: 0, column: 0)
 }
 
 extension DocumentNode {
     /// A quoted scalar, for text from the user.
-    static func text(_ text: String, at place: SourcePosition = .nowhere) -> DocumentNode {
-        DocumentNode(content: .scalar(text: text, isQuoted: true), place: place)
+    static func text(_ text: String, at place: SourcePosition = .wholeFile) -> DocumentNode {
+        DocumentNode(content: .scalar(text: text, isQuoted: true), position: place)
     }
 
     /// An unquoted scalar, for a number, quantity or keyword that the converter generated.
-    static func bare(_ text: String, at place: SourcePosition = .nowhere) -> DocumentNode {
-        DocumentNode(content: .scalar(text: text, isQuoted: false), place: place)
+    static func unquoted(_ text: String, at place: SourcePosition = .wholeFile) -> DocumentNode {
+        DocumentNode(content: .scalar(text: text, isQuoted: false), position: place)
     }
 
-    static func list(_ elements: [DocumentNode], at place: SourcePosition = .nowhere) -> DocumentNode {
-        DocumentNode(content: .sequence(elements), place: place)
+    static func list(_ elements: [DocumentNode], at place: SourcePosition = .wholeFile) -> DocumentNode {
+        DocumentNode(content: .sequence(elements), position: place)
     }
 
-    static func mapping(_ pairs: [(String, DocumentNode)], at place: SourcePosition = .nowhere) -> DocumentNode {
-        DocumentNode(content: .mapping(pairs.map { (DocumentKey(text: $0, place: $1.place), $1) }), place: place)
+    static func mapping(_ pairs: [(String, DocumentNode)], at place: SourcePosition = .wholeFile) -> DocumentNode {
+        DocumentNode(
+            content: .mapping(pairs.map { (DocumentKey(text: $0, position: $1.position), $1) }),
+            position: place
+        )
     }
 
     /// A memory size, rounded up to whole MiB.
     static func memory(_ bytes: Double, at place: SourcePosition) -> DocumentNode {
         let mebibytes = Int(min(bytes / 1_048_576, 1e15).rounded(.up))
-        return .bare(mebibytes > 0 && mebibytes % 1024 == 0 ? "\(mebibytes / 1024)GiB" : "\(mebibytes)MiB", at: place)
+        return .unquoted(
+            mebibytes > 0 && mebibytes % 1024 == 0 ? "\(mebibytes / 1024)GiB" : "\(mebibytes)MiB",
+            at: place
+        )
     }
 
     /// A number of CPUs, raised to the minimum that a job can request.
     static func cpus(_ count: Double, at place: SourcePosition) -> DocumentNode {
         let thousandths = Int((min(max(count, 0.01), 1e9) * 1000).rounded())
-        return .bare(thousandths % 1000 == 0 ? "\(thousandths / 1000)" : "\(Double(thousandths) / 1000)", at: place)
+        return .unquoted(thousandths % 1000 == 0 ? "\(thousandths / 1000)" : "\(Double(thousandths) / 1000)", at: place)
     }
 
-    static func seconds(_ count: Int, at place: SourcePosition = .nowhere) -> DocumentNode {
-        .bare(Duration.seconds(count).documentText, at: place)
+    static func seconds(_ count: Int, at place: SourcePosition = .wholeFile) -> DocumentNode {
+        .unquoted(Duration.seconds(count).documentText, at: place)
     }
 
     /// The value of a key; unlike a lookup through ``Field``, this does not mark the key as read.

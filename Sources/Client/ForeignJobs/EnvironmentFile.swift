@@ -15,7 +15,11 @@ package enum EnvironmentFile {
             let name = line.cut(at: "=").head
             guard !name.isEmpty, !name.contains(where: \.isWhitespace) else {
                 let place = SourcePosition(line: index + 1, column: 1)
-                throw DocumentProblem(place: place, path: "", message: "write NAME=text, without a space before the =")
+                throw DocumentProblem(
+                    position: place,
+                    path: "",
+                    message: "write NAME=text, without a space before the ="
+                )
             }
             result.append(line)
         }

@@ -17,7 +17,7 @@ final class Field {
     init(_ node: DocumentNode, draft: Draft, normalizesKeys: Bool = false) {
         key = ""
         path = ""
-        line = node.place.line
+        line = node.position.line
         self.node = node
         self.draft = draft
         self.normalizesKeys = normalizesKeys
@@ -35,14 +35,14 @@ final class Field {
     private func makeChildren() -> [Field] {
         if case .sequence(let elements) = node.content {
             return elements.enumerated().map {
-                Field($1, key: key, path: "\(path)[\($0)]", line: $1.place.line, in: self)
+                Field($1, key: key, path: "\(path)[\($0)]", line: $1.position.line, in: self)
             }
         }
         let start = path.isEmpty ? "" : path + "."
-        return node.pairs.map { Field($1, key: $0.text, path: start + $0.text, line: $0.place.line, in: self) }
+        return node.pairs.map { Field($1, key: $0.text, path: start + $0.text, line: $0.position.line, in: self) }
     }
 
-    var place: SourcePosition { node.place }
+    var position: SourcePosition { node.position }
     var isList: Bool { if case .sequence = node.content { true } else { false } }
 
     // MARK: Reading
@@ -106,7 +106,7 @@ final class Field {
     /// Reports that something else was expected.
     func reportInvalid<Value>(_ expected: String) -> Value? {
         if !isHandled || node.scalar != nil, !draft.problems.suffix(1).contains(where: { $0.path == path }) {
-            draft.refuse(place, path, "expected \(expected), found \(node.kindText.prefix(80))")
+            draft.refuse(position, path, "expected \(expected), found \(node.kindText.prefix(80))")
         }
         isHandled = true
         return nil
@@ -114,7 +114,7 @@ final class Field {
 
     /// Copies the text to a key of the converted job.
     func copy(to path: String) {
-        if let text, !text.isEmpty { draft.set(path, .text(text, at: place)) }
+        if let text, !text.isEmpty { draft.set(path, .text(text, at: position)) }
     }
 
     /// Copies the entries to the job's labels, skipping those that are too long.
@@ -124,7 +124,7 @@ final class Field {
             guard let text = entry.text else { continue }
             let (key, value) = isList ? text.cut(at: "=") : (entry.key, text)
             if (1...63).contains(key.utf8.count), text.utf8.count <= 1024 {
-                labels.append((key, .text(value ?? "", at: entry.place)))
+                labels.append((key, .text(value ?? "", at: entry.position)))
             } else {
                 entry.remark(nil, "it is too long for a label, and is left out")
             }
@@ -144,13 +144,13 @@ final class Field {
     }
 
     /// Adds a remark for each unread field, which gives the reason from `omissions` or reports the key as unknown.
-    func remarkOnUnreadFields(_ omissions: [Omission]) {
-        var table: [String: Omission] = [:]
+    func remarkOnUnreadFields(_ omissions: [UnsupportedKeys]) {
+        var table: [String: UnsupportedKeys] = [:]
         for omission in omissions { for key in omission.keys.fields { table[normalized(key)] = omission } }
         remarkOnUnreadFields(table, parent: "")
     }
 
-    private func remarkOnUnreadFields(_ table: [String: Omission], parent: String) {
+    private func remarkOnUnreadFields(_ table: [String: UnsupportedKeys], parent: String) {
         guard !isHandled, !node.isNull else { return }
         guard !isTraversed else {
             for child in children { child.remarkOnUnreadFields(table, parent: isList ? parent : key) }
@@ -159,7 +159,7 @@ final class Field {
         guard let omission = table[normalized("\(parent).\(key)")] ?? table[normalized(key)] else {
             return remark(
                 key.hasPrefix("x-") ? nil : .unknown,
-                key.hasPrefix("x-") ? Reason.bookkeeping : Reason.unknown
+                key.hasPrefix("x-") ? RemarkText.bookkeeping : RemarkText.unknown
             )
         }
         // Generated files list every key. Dropping one that is empty or false changes nothing.

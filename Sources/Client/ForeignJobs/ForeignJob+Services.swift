@@ -16,13 +16,13 @@ extension ForeignJob {
         reader: Reader
     ) throws(DocumentProblems) -> [ForeignJob]? {
         func problem(_ message: String) -> DocumentProblems {
-            DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
+            DocumentProblems([DocumentProblem(position: .wholeFile, path: "", message: message)])
         }
         var unsortedServices = [(service: ForeignJob, dependencies: [String])]()
         var count = 1
         while unsortedServices.count < count {
             let draft = Draft(submitter)
-            draft.servicePosition = unsortedServices.count
+            draft.serviceIndex = unsortedServices.count
             guard let service = try ForeignJob(text: text, into: draft, reader: reader) else { return nil }
             count = draft.serviceCount
             guard count <= serviceLimit else {
@@ -34,7 +34,7 @@ extension ForeignJob {
             guard !unsortedServices.contains(where: { $0.service.name == service.name }) else {
                 throw problem("two services would be named '\(service.name)'; rename one")
             }
-            unsortedServices.append((service, draft.awaitedServices))
+            unsortedServices.append((service, draft.serviceDependencies))
         }
         var ordered: [ForeignJob] = []
         while !unsortedServices.isEmpty {
@@ -56,7 +56,7 @@ extension [ForeignJob] {
     package var remarks: [Remark] {
         var found: [Remark] = []
         for remark in flatMap(\.remarks) where !found.contains(remark) { found.append(remark) }
-        return found.sorted { $0.rank < $1.rank }
+        return found.sorted { $0.sortKey < $1.sortKey }
     }
 
     /// The distinct differences in behaviour, across all services, that are not in `accepted`.

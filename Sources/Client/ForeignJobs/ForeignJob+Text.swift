@@ -31,7 +31,7 @@ extension ForeignJob {
 
     private func write(_ key: String, _ node: DocumentNode, path: String, indent: String, into lines: inout [String]) {
         let start = indent + Self.quoted(key) + ":"
-        let comment = reasons[path].map { "  # " + Self.escaped($0) } ?? ""
+        let comment = keyComments[path].map { "  # " + Self.escaped($0) } ?? ""
         switch node.content {
         case .mapping(let pairs) where indent.isEmpty:
             lines.append(start + comment)
@@ -40,13 +40,15 @@ extension ForeignJob {
             }
         case .sequence(let elements) where elements.contains(where: { $0.scalar?.contains("\n") ?? true }):
             lines.append(start + comment)
-            for element in elements { lines += element.scalar.flatMap(Self.block) ?? ["  - " + Self.flow(element)] }
-        default: lines.append("\(start) \(Self.flow(node))\(comment)")
+            for element in elements {
+                lines += element.scalar.flatMap(Self.blockScalar) ?? ["  - " + Self.flowStyleText(element)]
+            }
+        default: lines.append("\(start) \(Self.flowStyleText(node))\(comment)")
         }
     }
 
     /// Formats a list element as a YAML block scalar, or returns nil if that would not parse back to the same text.
-    private static func block(_ text: String) -> [String]? {
+    private static func blockScalar(_ text: String) -> [String]? {
         guard text.hasSuffix("\n"), text.first?.isWhitespace == false,
             text.unicodeScalars.allSatisfy({ $0 == "\n" || $0 == "\t" || isVisible($0) })
         else { return nil }
@@ -54,11 +56,12 @@ extension ForeignJob {
         return [lines.last == "" ? "  - |+" : "  - |"] + lines.map { $0.isEmpty ? "" : "    " + $0 }
     }
 
-    private static func flow(_ node: DocumentNode) -> String {
+    private static func flowStyleText(_ node: DocumentNode) -> String {
         switch node.content {
         case .scalar(let text, let isQuoted): isQuoted ? quoted(text) : text
-        case .sequence(let elements): "[" + elements.map(flow).joined(separator: ", ") + "]"
-        case .mapping(let pairs): "{" + pairs.map { "\(quoted($0.text)): \(flow($1))" }.joined(separator: ", ") + "}"
+        case .sequence(let elements): "[" + elements.map(flowStyleText).joined(separator: ", ") + "]"
+        case .mapping(let pairs):
+            "{" + pairs.map { "\(quoted($0.text)): \(flowStyleText($1))" }.joined(separator: ", ") + "}"
         }
     }
 

@@ -31,7 +31,7 @@ package struct ForeignJob: Sendable {
     /// A valid job document, whose source positions refer to the original file.
     private(set) var document: DocumentNode
     /// The explanatory comments of the converted file, by key path.
-    let reasons: [String: String]
+    let keyComments: [String: String]
 
     /// The keys that agents of version 0.4.0 do not support; a job without them behaves as it did in that version.
     package static let newerKeys: Set = ["stop.allProcesses", "stop.atTimeLimit", "resources.requireCpus", "logFile"]
@@ -56,10 +56,10 @@ package struct ForeignJob: Sendable {
         self.kind = kind
         document = try draft.finish()
         name = draft.name
-        reasons = draft.reasons
+        keyComments = draft.keyComments
         needsSecretNames = draft.needsSecretNames
         needsAllowedFolders = draft.needsAllowedFolders
-        remarks = draft.remarks.sorted { $0.rank < $1.rank }
+        remarks = draft.remarks.sorted { $0.sortKey < $1.sortKey }
     }
 
     /// Whether the file is a script, which runs as its submitter.
@@ -130,7 +130,7 @@ package struct Submitter {
         /// Returns a symbolic link's content and final target, or nil if the path is not a link or the link dangles.
         package var link: (String) -> (text: String, destination: String)? = { _ in nil }
         /// Time of modification and size, as `stat -c %Y.%s` prints them; nil when there is no such file.
-        package var stamp: (String) -> String? = { _ in nil }
+        package var modificationStamp: (String) -> String? = { _ in nil }
 
         package init() {}
     }
@@ -180,7 +180,7 @@ package struct Submitter {
     /// The name of the user's machine.
     package var host = ""
     /// A unique substitute job number, for PBS jobs and for Slurm jobs that the cluster does not number.
-    package var number = 1
+    package var fallbackJobNumber = 1
     /// Whether the folder of the job file contains a `.env` file.
     package var hasEnvironmentFile = false
     /// Looks up one of the user's environment variables.
@@ -189,7 +189,7 @@ package struct Submitter {
     package var environmentNames: [String] = []
     package var files = Files()
     /// The content of a file of the user's by its absolute path; nil when it cannot be read.
-    package var file: (String) -> [UInt8]? = { _ in nil }
+    package var readFile: (String) -> [UInt8]? = { _ in nil }
 
     package init() {}
 }

@@ -43,15 +43,15 @@ struct JobSteps {
     }
 
     /// Adds `srun` and, if needed, `scontrol` to the script's `PATH`, and reports unsupported options of `srun`.
-    func provide() {
+    func installCommands() {
         let scanner = ScriptScanner(script: script)
         for (line, words) in scanner.uses(of: "srun") {
             guard let word = Self.unknownOption(in: words.dropFirst()) else { continue }
             script.draft.remark(line, "srun \(word)", .scheduler, "srun does not support this option, and will fail")
         }
-        script.programs.append(("srun", "#!/.godwit-init --srun\n"))
+        script.helperPrograms.append(("srun", "#!/.godwit-init --srun\n"))
         if script.draft.has("nodes") || scanner.uses(of: "scontrol").map(\.words).contains(where: Self.showsHostnames) {
-            script.programs.append(("scontrol", Self.scontrol))
+            script.helperPrograms.append(("scontrol", Self.scontrol))
         }
     }
 

@@ -25,24 +25,24 @@ final class KubernetesData {
     private let draft: Draft
     private let documents: [Field]
     /// The documents of the manifest that the pod refers to.
-    private(set) var used: Set<ObjectIdentifier> = []
+    private(set) var referencedDocuments: Set<ObjectIdentifier> = []
 
     init(draft: Draft, documents: [Field]) {
         self.draft = draft
         self.documents = documents
     }
 
-    private func use(_ kind: String, named name: String) -> Field? {
+    private func useDocument(_ kind: String, named name: String) -> Field? {
         let document = documents.last {
             $0.node["kind"]?.scalar == kind && $0.node["metadata"]?["name"]?.scalar == name
         }
-        if let document { used.insert(ObjectIdentifier(document)) }
+        if let document { referencedDocuments.insert(ObjectIdentifier(document)) }
         return document
     }
 
     private func dataObject(_ reference: Field, isSecret: Bool) -> DataObject {
         let name = reference["name", "secretName"]?.text ?? ""
-        let document = use(isSecret ? "Secret" : "ConfigMap", named: name)
+        let document = useDocument(isSecret ? "Secret" : "ConfigMap", named: name)
         if let optional = reference["optional"], optional.flag == true, isSecret || document == nil {
             optional.remark(nil, "a job is refused without the secrets that it names")
         }
@@ -57,7 +57,7 @@ final class KubernetesData {
         return stored.isEmpty ? nil : stored
     }
 
-    private func value(_ key: String, in object: DataObject, for field: Field) -> PlacedFile.Source? {
+    private func value(_ key: String, in object: DataObject, for field: Field) -> DraftFile.Source? {
         guard !object.isSecret, let entries = object.entries else {
             return draft.secret(object.secretPrefix + key, for: field).map { .secret($0) }
         }
@@ -71,7 +71,7 @@ final class KubernetesData {
 
     // MARK: Variables
 
-    private func setVariable(_ name: String, to source: PlacedFile.Source?) {
+    private func setVariable(_ name: String, to source: DraftFile.Source?) {
         if case .text(let text) = source { draft.setVariable(name, text) }
         if case .secret(let secret) = source { draft.setVariable(name, toSecret: secret) }
     }
@@ -115,27 +115,28 @@ final class KubernetesData {
                 }
                 draft.mount(absolute(part, from: folder), at: target, isReadOnly: isReadOnly)
             } else if let claim = volume["persistentVolumeClaim"], let claimName = claim["claimName"]?.text {
-                _ = use("PersistentVolumeClaim", named: claimName)
+                _ = useDocument("PersistentVolumeClaim", named: claimName)
                 let isReadOnly = claim["readOnly"]?.flag == true || isReadOnly
                 draft.mount(volume: claimName, part: part, at: target, isReadOnly: isReadOnly, for: mount)
             } else if let reference = volume["secret", "configMap"] {
-                place(reference, part: path, at: target, for: mount)
+                addFiles(reference, part: path, at: target, for: mount)
             } else if volume.node.pairs.allSatisfy({ ["name", "emptyDir"].contains($0.key.text) }) {
                 let empty = volume["emptyDir"]
                 empty?.markHandled()
                 // Pods use this idiom to enlarge /dev/shm. Its default size is the memory limit, as in Godwit.
                 if absolute(target, from: "/") == "/dev/shm", empty?["medium"]?.text == "Memory" {
                     if let field = empty?["sizeLimit"], let bytes = field.quantity {
-                        draft.set("resources.sharedMemory", .memory(bytes, at: field.place))
+                        draft.set("resources.sharedMemory", .memory(bytes, at: field.position))
                     }
-                } else if parts[name]?.contains(where: { $0.lies(in: path) || path.lies(in: $0) }) == true {
+                } else if parts[name]?.contains(where: { $0.isContained(in: path) || path.isContained(in: $0) }) == true
+                {
                     mount.remark(.volumes, "a folder cannot be mounted at a second path; this one is left out")
                 } else {
-                    draft.placeScratch(at: target, for: mount)
+                    draft.addScratchFolder(at: target, for: mount)
                 }
             } else {
                 volume.markHandled()
-                mount.remark(.volumes, Reason.volumes)
+                mount.remark(.volumes, RemarkText.volumes)
             }
             parts[name, default: []].append(path)
         }
@@ -145,7 +146,7 @@ final class KubernetesData {
     }
 
     /// Creates a file for each key of a ConfigMap or Secret volume; `part` is the mount's `subPath`, made absolute.
-    private func place(_ reference: Field, part: String, at target: String, for mount: Field) {
+    private func addFiles(_ reference: Field, part: String, at target: String, for mount: Field) {
         let object = dataObject(reference, isSecret: reference.key == "secret")
         let defaultMode = reference["defaultMode"]?.text
         var items: [(key: String, path: String, mode: String?)] = (reference["items"]?.elements ?? []).map {
@@ -157,22 +158,22 @@ final class KubernetesData {
             }
             items = keys.map { ($0, $0, defaultMode) }
         }
-        let visibleItems = items.filter { absolute($0.path, from: "/").lies(in: part) }
+        let visibleItems = items.filter { absolute($0.path, from: "/").isContained(in: part) }
         if !visibleItems.contains(where: { absolute($0.path, from: "/") == part }) {
-            draft.place(PlacedFile(.folder, at: target, for: mount))
+            draft.addFile(DraftFile(.folder, at: target, for: mount))
             draft.remark(mount.line, mount.path, nil, "the image's other files in this folder stay visible")
         }
         for item in visibleItems {
             guard let source = value(item.key, in: object, for: mount) else { continue }
             let rest = absolute(item.path, from: "/").dropFirst(part.count)
-            var placement = PlacedFile(source, at: target + "/" + rest, for: mount)
+            var placement = DraftFile(source, at: target + "/" + rest, for: mount)
             placement.isReadableByAll = draft.isService && isReadableByAll(mode: item.mode)
             if case .text = source {
                 placement.isExecutable = isExecutable(mode: item.mode)
             } else if isExecutable(mode: item.mode) {
                 draft.remark(mount.line, mount.path, .privileges, "a secret's file cannot be executable")
             }
-            draft.place(placement)
+            draft.addFile(placement)
         }
     }
 }

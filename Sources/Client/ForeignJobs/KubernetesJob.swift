@@ -4,8 +4,8 @@ import JobModel
 struct KubernetesJob {
     let draft: Draft
 
-    static let omissions = [
-        Omission(
+    static let unsupportedKeys = [
+        UnsupportedKeys(
             """
             annotations creationTimestamp uid resourceVersion generation selfLink managedFields ownerReferences \
             finalizers status selector manualSelector ttlSecondsAfterFinished successfulJobsHistoryLimit \
@@ -13,36 +13,40 @@ struct KubernetesJob {
             jobTemplate.metadata podReplacementPolicy
             """,
             nil,
-            Reason.bookkeeping
+            RemarkText.bookkeeping
         ),
-        Omission("namespace tolerations schedulerName", nil, Reason.foreignName),
-        Omission("priorityClassName priority preemptionPolicy", nil, Reason.order),
-        Omission("requests.memory", nil, "memory is reserved only up to its limit"),
-        Omission("dnsPolicy hostNetwork enableServiceLinks", nil, Reason.network),
-        Omission("hostAliases dnsConfig subdomain", .network, Reason.network),
-        Omission(
+        UnsupportedKeys("namespace tolerations schedulerName", nil, RemarkText.foreignName),
+        UnsupportedKeys("priorityClassName priority preemptionPolicy", nil, RemarkText.order),
+        UnsupportedKeys("requests.memory", nil, "memory is reserved only up to its limit"),
+        UnsupportedKeys("dnsPolicy hostNetwork enableServiceLinks", nil, RemarkText.network),
+        UnsupportedKeys("hostAliases dnsConfig subdomain", .network, RemarkText.network),
+        UnsupportedKeys(
             "serviceAccountName serviceAccount automountServiceAccountToken",
             .secrets,
             "the container gets no token, and there is no Kubernetes API"
         ),
-        Omission("initContainers", .containers, Reason.containers),
-        Omission("affinity topologySpreadConstraints nodeName", .placement, Reason.placement),
-        Omission("livenessProbe startupProbe", .health, Reason.health),
-        Omission("readinessProbe", nil, Reason.health),
-        Omission("suspend", .start, "the job is not held; hold it with 'godwit job hold'"),
-        Omission("podFailurePolicy successPolicy maxFailedIndexes", .retries, "all failures are treated the same"),
-        Omission("postStart preStop", .containers, "lifecycle hooks are not run"),
-        Omission(
+        UnsupportedKeys("initContainers", .containers, RemarkText.containers),
+        UnsupportedKeys("affinity topologySpreadConstraints nodeName", .placement, RemarkText.placement),
+        UnsupportedKeys("livenessProbe startupProbe", .health, RemarkText.health),
+        UnsupportedKeys("readinessProbe", nil, RemarkText.health),
+        UnsupportedKeys("suspend", .start, "the job is not held; hold it with 'godwit job hold'"),
+        UnsupportedKeys(
+            "podFailurePolicy successPolicy maxFailedIndexes",
+            .retries,
+            "all failures are treated the same"
+        ),
+        UnsupportedKeys("postStart preStop", .containers, "lifecycle hooks are not run"),
+        UnsupportedKeys(
             "runAsNonRoot allowPrivilegeEscalation readOnlyRootFilesystem seccompProfile",
             nil,
-            Reason.privileges
+            RemarkText.privileges
         ),
-        Omission(
+        UnsupportedKeys(
             "privileged fsGroup supplementalGroups hostPID hostIPC runtimeClassName",
             .privileges,
-            Reason.privileges
+            RemarkText.privileges
         ),
-        Omission("sysctls", .limits, Reason.limits),
+        UnsupportedKeys("sysctls", .limits, RemarkText.limits),
     ]
 
     static let notesByKind = [
@@ -56,7 +60,7 @@ struct KubernetesJob {
             let message =
                 "only a Kubernetes Job or CronJob can be submitted, and this is '\(kinds[0].prefix(63))'"
                 + (kinds.contains("Deployment") || kinds.contains("DaemonSet") ? "; use 'godwit service apply'" : "")
-            return draft.refuse(documents[0]["kind"]?.place ?? .nowhere, "kind", message)
+            return draft.refuse(documents[0]["kind"]?.position ?? .wholeFile, "kind", message)
         }
         let root = documents[position]
         if let version = root["apiVersion"], version.text?.hasPrefix("batch/") == false {
@@ -66,30 +70,30 @@ struct KubernetesJob {
         root["metadata"]?["labels"]?.copyAsLabels()
         var job = root["spec"]
         if kinds[position] == "CronJob", let cronSpec = job {
-            schedule(cronSpec)
+            readSchedule(cronSpec)
             job = cronSpec["jobTemplate"]?["spec"]
         }
         guard let job, let pod = job["template"]?["spec"], let containers = pod["containers"]?.elements,
             let container = containers.first
-        else { return draft.refuse(root.place, "spec", "the job has no container; add template.spec.containers") }
-        for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
+        else { return draft.refuse(root.position, "spec", "the job has no container; add template.spec.containers") }
+        for other in containers.dropFirst() { other.remark(.containers, RemarkText.containers) }
         read(job: job)
         let data = read(pod: pod, container: container, of: root, job: job, among: documents)
         for (other, kind) in zip(documents, kinds) where other !== root {
-            if !data.used.contains(ObjectIdentifier(other)) {
+            if !data.referencedDocuments.contains(ObjectIdentifier(other)) {
                 draft.remark(
-                    other.place.line,
+                    other.position.line,
                     kind,
                     .documents,
                     "only the first job and the data that it names are read"
                 )
             } else if let note = Self.notesByKind[kind] {
-                draft.remark(other.place.line, kind, nil, note)
+                draft.remark(other.position.line, kind, nil, note)
             }
         }
         draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
-        draft.remark(0, "", nil, Reason.network + "; Kubernetes Services do not resolve")
-        root.remarkOnUnreadFields(Self.omissions)
+        draft.remark(0, "", nil, RemarkText.network + "; Kubernetes Services do not resolve")
+        root.remarkOnUnreadFields(Self.unsupportedKeys)
     }
 
     /// Reads the pod settings that jobs and services share.
@@ -106,20 +110,20 @@ struct KubernetesJob {
         return data
     }
 
-    private func schedule(_ cronSpec: Field) {
+    private func readSchedule(_ cronSpec: Field) {
         guard let when = cronSpec["schedule"], when.text != nil else {
-            return draft.refuse(cronSpec.place, "spec.schedule", "a CronJob needs a schedule; add one")
+            return draft.refuse(cronSpec.position, "spec.schedule", "a CronJob needs a schedule; add one")
         }
         cronSpec["timeZone"]?.copy(to: "schedule.zone")
         CronDialect.kubernetes.read(when, into: draft)
         let policy = cronSpec["concurrencyPolicy"]
         let overlap = ["Allow": "allow", "Forbid": "skip", "Replace": "replace"][policy?.text ?? "Allow"]
         if let overlap = overlap ?? policy?.reportInvalid("Allow, Forbid or Replace") {
-            draft.set("schedule.overlap", .bare(overlap), because: policy == nil ? "the Kubernetes default" : nil)
+            draft.set("schedule.overlap", .unquoted(overlap), because: policy == nil ? "the Kubernetes default" : nil)
         }
         if let startingDeadline = cronSpec["startingDeadlineSeconds"], let seconds = startingDeadline.count {
-            draft.set("schedule.missed", .bare("skip"))
-            draft.set("schedule.missedAfter", .seconds(max(1, seconds), at: startingDeadline.place))
+            draft.set("schedule.missed", .unquoted("skip"))
+            draft.set("schedule.missedAfter", .seconds(max(1, seconds), at: startingDeadline.position))
         }
     }
 
@@ -129,11 +133,11 @@ struct KubernetesJob {
         let atOnce = parallelism?.count ?? 1
         let count = completions?.count ?? atOnce
         if count == 0 || atOnce == 0 {
-            (count == 0 ? completions ?? parallelism : parallelism)?.remark(.start, Reason.start)
+            (count == 0 ? completions ?? parallelism : parallelism)?.remark(.start, RemarkText.start)
         }
         if count > 1 {
-            draft.set("array.indices", .text("0-\(count - 1)", at: (completions ?? job).place))
-            draft.set("array.atOnce", .bare("\(max(1, min(atOnce, count)))"))
+            draft.set("array.indices", .text("0-\(count - 1)", at: (completions ?? job).position))
+            draft.set("array.atOnce", .unquoted("\(max(1, min(atOnce, count)))"))
             if completions == nil {
                 parallelism?.remark(
                     .tasks,
@@ -142,23 +146,23 @@ struct KubernetesJob {
             }
         }
         if job["completionMode"]?.text == "Indexed" {
-            draft.setVariable("JOB_COMPLETION_INDEX", count > 1 ? Draft.index : "0")
+            draft.setVariable("JOB_COMPLETION_INDEX", count > 1 ? Draft.taskIndexPlaceholder : "0")
         }
         let perIndexLimit = job["backoffLimitPerIndex"]
         let limit = perIndexLimit ?? job["backoffLimit"]
         let retries = limit?.count ?? 6
-        draft.retry(retries, at: limit?.place.line ?? 0, because: limit == nil ? "the Kubernetes default" : nil)
+        draft.setRetries(retries, at: limit?.position.line ?? 0, because: limit == nil ? "the Kubernetes default" : nil)
         if retries > 0 {
-            draft.set("retries.backoff", .bare("10s"))
-            draft.set("retries.maximumBackoff", .bare("6m"))
+            draft.set("retries.backoff", .unquoted("10s"))
+            draft.set("retries.maximumBackoff", .unquoted("6m"))
         }
         if count > 1, perIndexLimit == nil {
             let reason = "retries count for each task, and the other tasks continue when one has failed"
-            draft.remark(limit?.place.line ?? 0, "backoffLimit", nil, reason)
+            draft.remark(limit?.position.line ?? 0, "backoffLimit", nil, reason)
         }
         if let deadline = job["activeDeadlineSeconds"], let seconds = deadline.count {
-            draft.set("timeLimit", .seconds(seconds, at: deadline.place))
-            draft.set("stop.atTimeLimit", .bare("true"))
+            draft.set("timeLimit", .seconds(seconds, at: deadline.position))
+            draft.set("stop.atTimeLimit", .unquoted("true"))
             // The default of terminationGracePeriodSeconds.
             if !draft.has("stop.grace") { draft.set("stop.grace", .seconds(30)) }
             deadline.remark(
@@ -216,7 +220,7 @@ struct KubernetesJob {
         container["name"]?.markHandled()
         // In Kubernetes, a port without hostPort is only informational.
         for port in container["ports"]?.elements ?? [] where !draft.isService {
-            port.remark(port["hostPort"] == nil ? nil : .ports, Reason.ports)
+            port.remark(port["hostPort"] == nil ? nil : .ports, RemarkText.ports)
         }
         container["image"]?.copy(to: "image")
         container["workingDir"]?.copy(to: "workingDirectory")
@@ -226,7 +230,7 @@ struct KubernetesJob {
                 draft.appendCapability(field, under: key)
             }
         }
-        if let field = container["imagePullPolicy"], let word = field.text, !draft.setPull(word, from: field) {
+        if let field = container["imagePullPolicy"], let word = field.text, !draft.setPullPolicy(word, from: field) {
             let _: Bool? = field.reportInvalid("Always, IfNotPresent or Never")
         }
         draft.command = container["command"]?.texts.map(expanded).map(draft.word) ?? []
@@ -234,21 +238,21 @@ struct KubernetesJob {
         let requests = container["resources"]?["requests"]
         let limits = container["resources"]?["limits"]
         if let field = requests?["cpu"] ?? limits?["cpu"], let count = field.quantity {
-            draft.requireCPUs(count, at: field.place)
+            draft.requireCPUs(count, at: field.position)
         }
         if let field = limits?["cpu"], let count = field.quantity {
-            draft.set("resources.cpuLimit", .cpus(count, at: field.place))
+            draft.set("resources.cpuLimit", .cpus(count, at: field.position))
         }
         if let field = limits?["memory"], let bytes = field.quantity {
-            draft.set("resources.memory", .memory(bytes, at: field.place))
+            draft.set("resources.memory", .memory(bytes, at: field.position))
         }
         // As in Kubernetes, the request is used if there is one, and otherwise the limit.
         for case let field? in [limits, requests].map({ $0?["ephemeral-storage"] }) {
-            if let bytes = field.quantity { draft.setDisk(bytes, at: field.place) }
+            if let bytes = field.quantity { draft.setDisk(bytes, at: field.position) }
         }
         limits?["ephemeral-storage"]?.remark(nil, "the limit is not enforced")
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpu", "amd.com/gpu"] }) {
-            if let count = field.count { draft.set("resources.gpus", .bare("\(count)", at: field.place)) }
+            if let count = field.count { draft.set("resources.gpus", .unquoted("\(count)", at: field.position)) }
         }
         // HAMi, a GPU sharing plugin for Kubernetes, uses this resource for a share of a GPU's memory, in MiB.
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpumem"] }) {
@@ -258,8 +262,8 @@ struct KubernetesJob {
             draft.set(
                 "resources.gpus",
                 .mapping([
-                    ("count", .bare("\(count)", at: field.place)),
-                    ("memory", .bare("\(mebibytes)MiB", at: field.place)), ("shared", .bare("true")),
+                    ("count", .unquoted("\(count)", at: field.position)),
+                    ("memory", .unquoted("\(mebibytes)MiB", at: field.position)), ("shared", .unquoted("true")),
                 ])
             )
         }
@@ -267,7 +271,7 @@ struct KubernetesJob {
 
     private func read(pod: Field, container: Field) {
         if let policy = pod["restartPolicy"], policy.text == "Always", !draft.isService {
-            policy.remark(.service, Reason.service)
+            policy.remark(.service, RemarkText.service)
         }
         if let field = pod["hostname"], let name = field.text { draft.setHostname(name, from: field) }
         if let field = pod["terminationGracePeriodSeconds"], let seconds = field.count {
@@ -281,12 +285,12 @@ struct KubernetesJob {
         if let user = identity("runAsUser") {
             draft.set("user", .text("\(user)\(group ?? "")"))
         } else if group != nil {
-            draft.remark(pod.place.line, "runAsGroup", .privileges, "a group is set only with a user; add runAsUser")
+            draft.remark(pod.position.line, "runAsGroup", .privileges, "a group is set only with a user; add runAsUser")
         }
         var labels: [(String, DocumentNode)] = []
         for entry in pod["nodeSelector"]?.entries ?? [] {
             guard let text = entry.text, !(entry.key.hasSuffix("kubernetes.io/os") && text == "linux") else { continue }
-            labels.append((entry.key, .text(text, at: entry.place)))
+            labels.append((entry.key, .text(text, at: entry.position)))
             entry.remark(nil, "the job waits for a node with this label; see 'godwit node label'")
         }
         if !labels.isEmpty { draft.set("constraints.labels", .mapping(labels)) }
@@ -316,8 +320,11 @@ struct KubernetesJob {
                     )
                 }
                 if let value = draft.variable(String(name)) {
-                    guard draft.count(value) else { break }
-                    segments += [.text(result), value == Draft.index ? .text(value) : .value(value, of: String(name))]
+                    guard draft.countExpansion(value) else { break }
+                    segments += [
+                        .text(result),
+                        value == Draft.taskIndexPlaceholder ? .text(value) : .value(value, of: String(name)),
+                    ]
                     result = ""
                 } else {
                     result += "$(\(name))"

@@ -5,18 +5,26 @@ struct KubernetesService {
     private let draft: Draft
     private let documents: [Field]
 
-    private static let omissions =
-        KubernetesJob.omissions + [
-            Omission("revisionHistoryLimit labels ingressClassName successThreshold", nil, Reason.bookkeeping),
-            Omission("ipFamilies ipFamilyPolicy clusterIP clusterIPs behavior", nil, Reason.foreignName),
-            Omission(
+    private static let unsupportedKeys =
+        KubernetesJob.unsupportedKeys + [
+            UnsupportedKeys(
+                "revisionHistoryLimit labels ingressClassName successThreshold",
+                nil,
+                RemarkText.bookkeeping
+            ),
+            UnsupportedKeys("ipFamilies ipFamilyPolicy clusterIP clusterIPs behavior", nil, RemarkText.foreignName),
+            UnsupportedKeys(
                 "dnsPolicy enableServiceLinks externalTrafficPolicy internalTrafficPolicy",
                 nil,
-                Reason.ownAddress
+                RemarkText.ownAddress
             ),
-            Omission("hostNetwork externalIPs loadBalancerIP loadBalancerSourceRanges", .network, Reason.ownAddress),
-            Omission("paused", .start, "the update is not paused"),
-            Omission(
+            UnsupportedKeys(
+                "hostNetwork externalIPs loadBalancerIP loadBalancerSourceRanges",
+                .network,
+                RemarkText.ownAddress
+            ),
+            UnsupportedKeys("paused", .start, "the update is not paused"),
+            UnsupportedKeys(
                 "preStop",
                 .containers,
                 "it does not run; an instance is signalled once its requests have finished"
@@ -41,20 +49,20 @@ struct KubernetesService {
     func read() {
         let workloads = all("Deployment", "DaemonSet")
         guard let root = draft.chooseService(among: workloads) else {
-            if let job = all("Job", "CronJob").first { return draft.refuseAsJob("a Job or CronJob", at: job.place) }
-            return draft.refuse(documents[0].place, "kind", "the file has no Deployment or DaemonSet; add one")
+            if let job = all("Job", "CronJob").first { return draft.refuseAsJob("a Job or CronJob", at: job.position) }
+            return draft.refuse(documents[0].position, "kind", "the file has no Deployment or DaemonSet; add one")
         }
         guard let spec = root["spec"], let pod = spec["template"]?["spec"],
             let containers = pod["containers"]?.elements,
             let container = containers.first
-        else { return draft.refuse(root.place, "spec", "there is no container; add template.spec.containers") }
-        for other in containers.dropFirst() { other.remark(.containers, Reason.containers) }
+        else { return draft.refuse(root.position, "spec", "there is no container; add template.spec.containers") }
+        for other in containers.dropFirst() { other.remark(.containers, RemarkText.containers) }
         root["apiVersion"]?.markHandled()
         draft.name = name(of: root)
         draft.project = "kubernetes/" + (root["metadata"]?["namespace"]?.text ?? "default")
         root["metadata"]?["labels"]?.copyAsLabels()
         draft.setInstances(spec["replicas"])
-        if root["kind"]?.text == "DaemonSet" { draft.set("instances", .bare("everyNode")) }
+        if root["kind"]?.text == "DaemonSet" { draft.set("instances", .unquoted("everyNode")) }
         _ = KubernetesJob(draft: draft).read(pod: pod, container: container, of: root, job: spec, among: documents)
 
         let services = all("Service").filter { service in workloads.first { selects(service, $0) } === root }
@@ -69,19 +77,24 @@ struct KubernetesService {
         for ingress in all("Ingress") { read(ingress: ingress, ownService: services.first, among: matchedServices) }
         let scalers = all("HorizontalPodAutoscaler").filter { scaler in workloads.contains { scales(scaler, $0) } }
         if let scaler = scalers.first(where: { scales($0, root) }) { read(scaler: scaler) }
-        remarkOnDocuments(beside: workloads + matchedServices + all("Ingress") + scalers)
+        remarkOnDocuments(except: workloads + matchedServices + all("Ingress") + scalers)
         draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
-        root.remarkOnUnreadFields(Self.omissions)
+        root.remarkOnUnreadFields(Self.unsupportedKeys)
     }
 
-    private func remarkOnDocuments(beside read: [Field]) {
+    private func remarkOnDocuments(except read: [Field]) {
         for document in documents where !read.contains(where: { $0 === document }) {
             let kind = document["kind"]?.text ?? ""
             if let note = KubernetesJob.notesByKind[kind] {
-                draft.remark(document.place.line, kind, nil, note)
+                draft.remark(document.position.line, kind, nil, note)
             } else if kind != "ConfigMap" {
                 let difference: Difference? = kind == "Namespace" ? nil : .documents
-                draft.remark(document.place.line, kind, difference, "it is not part of a service here, and is left out")
+                draft.remark(
+                    document.position.line,
+                    kind,
+                    difference,
+                    "it is not part of a service here, and is left out"
+                )
             }
         }
     }
@@ -89,7 +102,7 @@ struct KubernetesService {
     private func finish(_ document: Field) {
         document["apiVersion"]?.markHandled()
         _ = name(of: document)
-        document.remarkOnUnreadFields(Self.omissions)
+        document.remarkOnUnreadFields(Self.unsupportedKeys)
     }
 
     // MARK: Ports
@@ -132,11 +145,11 @@ struct KubernetesService {
                 entry.remark(.ports, "only TCP ports that the container has are routed; this one is left out")
                 continue
             }
-            let isServicePort = draft.claimPort(targetPort, at: entry.place)
+            let isServicePort = draft.claimPort(targetPort, at: entry.position)
             let isRouted = routedPorts.contains { $0 === entry }
             let publishedPort = type == "LoadBalancer" ? servicePort : entry["nodePort"]?.count
             if !isServicePort, isRouted || publishedPort != nil {
-                entry.remark(.ports, Reason.onePort)
+                entry.remark(.ports, RemarkText.onePort)
             } else if let publishedPort {
                 draft.route(tcp: publishedPort, for: entry)
             } else if type == "NodePort" {
@@ -177,7 +190,11 @@ struct KubernetesService {
         if let address = entry["hostIP"], !["", "0.0.0.0"].contains(address.text) {
             draft.omit(accessRule: address)
         }
-        if isServicePort { draft.route(tcp: publishedPort, for: entry) } else { entry.remark(.ports, Reason.onePort) }
+        if isServicePort {
+            draft.route(tcp: publishedPort, for: entry)
+        } else {
+            entry.remark(.ports, RemarkText.onePort)
+        }
     }
 
     /// Treats every annotation outside `toolAnnotations` as a proxy setting.
@@ -186,7 +203,7 @@ struct KubernetesService {
             if entry.key == "kubernetes.io/ingress.class", Draft.namesPrivateNetwork(entry.node.scalar) {
                 draft.omit(accessRule: entry, appliesToService: appliesToService)
             } else if Self.toolAnnotations.contains(where: entry.key.hasPrefix) {
-                entry.remark(nil, Reason.bookkeeping)
+                entry.remark(nil, RemarkText.bookkeeping)
             } else {
                 draft.omit(proxySetting: entry, named: entry.key, appliesToService: appliesToService)
             }
@@ -237,7 +254,7 @@ struct KubernetesService {
                     }
                 }
                 guard let first = routedPorts.first, isTarget(first, of: backend) else {
-                    entry.remark(.ports, Reason.onePort)
+                    entry.remark(.ports, RemarkText.onePort)
                     continue
                 }
                 draft.route(host: host, path: path, certificate: certificate, for: entry)
@@ -270,12 +287,12 @@ struct KubernetesService {
                 probe = .command(command.texts)
                 target = nil
             } else {
-                field.remark(.health, Reason.probes)
+                field.remark(.health, RemarkText.probes)
                 continue
             }
             guard draft.setProbe(key, probe, port: port(target, of: container), for: field) else { continue }
             read(headers: field["httpGet"]?["httpHeaders"]?.elements ?? [], of: key)
-            draft.setTiming(
+            draft.setProbeTiming(
                 key,
                 interval: .seconds(field["periodSeconds"]?.count ?? 10),
                 timeout: field["timeoutSeconds"]?.count.map { .seconds($0) },
@@ -290,7 +307,7 @@ struct KubernetesService {
         for header in headers {
             guard let name = header["name"]?.text, let value = header["value"]?.text else { continue }
             if ["host", "accept", "user-agent", "x-forwarded-proto"].contains(name.lowercased()) {
-                pairs.append((name, .text(value, at: header.place)))
+                pairs.append((name, .text(value, at: header.position)))
             } else {
                 header.remark(.unknown, "it may be secret, and is not sent; convert the file and add \(check).headers")
             }
@@ -301,13 +318,13 @@ struct KubernetesService {
     private func readUpdates(_ spec: Field) {
         for (key, path) in [("minReadySeconds", "readyFor"), ("progressDeadlineSeconds", "progressTimeout")] {
             guard let field = spec[key], let count = field.count, count > 0 else { continue }
-            draft.set("update.\(path)", .seconds(min(count, 86400), at: field.place))
+            draft.set("update.\(path)", .seconds(min(count, 86400), at: field.position))
         }
         guard let strategy = spec["strategy", "updateStrategy"] else { return }
         let replicas = spec["replicas"]?.count ?? 1
         switch strategy["type"]?.text ?? "RollingUpdate" {
         case "Recreate":
-            draft.setUpdate(surge: 0, unavailable: replicas)
+            draft.setUpdatePolicy(surge: 0, unavailable: replicas)
             if replicas > 1 { strategy.remark(.service, "a new instance may start before all old ones have stopped") }
         case "RollingUpdate":
             guard let rolling = strategy["rollingUpdate"] else { return }
@@ -318,8 +335,8 @@ struct KubernetesService {
                 }
                 return Int(saturating: (Double(replicas) * Double(part) / 100).rounded(rule))
             }
-            draft.setUpdate(surge: count("maxSurge", .up), unavailable: count("maxUnavailable", .down))
-        default: strategy.remark(.service, Reason.updates)
+            draft.setUpdatePolicy(surge: count("maxSurge", .up), unavailable: count("maxUnavailable", .down))
+        default: strategy.remark(.service, RemarkText.updates)
         }
     }
 
@@ -331,7 +348,7 @@ struct KubernetesService {
         guard let spec = scaler["spec"] else { return }
         spec["scaleTargetRef"]?.markHandled()
         let bounds = [("min", spec["minReplicas"]), ("max", spec["maxReplicas"])]
-        draft.set("instances", .mapping(bounds.map { ($0, .bare("\($1?.count ?? 1)", at: ($1 ?? spec).place)) }))
+        draft.set("instances", .mapping(bounds.map { ($0, .unquoted("\($1?.count ?? 1)", at: ($1 ?? spec).position)) }))
         var percent = spec["targetCPUUtilizationPercentage"]?.count
         for metric in spec["metrics"]?.elements ?? [] {
             if metric["resource"]?["name"]?.text == "cpu",
@@ -343,7 +360,7 @@ struct KubernetesService {
                 metric.remark(.limits, "only CPU utilization is supported")
             }
         }
-        draft.set("objective.cpu", .bare((Double(min(max(percent ?? 80, 5), 100)) / 100).documentText))
+        draft.set("objective.cpu", .unquoted((Double(min(max(percent ?? 80, 5), 100)) / 100).documentText))
         finish(scaler)
     }
 }

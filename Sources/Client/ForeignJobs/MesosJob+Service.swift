@@ -2,14 +2,14 @@ import JobModel
 
 // Ports, checks and updates, for a Marathon app that becomes a service.
 extension MesosJob {
-    static let serviceOmissions = [
-        Omission("network networks requirePorts", nil, Reason.ownAddress),
-        Omission("backoffSeconds backoffFactor maxLaunchDelaySeconds", nil, Reason.restarts),
-        Omission(
+    static let unsupportedServiceKeys = [
+        UnsupportedKeys("network networks requirePorts", nil, RemarkText.ownAddress),
+        UnsupportedKeys("backoffSeconds backoffFactor maxLaunchDelaySeconds", nil, RemarkText.restarts),
+        UnsupportedKeys(
             "ignoreHttp1xx delaySeconds ipProtocol portName preserveLastResponse httpStatusCodesForReady "
                 + "readinessChecks.name",
             nil,
-            Reason.bookkeeping
+            RemarkText.bookkeeping
         ),
     ]
 
@@ -18,18 +18,18 @@ extension MesosJob {
         draft.setInstances(root["instances"])
         readPorts(root)
         for (index, check) in (root["healthChecks"]?.elements ?? []).enumerated() {
-            if index == 0 { read(health: check) } else { check.remark(.health, Reason.oneCheck) }
+            if index == 0 { read(health: check) } else { check.remark(.health, RemarkText.oneCheck) }
         }
         for (index, check) in (root["readinessChecks"]?.elements ?? []).enumerated() {
             guard index == 0, check["protocol"]?.text ?? "HTTP" == "HTTP" else {
-                check.remark(.health, index == 0 ? Reason.probes : Reason.oneCheck)
+                check.remark(.health, index == 0 ? RemarkText.probes : RemarkText.oneCheck)
                 continue
             }
             for key in ["tcp", "command"] { _ = draft.remove("health.\(key)") }
             guard draft.setProbe("health", .http(path: check["path"]?.text ?? "/"), for: check) else { continue }
             let interval = seconds(check["intervalSeconds"])
             let timeout = seconds(check["timeoutSeconds"])
-            draft.setTiming("health", interval: interval, timeout: timeout, failures: nil, startPeriod: nil)
+            draft.setProbeTiming("health", interval: interval, timeout: timeout, failures: nil, startPeriod: nil)
         }
         if let strategy = root["upgradeStrategy"] {
             let count = Double(root["instances"]?.count ?? 1)
@@ -37,7 +37,7 @@ extension MesosJob {
             let maximumOverCapacity = strategy["maximumOverCapacity"]?.number
             let unavailable = Int(count - (count * min(minimumHealthCapacity ?? 1, 1)).rounded(.up))
             // If neither surge nor unavailability is allowed, Marathon starts one more instance.
-            draft.setUpdate(
+            draft.setUpdatePolicy(
                 surge: max(Int(count * min(maximumOverCapacity ?? 1, 1)), unavailable == 0 ? 1 : 0),
                 unavailable: unavailable
             )
@@ -109,7 +109,7 @@ extension MesosJob {
         case "HTTP": probe = .http(path: check["path"]?.text ?? "/")
         case "TCP": probe = .tcp
         case "COMMAND": probe = .command(["/bin/sh", "-c", check["command"]?["value"]?.text ?? ""])
-        default: return check.remark(.health, Reason.probes)
+        default: return check.remark(.health, RemarkText.probes)
         }
         guard check["portIndex"]?.count ?? 0 == 0 else {
             return check.remark(.health, "only the first port is checked")
@@ -122,7 +122,7 @@ extension MesosJob {
         let timeout = seconds(check["timeoutSeconds"]) ?? .seconds(20)
         for key in failures == 0 ? ["health"] : ["health", "liveness"] {
             guard draft.setProbe(key, probe, port: port, for: check) else { return }
-            draft.setTiming(
+            draft.setProbeTiming(
                 key,
                 interval: interval,
                 timeout: timeout,

@@ -4,43 +4,43 @@ import JobModel
 struct MesosJob {
     let draft: Draft
 
-    private static let omissions = [
-        Omission(
+    private static let unsupportedKeys = [
+        UnsupportedKeys(
             """
             description version versionInfo upgradeStrategy killSelection unreachableStrategy successCount errorCount \
             lastSuccess lastError errorsSinceLastSuccess softError dataProcessingJobType container.type \
             docker.type backoffSeconds backoffFactor maxLaunchDelaySeconds ownerName secrets
             """,
             nil,
-            Reason.bookkeeping
+            RemarkText.bookkeeping
         ),
-        Omission("acceptedResourceRoles role", nil, Reason.foreignName),
-        Omission("highPriority", nil, Reason.order),
-        Omission("network networks", nil, Reason.network),
-        Omission("ipAddress networkName networkInfos", .network, Reason.network),
-        Omission("ports portDefinitions portMappings requirePorts", .ports, Reason.ports),
-        Omission("storeUrls", .files, "they are not fetched; name them in fetch"),
-        Omission("healthChecks readinessChecks", .health, Reason.health),
-        Omission("constraints", .placement, Reason.placement),
-        Omission("privileged", .privileges, Reason.privileges),
-        Omission("dependencies", .dependency, "the job does not wait for them; convert the file and add after"),
-        Omission(
+        UnsupportedKeys("acceptedResourceRoles role", nil, RemarkText.foreignName),
+        UnsupportedKeys("highPriority", nil, RemarkText.order),
+        UnsupportedKeys("network networks", nil, RemarkText.network),
+        UnsupportedKeys("ipAddress networkName networkInfos", .network, RemarkText.network),
+        UnsupportedKeys("ports portDefinitions portMappings requirePorts", .ports, RemarkText.ports),
+        UnsupportedKeys("storeUrls", .files, "they are not fetched; name them in fetch"),
+        UnsupportedKeys("healthChecks readinessChecks", .health, RemarkText.health),
+        UnsupportedKeys("constraints", .placement, RemarkText.placement),
+        UnsupportedKeys("privileged", .privileges, RemarkText.privileges),
+        UnsupportedKeys("dependencies", .dependency, "the job does not wait for them; convert the file and add after"),
+        UnsupportedKeys(
             "parents",
             .dependency,
             "alone, the job runs once, immediately; submit their files in the same command"
         ),
-        Omission("disabled", .start, "the job is not held; hold it with 'godwit job hold'"),
-        Omission("executor executorFlags async", .scheduler, "there is no executor; the command runs by itself"),
+        UnsupportedKeys("disabled", .start, "the job is not held; hold it with 'godwit job hold'"),
+        UnsupportedKeys("executor executorFlags async", .scheduler, "there is no executor; the command runs by itself"),
     ]
 
     func readMarathon(_ root: Field) {
         draft.name = root["id"]?.text ?? ""
         draft.setVariable("MARATHON_APP_ID", absolute(draft.name, from: "/"))
-        if !draft.isService { draft.remark(0, "", .service, Reason.service) }
+        if !draft.isService { draft.remark(0, "", .service, RemarkText.service) }
         if let line = root["cmd"]?.text, !line.isEmpty { draft.command = ["/bin/sh", "-c", line] }
         if draft.command.isEmpty { draft.arguments = root["args"]?.texts ?? [] }
         if !draft.isService, let instances = root["instances"], let count = instances.count {
-            if count > 1 { draft.set("array", .bare("\(count)", at: instances.place)) }
+            if count > 1 { draft.set("array", .unquoted("\(count)", at: instances.position)) }
             if count == 0 { instances.remark(.start, "one instance still runs") }
         }
         for entry in root["env"]?.entries ?? [] {
@@ -73,16 +73,16 @@ struct MesosJob {
         }
         root["runAsUser"]?.copy(to: "user")
         let retries = root["retries"]
-        draft.retry(
+        draft.setRetries(
             retries?.count ?? 2,
-            at: retries?.place.line ?? 0,
+            at: retries?.position.line ?? 0,
             because: retries == nil ? "the Chronos default" : nil
         )
         ChronosSchedule.read(root, into: draft)
         if draft.has("schedule") {
-            draft.set("schedule.missed", .bare("skip"), because: "as in Chronos, a run that is too late is skipped")
+            draft.set("schedule.missed", .unquoted("skip"), because: "as in Chronos, a run that is too late is skipped")
             root["epsilon"]?.copy(to: "schedule.missedAfter")
-            if root["concurrent"]?.flag == true { draft.set("schedule.overlap", .bare("allow")) }
+            if root["concurrent"]?.flag == true { draft.set("schedule.overlap", .unquoted("allow")) }
         } else {
             for key in ["scheduleTimeZone", "epsilon", "concurrent"] { root[key]?.remark(nil, "there is no schedule") }
         }
@@ -97,7 +97,7 @@ struct MesosJob {
     /// An option of `docker run`.
     private func read(parameter: Field) {
         guard let key = parameter["key"]?.text, let field = parameter["value"], let text = field.text else {
-            return parameter.remark(.unknown, Reason.unknown)
+            return parameter.remark(.unknown, RemarkText.unknown)
         }
         switch key {
         case "hostname": draft.setHostname(text, from: field)
@@ -112,15 +112,15 @@ struct MesosJob {
 
     private func readTask(_ root: Field, isChronos: Bool) {
         if let field = root["cpus"], let count = field.number {
-            draft.requireCPUs(count, at: field.place)
+            draft.requireCPUs(count, at: field.position)
         }
         if let field = root["mem"], let size = field.number, size > 0 {
-            draft.set("resources.memory", .memory(size * 0x1p20, at: field.place))
+            draft.set("resources.memory", .memory(size * 0x1p20, at: field.position))
         }
         if let field = root["gpus"], let count = field.count, count > 0 {
-            draft.set("resources.gpus", .bare("\(count)", at: field.place))
+            draft.set("resources.gpus", .unquoted("\(count)", at: field.position))
         }
-        if let field = root["disk"], let size = field.number { draft.setDisk(size * 0x1p20, at: field.place) }
+        if let field = root["disk"], let size = field.number { draft.setDisk(size * 0x1p20, at: field.position) }
         let container = root["container"]
         (container?["docker"]?["image"] ?? container?["image"])?.copy(to: "image")
         for parameter in (container?["docker"]?["parameters"] ?? container?["parameters"])?.elements ?? [] {
@@ -130,7 +130,7 @@ struct MesosJob {
             draft.setStopGrace(.seconds(seconds), from: field)
         }
         if let field = container?["docker"]?["forcePullImage"] ?? container?["forcePullImage"], let flag = field.flag {
-            draft.setPull(flag ? "always" : "missing", from: field)
+            draft.setPullPolicy(flag ? "always" : "missing", from: field)
         }
         // Without an image there is no entry point that the arguments could follow.
         if !draft.has("image"), draft.command.isEmpty { swap(&draft.command, &draft.arguments) }
@@ -143,14 +143,14 @@ struct MesosJob {
             if volume["secret"] != nil, let path = volume["containerPath"]?.text {
                 let target = absolute(path, from: MesosSandbox.folder)
                 if let name = sandbox.secret(of: volume) {
-                    draft.place(PlacedFile(.secret(name), at: target, for: volume))
+                    draft.addFile(DraftFile(.secret(name), at: target, for: volume))
                 }
                 continue
             }
             guard let source = volume["hostPath"]?.text, let target = volume["containerPath"]?.text,
                 source.hasPrefix("/"), target.hasPrefix("/")
             else {
-                volume.remark(.volumes, Reason.volumes)
+                volume.remark(.volumes, RemarkText.volumes)
                 continue
             }
             draft.mount(source, at: target, isReadOnly: volume["mode"]?.text?.uppercased() == "RO")
@@ -158,8 +158,8 @@ struct MesosJob {
         if !draft.has("image") { draft.remarkOnVisibleFiles(line: 0, subject: "") }
         draft.remarkOnVariables(beginningWith: ["MESOS_", "mesos_", "MARATHON_", "CHRONOS_", "PORT"])
         root.remarkOnUnreadFields(
-            Self.omissions + (draft.isService ? Self.serviceOmissions : []) + [
-                Omission("args", .unknown, "they are left out; add them to cmd")
+            Self.unsupportedKeys + (draft.isService ? Self.unsupportedServiceKeys : []) + [
+                UnsupportedKeys("args", .unknown, "they are left out; add them to cmd")
             ]
         )
     }

@@ -10,7 +10,7 @@ struct MesosSandbox {
 
     /// Creates the sandbox and reads `uris` and `fetch`; call it after the draft's image and command are set.
     func read(isChronos: Bool) {
-        draft.place(PlacedFile(.folder, at: Self.folder))
+        draft.addFile(DraftFile(.folder, at: Self.folder))
         draft.setVariable("MESOS_SANDBOX", Self.folder)
         if !draft.has("image") { draft.set("workingDirectory", .text(Self.folder)) }
         // Marathon's API writes the same files under both keys.
@@ -36,7 +36,7 @@ struct MesosSandbox {
             }
             fetch(uri, name: name, extracts: extracts, isExecutable: isExecutable == true, for: entry)
         }
-        if draft.has("image"), draft.placedFiles.count > 1, let type = root["container"]?["type"],
+        if draft.has("image"), draft.containerFiles.count > 1, let type = root["container"]?["type"],
             type.text?.uppercased() == "MESOS"
         {
             type.remark(
@@ -67,14 +67,14 @@ struct MesosSandbox {
         // Mesos keeps the archive beside its unpacked content. In Godwit that takes a second download, so an unpacked
         // archive is kept only if the command mentions it.
         if !unpacks || (draft.command + draft.arguments).contains(where: { $0.contains(name) }) {
-            draft.place(placement)
+            draft.addFile(placement)
         } else {
             draft.remark(field.line, field.path, nil, "the sandbox gets the content, without the archive itself")
         }
         guard unpacks else { return }
         placement.target = Self.folder
         placement.unpacks = true
-        draft.place(placement)
+        draft.addFile(placement)
     }
 
     /// Resolves a reference `{"secret": NAME}` to the value of `secrets.NAME.source` in the app.

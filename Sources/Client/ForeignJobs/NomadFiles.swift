@@ -17,25 +17,26 @@ struct NomadFiles {
         // A task without its own root file system starts in a writable folder beside `alloc`.
         root = isContainer || driver == "exec" ? "/" : "/task"
         let folders = [("TASK", "local"), ("SECRETS", "secrets"), ("ALLOC", "../alloc")]
-        if root != "/" { draft.place(PlacedFile(.folder, at: root)) }
+        if root != "/" { draft.addFile(DraftFile(.folder, at: root)) }
         for (name, folder) in folders {
             draft.setVariable("NOMAD_\(name)_DIR", absolute(folder, from: root))
-            draft.place(PlacedFile(.folder, at: absolute(folder, from: root)))
+            draft.addFile(DraftFile(.folder, at: absolute(folder, from: root)))
         }
-        for folder in ["/alloc/data", "/alloc/tmp"] { draft.place(PlacedFile(.folder, at: folder)) }
+        for folder in ["/alloc/data", "/alloc/tmp"] { draft.addFile(DraftFile(.folder, at: folder)) }
     }
 
     /// Places artifacts and templates, including copies at the paths where Docker's `volumes` mount them.
     func read(task: Field) {
         var all = task["artifact", "artifacts"]?.elements.compactMap(artifact) ?? []
         all += task["template", "templates"]?.elements.compactMap(template) ?? []
-        for file in all where !isContainer || ["/local", "/secrets", "/alloc"].contains(where: file.target.lies) {
-            draft.place(file)
+        for file in all where !isContainer || ["/local", "/secrets", "/alloc"].contains(where: file.target.isContained)
+        {
+            draft.addFile(file)
         }
         for volume in isContainer ? task["config"]?["volumes"]?.elements ?? [] : [] {
             let parts = job.text(volume).parts(between: ":")
             guard parts.count > 1, [[], ["ro"], ["rw"]].contains(Array(parts.dropFirst(2))) else {
-                volume.remark(.volumes, Reason.volumes)
+                volume.remark(.volumes, RemarkText.volumes)
                 continue
             }
             if parts[0].hasPrefix("/") {
@@ -77,13 +78,15 @@ struct NomadFiles {
         let paths = [absolute(name, from: absolute("local", from: root)), absolute(name, from: root)]
         for path in paths {
             guard
-                var file = draft.placedFiles.first(where: { $0.target == path && !$0.unpacks && $0.source != .folder })
+                var file = draft.containerFiles.first(where: {
+                    $0.target == path && !$0.unpacks && $0.source != .folder
+                })
             else { continue }
             file.isExecutable = true
-            draft.place(file)
+            draft.addFile(file)
             return path
         }
-        if draft.placedFiles.contains(where: \.unpacks), !["/", "local/"].contains(where: name.hasPrefix) {
+        if draft.containerFiles.contains(where: \.unpacks), !["/", "local/"].contains(where: name.hasPrefix) {
             field.remark(
                 name.contains("/") ? .paths : nil,
                 "archives are not searched for it; if it is in one, write local/NAME"
@@ -92,17 +95,17 @@ struct NomadFiles {
         return name
     }
 
-    private func copy(_ all: [PlacedFile], below source: String, at target: String, for volume: Field) {
-        let matchingFiles = all.filter { $0.target.lies(in: source) }
+    private func copy(_ all: [DraftFile], below source: String, at target: String, for volume: Field) {
+        let matchingFiles = all.filter { $0.target.isContained(in: source) }
         guard !matchingFiles.isEmpty,
-            !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
+            !all.contains(where: { $0.unpacks && source.isContained(in: $0.target) && source != $0.target })
         else { return volume.remark(.volumes, "only whole artifacts and templates can be mounted at another path") }
         if matchingFiles.contains(where: { $0.unpacks || $0.target != source }) {
             volume.remark(nil, "the folder gets a copy of the files, and the image's files there stay visible")
         }
         for var file in matchingFiles {
             file.target = absolute(target + "/" + file.target.dropFirst(source.count), from: "/")
-            draft.place(file)
+            draft.addFile(file)
         }
     }
 
@@ -116,7 +119,7 @@ struct NomadFiles {
     // MARK: Artifacts
 
     /// Converts an artifact, interpreting its source as Nomad's go-getter library does.
-    private func artifact(_ field: Field) -> PlacedFile? {
+    private func artifact(_ field: Field) -> DraftFile? {
         guard let source = field["source", "getter_source"].map(job.segments) ?? field.reportInvalid("a source") else {
             return nil
         }
@@ -202,7 +205,7 @@ struct NomadFiles {
 
     // MARK: Templates
 
-    private func template(_ field: Field) -> PlacedFile? {
+    private func template(_ field: Field) -> DraftFile? {
         guard let data = field["data", "embedded_tmpl"]?.text, !data.isEmpty,
             let destination = field["destination", "dest_path"]
         else {
@@ -211,12 +214,12 @@ struct NomadFiles {
         }
         let target = path(destination)
         guard let text = rendered(data, of: field) else { return nil }
-        guard !(text + target).contains(Draft.index) else {
+        guard !(text + target).contains(Draft.taskIndexPlaceholder) else {
             field.remark(.index, "it is not written: all tasks get the same files")
             return nil
         }
         if field["env", "envvars"]?.flag == true { setVariables(text, of: field) }
-        var placement = PlacedFile(.text(text), at: target, for: field)
+        var placement = DraftFile(.text(text), at: target, for: field)
         placement.isExecutable = field["perms"]?.text.flatMap { Int($0, radix: 8) }.map { $0 & 0o111 != 0 } ?? false
         return placement
     }

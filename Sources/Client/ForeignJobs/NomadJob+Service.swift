@@ -2,24 +2,28 @@ import JobModel
 
 // Ports, checks and updates, for a group of a Nomad job that becomes a service.
 extension NomadJob {
-    static let serviceOmissions = [
-        Omission("restart restart_policy reschedule reschedule_policy", nil, Reason.restarts),
-        Omission("shutdown_delay", nil, "an instance is signalled once its requests have finished"),
-        Omission("network.mode networks.mode config.ports host_network address_mode", nil, Reason.ownAddress),
-        Omission("stagger health_check healthy_deadline", nil, Reason.updates),
-        Omission(
+    static let unsupportedServiceKeys = [
+        UnsupportedKeys("restart restart_policy reschedule reschedule_policy", nil, RemarkText.restarts),
+        UnsupportedKeys("shutdown_delay", nil, "an instance is signalled once its requests have finished"),
+        UnsupportedKeys(
+            "network.mode networks.mode config.ports host_network address_mode",
+            nil,
+            RemarkText.ownAddress
+        ),
+        UnsupportedKeys("stagger health_check healthy_deadline", nil, RemarkText.updates),
+        UnsupportedKeys(
             "provider mbits on_update check.name checks.name canary_tags service.meta services.meta",
             nil,
-            Reason.bookkeeping
+            RemarkText.bookkeeping
         ),
-        Omission("connect", .network, "there is no service mesh; instances are reached directly"),
+        UnsupportedKeys("connect", .network, "there is no service mesh; instances are reached directly"),
     ]
 
     func readService(job: Field, group: Field, task: Field, isSystem: Bool) {
         draft.project = "nomad/\(job["namespace"]?.text ?? "default")/\(draft.name)"
         if draft.serviceCount > 1, let name = group["name"]?.text { draft.name = name }
         draft.setInstances(group["count"])
-        if isSystem { draft.set("instances", .bare("everyNode")) }
+        if isSystem { draft.set("instances", .unquoted("everyNode")) }
         let services = [group, task].flatMap { $0["service", "services"]?.elements ?? [] }
         let ports = readPorts(of: group, preferring: services.first?["port", "port_label"]?.text)
         for other in services.dropFirst() {
@@ -57,7 +61,7 @@ extension NomadJob {
                     draft.omit(accessRule: network)
                 }
             } else {
-                field.remark(.ports, Reason.onePort)
+                field.remark(.ports, RemarkText.onePort)
             }
         }
         return Dictionary(found.map { ($0.label, $0.port) }) { first, _ in first }
@@ -68,7 +72,7 @@ extension NomadJob {
         for tag in service["tags"]?.elements ?? [] { read(tag: tag) }
         for (index, check) in (service["check", "checks"]?.elements ?? []).enumerated() {
             guard index == 0 else {
-                check.remark(.health, Reason.oneCheck)
+                check.remark(.health, RemarkText.oneCheck)
                 continue
             }
             let port = check["port", "port_label"]?.text.flatMap { ports[$0] ?? nonNegativeInteger($0) }
@@ -95,7 +99,7 @@ extension NomadJob {
             let name = (parts.prefix(3) + parts.dropFirst(4)).joined(separator: ".")
             draft.omit(proxySetting: tag, named: name, value: rule)
         } else {
-            tag.remark(nil, Reason.bookkeeping)
+            tag.remark(nil, RemarkText.bookkeeping)
         }
     }
 
@@ -105,16 +109,16 @@ extension NomadJob {
         case "http" where check["protocol"]?.text != "https": probe = .http(path: check["path"]?.text ?? "/")
         case "tcp": probe = .tcp
         case "script": probe = .command(["command", "args"].flatMap { check[$0]?.elements.map(text) ?? [] })
-        default: return check.remark(.health, Reason.probes)
+        default: return check.remark(.health, RemarkText.probes)
         }
         let limit = restart?["limit"]?.count ?? 0
-        let interval = time(check["interval"])
-        let timeout = time(check["timeout"])
-        let grace = time(restart?["grace"])
+        let interval = parseDuration(check["interval"])
+        let timeout = parseDuration(check["timeout"])
+        let grace = parseDuration(restart?["grace"])
         restart?.markHandled()
         for key in limit > 0 ? ["health", "liveness"] : ["health"] {
             guard draft.setProbe(key, probe, port: port, for: check) else { return }
-            draft.setTiming(
+            draft.setProbeTiming(
                 key,
                 interval: interval,
                 timeout: timeout,
@@ -125,22 +129,22 @@ extension NomadJob {
     }
 
     private func read(update: Field) {
-        if let count = update["max_parallel"]?.count, count > 1 { draft.setUpdate(surge: 0, unavailable: count) }
+        if let count = update["max_parallel"]?.count, count > 1 { draft.setUpdatePolicy(surge: 0, unavailable: count) }
         if let count = update["canary"]?.count, count > 0 {
-            draft.set("update.canaries", .bare("\(count)", at: update.place))
+            draft.set("update.canaries", .unquoted("\(count)", at: update.position))
         }
         if update["auto_promote"]?.flag == true, draft.has("update.canaries") {
             draft.set("update.promoteAfter", .seconds(0))
         }
-        if let reverts = update["auto_revert"]?.flag { draft.set("update.rollback", .bare("\(reverts)")) }
+        if let reverts = update["auto_revert"]?.flag { draft.set("update.rollback", .unquoted("\(reverts)")) }
         for (key, path) in [("min_healthy_time", "readyFor"), ("progress_deadline", "progressTimeout")] {
-            guard let field = update[key], let time = time(field), time > .zero else { continue }
-            draft.set("update.\(path)", .bare(time.documentText, at: field.place))
+            guard let field = update[key], let time = parseDuration(field), time > .zero else { continue }
+            draft.set("update.\(path)", .unquoted(time.documentText, at: field.position))
         }
     }
 
     /// Parses a duration, which Nomad's JSON format gives in nanoseconds.
-    func time(_ field: Field?) -> Duration? {
+    func parseDuration(_ field: Field?) -> Duration? {
         guard let field, let text = field.text else { return nil }
         return Int64(text).map { .nanoseconds($0) } ?? (try? Duration(text: text)) ?? field.reportInvalid("a duration")
     }

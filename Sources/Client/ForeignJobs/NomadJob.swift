@@ -4,8 +4,8 @@ import JobModel
 struct NomadJob {
     let draft: Draft
 
-    private static let omissions = [
-        Omission(
+    private static let unsupportedKeys = [
+        UnsupportedKeys(
             """
             job.name update migrate version status status_description stable submit_time create_index modify_index \
             job_modify_index all_at_once leader spec_type restart.interval restart_policy.interval reschedule.interval \
@@ -14,33 +14,37 @@ struct NomadJob {
             vault_grace error_on_missing_key err_missing_key chown auth_soft_fail
             """,
             nil,
-            Reason.bookkeeping
+            RemarkText.bookkeeping
         ),
-        Omission("datacenters region namespace node_pool", nil, Reason.foreignName),
-        Omission("priority affinity affinities spread spreads", nil, Reason.order),
-        Omission("sticky ephemeral_disk.migrate", .volumes, "every attempt starts with empty folders"),
-        Omission("template.source source_path", .files, "only the data of a template is written"),
-        Omission("uid gid", nil, "the file is accessible to the container's user"),
-        Omission("headers getter_headers insecure getter_insecure", .files, "a URL is fetched without this"),
-        Omission("logs log_config logging", nil, Reason.logs),
-        Omission("shutdown_delay", nil, "the stop signal is sent without a delay"),
-        Omission("network_mode", nil, Reason.network),
-        Omission("dns_servers extra_hosts", .network, Reason.network),
-        Omission("network networks ports port_map service services", .ports, Reason.ports),
-        Omission("dispatch_payload", .files, "the job is not dispatched, so there is no payload"),
-        Omission("vault identity consul", .secrets, "the job gets no token; convert the file and add secrets"),
-        Omission("volume volumes volume_mount volume_mounts mount mounts", .volumes, Reason.volumes),
-        Omission(
+        UnsupportedKeys("datacenters region namespace node_pool", nil, RemarkText.foreignName),
+        UnsupportedKeys("priority affinity affinities spread spreads", nil, RemarkText.order),
+        UnsupportedKeys("sticky ephemeral_disk.migrate", .volumes, "every attempt starts with empty folders"),
+        UnsupportedKeys("template.source source_path", .files, "only the data of a template is written"),
+        UnsupportedKeys("uid gid", nil, "the file is accessible to the container's user"),
+        UnsupportedKeys("headers getter_headers insecure getter_insecure", .files, "a URL is fetched without this"),
+        UnsupportedKeys("logs log_config logging", nil, RemarkText.logs),
+        UnsupportedKeys("shutdown_delay", nil, "the stop signal is sent without a delay"),
+        UnsupportedKeys("network_mode", nil, RemarkText.network),
+        UnsupportedKeys("dns_servers extra_hosts", .network, RemarkText.network),
+        UnsupportedKeys("network networks ports port_map service services", .ports, RemarkText.ports),
+        UnsupportedKeys("dispatch_payload", .files, "the job is not dispatched, so there is no payload"),
+        UnsupportedKeys("vault identity consul", .secrets, "the job gets no token; convert the file and add secrets"),
+        UnsupportedKeys("volume volumes volume_mount volume_mounts mount mounts", .volumes, RemarkText.volumes),
+        UnsupportedKeys(
             "access_mode attachment_mode mount_options selinux_label",
             nil,
             "the folder is mounted as the node has it"
         ),
-        Omission("per_alloc", .volumes, "all tasks get the same folder"),
-        Omission("constraint constraints", .placement, Reason.placement),
-        Omission("privileged devices device", .privileges, Reason.privileges),
-        Omission("sysctl", .limits, Reason.limits),
-        Omission("parameterized parameterized_job", .start, "the job is not dispatched; it runs once, immediately"),
-        Omission("stop", .start, Reason.start),
+        UnsupportedKeys("per_alloc", .volumes, "all tasks get the same folder"),
+        UnsupportedKeys("constraint constraints", .placement, RemarkText.placement),
+        UnsupportedKeys("privileged devices device", .privileges, RemarkText.privileges),
+        UnsupportedKeys("sysctl", .limits, RemarkText.limits),
+        UnsupportedKeys(
+            "parameterized parameterized_job",
+            .start,
+            "the job is not dispatched; it runs once, immediately"
+        ),
+        UnsupportedKeys("stop", .start, RemarkText.start),
     ]
 
     func read(_ root: Field) {
@@ -50,29 +54,31 @@ struct NomadJob {
         let tasks = group["task", "tasks"]?.elements ?? []
         // Tasks with a `lifecycle` are init or sidecar tasks.
         guard let task = tasks.first(where: { $0["lifecycle"] == nil }) ?? tasks.first else {
-            return draft.refuse(job.place, job.path, "the job has no task; add a group with one")
+            return draft.refuse(job.position, job.path, "the job has no task; add a group with one")
         }
         for other in groups where other !== group {
-            if draft.isService { other.markHandled() } else { other.remark(.containers, Reason.containers) }
+            if draft.isService { other.markHandled() } else { other.remark(.containers, RemarkText.containers) }
         }
-        for other in tasks where other !== task { other.remark(.containers, Reason.containers) }
+        for other in tasks where other !== task { other.remark(.containers, RemarkText.containers) }
         draft.name = (job["id"] ?? job["name"])?.text ?? ""
         let type = job["type"]?.text ?? "service"
-        let line = job["type"]?.place.line ?? 0
+        let line = job["type"]?.position.line ?? 0
         let count = group["count"]?.count ?? 1
         if !draft.isService {
-            if !type.hasSuffix("batch") { draft.remark(line, "type \(type)", .service, Reason.service) }
+            if !type.hasSuffix("batch") { draft.remark(line, "type \(type)", .service, RemarkText.service) }
             if type.hasPrefix("sys") { draft.remark(line, "type \(type)", .nodes, "it runs on one node, not on each") }
-            if count > 1 { draft.set("array", .bare("\(count)", at: group.place)) }
+            if count > 1 { draft.set("array", .unquoted("\(count)", at: group.position)) }
             if count == 0 { group["count"]?.remark(.start, "one task still runs") }
         } else if type.hasSuffix("batch") {
-            return draft.refuseAsJob("a batch job", at: job.place)
+            return draft.refuseAsJob("a batch job", at: job.position)
         }
         let names = [("JOB", job), ("GROUP", group), ("TASK", task)]
         for (level, field) in names { draft.setVariable("NOMAD_\(level)_NAME", field["name"]?.text ?? draft.name) }
         draft.setVariable("NOMAD_JOB_ID", draft.name)
         // The instance numbers of a Godwit service can have gaps, so they cannot serve as Nomad's allocation index.
-        if count <= 1 || !draft.isService { draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0") }
+        if count <= 1 || !draft.isService {
+            draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.taskIndexPlaceholder : "0")
+        }
         let files = NomadFiles(self, driver: task["driver"]?.text ?? "")
         for entry in [job, group, task].flatMap({ $0["meta"]?.elements.flatMap(\.entries) ?? [] }) {
             let key = String(entry.key.map { $0.isIdentifierCharacter ? $0 : "_" })
@@ -93,23 +99,23 @@ struct NomadJob {
         if let resources = task["resources"] { read(resources: resources) }
         // Older files request disk space under `resources`.
         for case let field? in [task["resources"]?["disk", "disk_mb"], group["ephemeral_disk"]?["size", "size_mb"]] {
-            if let size = field.number { draft.setDisk(size * 0x1p20, at: field.place) }
+            if let size = field.number { draft.setDisk(size * 0x1p20, at: field.position) }
         }
         files.mountVolumes(of: group, in: task)
         read(task: task, files: files)
         draft.remarkOnVariables(beginningWith: ["NOMAD_"])
-        root.remarkOnUnreadFields(Self.omissions + (draft.isService ? Self.serviceOmissions : []))
+        root.remarkOnUnreadFields(Self.unsupportedKeys + (draft.isService ? Self.unsupportedServiceKeys : []))
     }
 
     private func read(periodic: Field) {
         let lines = periodic["cron", "spec", "crons", "specs"]?.elements ?? []
         guard let first = lines.first else {
-            return draft.refuse(periodic.place, periodic.path, "cron is missing; add it")
+            return draft.refuse(periodic.position, periodic.path, "cron is missing; add it")
         }
         periodic["time_zone"]?.copy(to: "schedule.zone")
         CronDialect.nomad.read(first, into: draft)
         for other in lines.dropFirst() { other.remark(.schedule, "a job has one schedule; this one is left out") }
-        draft.set("schedule.overlap", .bare(periodic["prohibit_overlap"]?.flag == true ? "skip" : "allow"))
+        draft.set("schedule.overlap", .unquoted(periodic["prohibit_overlap"]?.flag == true ? "skip" : "allow"))
         if let enabled = periodic["enabled"], enabled.flag == false {
             enabled.remark(.start, "the scheduled runs still start")
         }
@@ -126,38 +132,39 @@ struct NomadJob {
         let modes = restarts.compactMap { $0["mode"]?.text }
         let isUnlimited = reschedules.compactMap { $0["unlimited"]?.flag }.last == true || modes.last == "delay"
         let count = isUnlimited ? Int.max : (restartCount + 1) * (rescheduleCount + 1) - 1
-        draft.retry(
+        draft.setRetries(
             count,
-            at: (restarts + reschedules).last?.place.line ?? 0,
+            at: (restarts + reschedules).last?.position.line ?? 0,
             because: "restart and reschedule together"
         )
-        var delay = DocumentNode.bare("15s")
+        var delay = DocumentNode.unquoted("15s")
         for case let field? in restarts.map({ $0["delay"] }) {
             // Nomad's JSON format gives durations in nanoseconds.
             let text = field.text ?? ""
-            delay = Int(text).map { .seconds($0 / 1_000_000_000, at: field.place) } ?? .text(text, at: field.place)
+            delay =
+                Int(text).map { .seconds($0 / 1_000_000_000, at: field.position) } ?? .text(text, at: field.position)
         }
         if count > 0 { for key in ["backoff", "maximumBackoff"] { draft.set("retries.\(key)", delay) } }
     }
 
     private func read(resources: Field) {
         if let field = resources["cpu"], let megahertz = field.number, megahertz > 0 {
-            draft.set("resources.cpus", .cpus(megahertz / 2500, at: field.place), because: "2500 MHz count as one")
+            draft.set("resources.cpus", .cpus(megahertz / 2500, at: field.position), because: "2500 MHz count as one")
             draft.setVariable("NOMAD_CPU_LIMIT", field.text ?? "")
         }
         if let field = resources["cores"], let count = field.number, count > 0 {
-            draft.requireCPUs(count, at: field.place)
+            draft.requireCPUs(count, at: field.position)
         }
         for case let field? in [resources["memory", "memory_mb"], resources["memory_max", "memory_max_mb"]] {
             guard let size = field.count, size > 0 else { continue }
-            draft.set("resources.memory", .memory(Double(size) * 0x1p20, at: field.place))
+            draft.set("resources.memory", .memory(Double(size) * 0x1p20, at: field.position))
             if draft.variable("NOMAD_MEMORY_LIMIT") == nil { draft.setVariable("NOMAD_MEMORY_LIMIT", "\(size)") }
         }
         for device in resources["device", "devices"]?.elements ?? [] {
             if ["gpu", "nvidia/gpu", "amd/gpu"].contains(device["name"]?.text) {
-                draft.set("resources.gpus", .bare("\(device["count"]?.count ?? 1)", at: device.place))
+                draft.set("resources.gpus", .unquoted("\(device["count"]?.count ?? 1)", at: device.position))
             } else {
-                device.remark(.privileges, Reason.privileges)
+                device.remark(.privileges, RemarkText.privileges)
             }
         }
     }
@@ -172,7 +179,7 @@ struct NomadJob {
         readContainer(task: task, config: config)
         func words(_ key: String) -> [String] { config?[key]?.elements.map(segments).map(draft.word) ?? [] }
         if let folder = config?["work_dir"]?.elements.first.map(text) {
-            draft.set("workingDirectory", .text(folder, at: task.place))
+            draft.set("workingDirectory", .text(folder, at: task.position))
         }
         let driver = task["driver"]
         guard ["docker", "podman"].contains(driver?.text) else {
@@ -188,16 +195,16 @@ struct NomadJob {
             }
             return
         }
-        if let image = config?["image"] { draft.set("image", .text(text(image), at: image.place)) }
+        if let image = config?["image"] { draft.set("image", .text(text(image), at: image.position)) }
         draft.command = words("entrypoint")
         draft.arguments = words("command") + words("args")
-        if let field = config?["force_pull"], field.flag == true { draft.setPull("always", from: field) }
+        if let field = config?["force_pull"], field.flag == true { draft.setPullPolicy("always", from: field) }
         if let field = config?["auth"] { draft.setRegistryLogin(for: field) }
     }
 
     private func readContainer(task: Field, config: Field?) {
         task["kill_signal"]?.copy(to: "stop.signal")
-        if let field = task["kill_timeout"], let grace = time(field) { draft.setStopGrace(grace, from: field) }
+        if let field = task["kill_timeout"], let grace = parseDuration(field) { draft.setStopGrace(grace, from: field) }
         if let field = config?["hostname"] { draft.setHostname(text(field), from: field) }
         if let field = config?["shm_size"] { draft.setSharedMemory(field.text, from: field) }
         for limit in config?["ulimit"]?.elements.flatMap(\.entries) ?? [] {
@@ -229,7 +236,7 @@ struct NomadJob {
                 result.append(.text("${" + part))
                 continue
             }
-            guard draft.count(value) else { break }
+            guard draft.countExpansion(value) else { break }
             let isPublic = name.hasPrefix("NOMAD_") && !name.hasPrefix("NOMAD_META_")
             result += [isPublic ? .text(value) : .value(value, of: name), .text(tail)]
         }

@@ -4,18 +4,22 @@ import JobModel
 struct OSCARFunction {
     private static let scriptPath = "/oscar/script.sh"
 
-    private static let omissions = [
-        Omission("alpine log_level image_prefetch cluster_id annotations", nil, Reason.bookkeeping),
-        Omission("synchronous", nil, "each call starts a container; a warm function keeps a program loaded"),
-        Omission("vo allowed_users visibility", nil, "only you may call it; convert the file and add `callers`"),
-        Omission("isolation_level", nil, "no bucket is created for each user; callers see only their own calls"),
-        Omission("clusters delegation federation replicas rescheduler_threshold", nil, "calls run in this cluster"),
-        Omission("storage_providers", nil, "its addresses and passwords are not copied; they belong in secrets"),
-        Omission("expose kserve", .service, "no server is started; describe it for 'godwit service apply'"),
-        Omission("mount volume", .volumes, Reason.volumes),
-        Omission("interlink_node_name", .placement, Reason.placement),
-        Omission("enable_sgx", .privileges, Reason.privileges),
-        Omission("file_stage_in", .files, "the input is always fetched, and the script gets no event"),
+    private static let unsupportedKeys = [
+        UnsupportedKeys("alpine log_level image_prefetch cluster_id annotations", nil, RemarkText.bookkeeping),
+        UnsupportedKeys("synchronous", nil, "each call starts a container; a warm function keeps a program loaded"),
+        UnsupportedKeys("vo allowed_users visibility", nil, "only you may call it; convert the file and add `callers`"),
+        UnsupportedKeys("isolation_level", nil, "no bucket is created for each user; callers see only their own calls"),
+        UnsupportedKeys(
+            "clusters delegation federation replicas rescheduler_threshold",
+            nil,
+            "calls run in this cluster"
+        ),
+        UnsupportedKeys("storage_providers", nil, "its addresses and passwords are not copied; they belong in secrets"),
+        UnsupportedKeys("expose kserve", .service, "no server is started; describe it for 'godwit service apply'"),
+        UnsupportedKeys("mount volume", .volumes, RemarkText.volumes),
+        UnsupportedKeys("interlink_node_name", .placement, RemarkText.placement),
+        UnsupportedKeys("enable_sgx", .privileges, RemarkText.privileges),
+        UnsupportedKeys("file_stage_in", .files, "the input is always fetched, and the script gets no event"),
     ]
 
     let draft: Draft
@@ -24,12 +28,12 @@ struct OSCARFunction {
         draft.isFunction = true
         guard draft.isService else {
             let remedy = "use 'godwit function apply', or 'godwit job convert --service' to print them"
-            return draft.refuse(.nowhere, "", "the file describes OSCAR functions; \(remedy)")
+            return draft.refuse(.wholeFile, "", "the file describes OSCAR functions; \(remedy)")
         }
         // Each service is nested under the name of an OSCAR cluster.
         let all = (root["functions"]?["oscar"]?.elements ?? []).flatMap(\.entries)
         guard let service = draft.chooseService(among: all) else {
-            return draft.refuse(root.place, "functions", "there is no service in its list `oscar`")
+            return draft.refuse(root.position, "functions", "there is no service in its list `oscar`")
         }
         for other in all where other !== service { other.markHandled() }
         draft.name = service["name"]?.text ?? service.key
@@ -42,29 +46,29 @@ struct OSCARFunction {
         readVariables(of: service)
         readStorage(of: service)
         readScript(of: service)
-        root.remarkOnUnreadFields(Self.omissions)
+        root.remarkOnUnreadFields(Self.unsupportedKeys)
     }
 
     private func readScript(of service: Field) {
         guard let field = service["script"], let path = field.text else {
-            return draft.refuse(service.place, "script", "the service has no script; name its file")
+            return draft.refuse(service.position, "script", "the service has no script; name its file")
         }
         let file = absolute(path, from: draft.submitter.fileFolder)
-        draft.place(PlacedFile(.from(file), at: Self.scriptPath, for: field))
+        draft.addFile(DraftFile(.from(file), at: Self.scriptPath, for: field))
         // OSCAR runs the script with sh, regardless of its `#!` line.
         guard !draft.has("trigger") else { return draft.command = ["/bin/sh", Self.scriptPath] }
         draft.command = ["/bin/sh", "-c", "exec /bin/sh \(Self.scriptPath) > \"$TMP_OUTPUT_DIR/stdout\""]
-        draft.reasons["command"] = "as in OSCAR, a caller gets what the script prints"
-        draft.set("input", .bare("optional"))
+        draft.keyComments["command"] = "as in OSCAR, a caller gets what the script prints"
+        draft.set("input", .unquoted("optional"))
     }
 
     private func readResources(of service: Field) {
         // The defaults are 0.2 CPUs and 256 MiB.
         let cpus = service["cpu"]?.quantity ?? 0.2
         let memory = service["memory"]?.quantity ?? 0x1p28
-        draft.set("resources.cpus", .cpus(cpus, at: service["cpu"]?.place ?? .nowhere))
-        draft.set("resources.memory", .memory(memory, at: service["memory"]?.place ?? .nowhere))
-        if service["enable_gpu"]?.flag == true { draft.set("resources.gpus", .bare("1")) }
+        draft.set("resources.cpus", .cpus(cpus, at: service["cpu"]?.position ?? .wholeFile))
+        draft.set("resources.memory", .memory(memory, at: service["memory"]?.position ?? .wholeFile))
+        if service["enable_gpu"]?.flag == true { draft.set("resources.gpus", .unquoted("1")) }
         if let field = service["ephemeral_storage_request"] {
             field.remark(nil, "no disk space is reserved; convert the file and add `resources.disk`")
         }
@@ -72,9 +76,13 @@ struct OSCARFunction {
             service[key].flatMap { $0.text == "" ? nil : $0.quantity }.map { $0 / perCall }
         }
         guard let count = counts.min() else { return }
-        let maximumConcurrency = Double(FunctionSettings.atOnceRange.upperBound)
+        let maximumConcurrency = Double(FunctionSettings.concurrencyRange.upperBound)
         // The epsilon corrects rounding: in floating point, 0.6 / 0.2 is slightly less than 3.
-        draft.set("atOnce", .bare("\(Int(min(max(count + 1e-9, 1), maximumConcurrency)))"), because: "from the totals")
+        draft.set(
+            "atOnce",
+            .unquoted("\(Int(min(max(count + 1e-9, 1), maximumConcurrency)))"),
+            because: "from the totals"
+        )
     }
 
     private func readVariables(of service: Field) {
@@ -99,8 +107,8 @@ struct OSCARFunction {
             for output in outputs { output.remark(nil, "the results of direct calls are kept for their callers") }
             return
         }
-        let trigger: [(String, DocumentNode)] = [("s3", source), ("login", login), ("existing", .bare("skip"))]
-        draft.set("trigger", .mapping(trigger, at: input.place), because: "as in OSCAR, only new objects count")
+        let trigger: [(String, DocumentNode)] = [("s3", source), ("login", login), ("existing", .unquoted("skip"))]
+        draft.set("trigger", .mapping(trigger, at: input.position), because: "as in OSCAR, only new objects count")
         for key in ["prefix", "suffix"] { input[key]?.remark(nil, "as in OSCAR, it has no effect on an input") }
         for other in outputs.dropFirst() { other.remark(.files, "a function has one output; this one is left out") }
         guard let output = outputs.first, let (destination, outputLogin) = storage(output) else { return }
@@ -115,8 +123,8 @@ struct OSCARFunction {
             }
             pairs.append(("paths", .list(patterns.prefix(JobFiles.entryLimit + 1).map { .text($0) })))
         }
-        draft.set("output", .mapping(pairs, at: output.place))
-        draft.set("results", .bare("flat"), because: "as in OSCAR, the script names its results")
+        draft.set("output", .mapping(pairs, at: output.position))
+        draft.set("results", .unquoted("flat"), because: "as in OSCAR, the script names its results")
     }
 
     /// The URL and the provider's secret for an input or output.
@@ -129,13 +137,13 @@ struct OSCARFunction {
             return nil
         }
         guard let path = entry["path"], let text = path.text else {
-            draft.refuse(entry.place, entry.path, "there is no `path`; write BUCKET/FOLDER")
+            draft.refuse(entry.position, entry.path, "there is no `path`; write BUCKET/FOLDER")
             return nil
         }
         let content =
             "the provider's AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; the bucket must exist"
         return draft.secret("\(kind.lowercased()).\(name ?? "default")", holding: content, for: entry).map {
-            (.text("s3://" + text.drop { $0 == "/" }, at: path.place), .text($0))
+            (.text("s3://" + text.drop { $0 == "/" }, at: path.position), .text($0))
         }
     }
 }

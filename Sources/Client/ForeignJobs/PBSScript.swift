@@ -10,29 +10,33 @@ struct PBSScript {
     /// The resources requested with `-l`, by name.
     private var resources: [String: ScriptOption] = [:]
     /// The number of nodes or chunks requested, and the position of that request in the script.
-    private var nodes = (count: 1, place: SourcePosition.nowhere)
+    private var nodes = (count: 1, place: SourcePosition.wholeFile)
     /// The resources that were requested per chunk.
     ///
     /// If `mem` is not in this set, it is the total for the whole job.
-    private var perChunk: Set<String> = []
+    private var perChunkResources: Set<String> = []
     private var draft: Draft { script.draft }
 
-    private static let omissions = [
-        Omission("q A P", nil, Reason.foreignName),
-        Omission("p", nil, Reason.order),
-        Omission("z", nil, Reason.bookkeeping),
-        Omission("k", nil, "the output is written to its files while the job runs, and never to your home folder"),
-        Omission("c", nil, "checkpoints follow the rules of this cluster"),
-        Omission("a h", .start, Reason.start),
-        Omission("I X", .unknown, "the program has no terminal and no input"),
-        Omission("file", nil, "the size of a file is not limited"),
-        Omission("vmem pvmem", nil, "virtual memory is not limited"),
-        Omission("naccesspolicy", nil, "the job gets the requested resources, and shares its nodes"),
-        Omission("qos partition group_list", nil, Reason.foreignName),
-        Omission("cput pcput", .limits, "CPU time is not limited"),
-        Omission("depend", .dependency, "the job waits for nothing; convert the file and add after"),
-        Omission("stagein stageout", .files, "nothing is copied; convert the file and add files or output"),
-        Omission("host vnode feature arch model", .placement, Reason.placement),
+    private static let unsupportedOptions = [
+        UnsupportedKeys("q A P", nil, RemarkText.foreignName),
+        UnsupportedKeys("p", nil, RemarkText.order),
+        UnsupportedKeys("z", nil, RemarkText.bookkeeping),
+        UnsupportedKeys(
+            "k",
+            nil,
+            "the output is written to its files while the job runs, and never to your home folder"
+        ),
+        UnsupportedKeys("c", nil, "checkpoints follow the rules of this cluster"),
+        UnsupportedKeys("a h", .start, RemarkText.start),
+        UnsupportedKeys("I X", .unknown, "the program has no terminal and no input"),
+        UnsupportedKeys("file", nil, "the size of a file is not limited"),
+        UnsupportedKeys("vmem pvmem", nil, "virtual memory is not limited"),
+        UnsupportedKeys("naccesspolicy", nil, "the job gets the requested resources, and shares its nodes"),
+        UnsupportedKeys("qos partition group_list", nil, RemarkText.foreignName),
+        UnsupportedKeys("cput pcput", .limits, "CPU time is not limited"),
+        UnsupportedKeys("depend", .dependency, "the job waits for nothing; convert the file and add after"),
+        UnsupportedKeys("stagein stageout", .files, "nothing is copied; convert the file and add files or output"),
+        UnsupportedKeys("host vnode feature arch model", .placement, RemarkText.placement),
     ]
     private static let disks = "scratch_local jobfs".fields
     private static let supportedNames =
@@ -48,14 +52,14 @@ struct PBSScript {
                 let next = word.count == 2 && !"VhzIX".contains(letter) ? rest.popFirst() : nil
                 let written = next.map { "\(word) \($0)" } ?? word
                 let value = next ?? String(word.dropFirst(2))
-                parse(ScriptOption(line: line, written: written, value: value, draft: draft), letter: letter)
+                parse(ScriptOption(line: line, originalText: written, value: value, draft: draft), letter: letter)
             }
         }
     }
 
     private mutating func parse(_ option: ScriptOption, letter: Character) {
         guard "lWvNoejdwStJrVmM".contains(letter) else { return omit(option, key: String(letter)) }
-        guard letter == "V" || !option.value.isEmpty else { return option.refuse("a value") }
+        guard letter == "V" || !option.value.isEmpty else { return option.reportInvalid("a value") }
         if letter == "v" { return script.export(option.value) }
         guard letter == "l" || letter == "W" else { return options[letter] = option }
         for request in option.value.parts(between: ",") {
@@ -73,11 +77,11 @@ struct PBSScript {
                 count: 1, parts: parts
             )
         }
-        nodes = (min(max(1, chunks.map(\.count).reduce(0, +)), 1 << 20), option.place)
+        nodes = (min(max(1, chunks.map(\.count).reduce(0, +)), 1 << 20), option.position)
         if chunks.contains(where: { $0.parts != chunks[0].parts }) {
             option.remark(.nodes, "all nodes get the resources of the first")
         }
-        perChunk = Set(chunks[0].parts.map { $0.cut(at: "=").head })
+        perChunkResources = Set(chunks[0].parts.map { $0.cut(at: "=").head })
         for part in chunks[0].parts {
             let (name, value) = part.cut(at: "=")
             parse(resource: option.part(part, value: value ?? ""), name: value == nil ? "feature" : name)
@@ -89,8 +93,8 @@ struct PBSScript {
     }
 
     private func omit(_ option: ScriptOption, key: String) {
-        let omission = Self.omissions.first { $0.keys.fields.contains(key) }
-        option.remark(omission == nil ? .unknown : omission?.difference, omission?.reason ?? Reason.unknown)
+        let omission = Self.unsupportedOptions.first { $0.keys.fields.contains(key) }
+        option.remark(omission == nil ? .unknown : omission?.difference, omission?.reason ?? RemarkText.unknown)
     }
 
     func read() {
@@ -98,7 +102,7 @@ struct PBSScript {
         let name = options["N"]?.value ?? submitter.fileName
         draft.name = options["N"]?.value ?? name.cut(at: ".").head
         if let shell = options["S"] { script.interpreter = shell.value.cut(at: "@").head }
-        if options["r"]?.value == "n" { draft.set("checkpoint.recovery", .bare("fail"), because: "-r n") }
+        if options["r"]?.value == "n" { draft.set("checkpoint.recovery", .unquoted("fail"), because: "-r n") }
         script.set("PBS_JOBNAME", to: name)
         script.set("PBS_O_WORKDIR", to: submitter.folder)
         script.set("PBS_O_HOST", to: submitter.host)
@@ -107,9 +111,9 @@ struct PBSScript {
         script.set("PBS_ENVIRONMENT", to: "PBS_BATCH")
         if (options["t"] ?? options["J"])?.makeArray() != nil {
             script.setAtLaunch("PBS_ARRAYID PBS_ARRAY_INDEX", to: "\"$GODWIT_TASK_INDEX\"")
-            script.setAtLaunch("PBS_JOBID", to: "\"\(submitter.number)[$GODWIT_TASK_INDEX].godwit\"")
+            script.setAtLaunch("PBS_JOBID", to: "\"\(submitter.fallbackJobNumber)[$GODWIT_TASK_INDEX].godwit\"")
         } else {
-            script.set("PBS_JOBID", to: "\(submitter.number).godwit")
+            script.set("PBS_JOBID", to: "\(submitter.fallbackJobNumber).godwit")
         }
         readResources()
         readMail()
@@ -121,8 +125,8 @@ struct PBSScript {
     private func readResources() {
         let option = resources["ncpus"] ?? resources["ppn"] ?? resources["procs"]
         let cpus = option?.count ?? 1
-        draft.set("resources.cpus", .cpus(1, at: .nowhere))
-        if let option { draft.requireCPUs(Double(cpus), at: option.place) }
+        draft.set("resources.cpus", .cpus(1, at: .wholeFile))
+        if let option { draft.requireCPUs(Double(cpus), at: option.position) }
         // The default of kill_delay in PBS Professional; Torque's is shorter.
         script.stopAllProcesses(grace: 10)
         script.set("PBS_NUM_NODES", to: nodes.count)
@@ -131,30 +135,32 @@ struct PBSScript {
         let processes = resources["mpiprocs"]?.count ?? (resources["ncpus"] == nil ? cpus : 1)
         if resources["ncpus"] != nil { script.set("OMP_NUM_THREADS", to: resources["ompthreads"]?.count ?? cpus) }
         let layout = TaskLayout(nodes: nodes.count, tasks: nodes.count * processes)
-        script.spread(layout, at: nodes.place)
+        script.applyTaskLayout(layout, at: nodes.place)
         script.writeNodeFile(layout, named: "PBS_NODEFILE")
         if let place = resources["place"] {
             if place.value.contains("excl") {
-                draft.set("exclusive", .bare("true", at: place.place))
+                draft.set("exclusive", .unquoted("true", at: place.position))
             } else {
                 place.remark(nil, "chunks get different nodes if there are enough, and share them with other jobs")
             }
         }
-        for (key, share) in [("pmem", Double(cpus)), ("mem", perChunk.contains("mem") ? 1 : 1 / Double(nodes.count))] {
+        for (key, share) in [
+            ("pmem", Double(cpus)), ("mem", perChunkResources.contains("mem") ? 1 : 1 / Double(nodes.count)),
+        ] {
             guard let memory = resources[key], let bytes = memory.bytes(unit: 1) else { continue }
-            draft.set("resources.memory", .memory(bytes * share, at: memory.place))
+            draft.set("resources.memory", .memory(bytes * share, at: memory.position))
         }
         if let gpus = resources["ngpus"] ?? resources["gpus"], gpus.value != "0", let count = gpus.count {
-            draft.set("resources.gpus", .bare("\(count)", at: gpus.place))
+            draft.set("resources.gpus", .unquoted("\(count)", at: gpus.position))
         }
         let disks = Self.disks.compactMap { resources[$0] }
-        draft.setDisk(disks.compactMap { $0.bytes(unit: 1) }.max() ?? 0, at: disks.first?.place ?? .nowhere)
+        draft.setDisk(disks.compactMap { $0.bytes(unit: 1) }.max() ?? 0, at: disks.first?.position ?? .wholeFile)
         guard let time = resources["walltime"] else { return }
         let parts = time.value.parts(between: ":")
         let numbers = parts.compactMap(nonNegativeInteger)
-        guard numbers.count == parts.count, parts.count <= 4 else { return time.refuse("HOURS:MINUTES:SECONDS") }
+        guard numbers.count == parts.count, parts.count <= 4 else { return time.reportInvalid("HOURS:MINUTES:SECONDS") }
         let seconds = zip(numbers.reversed(), [1, 60, 3600, 86400]).reduce(0) { $0 + $1.0 * $1.1 }
-        draft.set("timeLimit.time", .seconds(seconds, at: time.place))
+        draft.set("timeLimit.time", .seconds(seconds, at: time.position))
     }
 
     /// Converts the mail options.
@@ -172,7 +178,7 @@ struct PBSScript {
                 option.remark(nil, "every failure is reported, not only an abort")
             }
         }
-        if events.contains(where: "bj".contains) { option.remark(nil, Reason.mail) }
+        if events.contains(where: "bj".contains) { option.remark(nil, RemarkText.mail) }
     }
 
     /// Chooses the working directory.
@@ -196,7 +202,7 @@ struct PBSScript {
 
     private func readFiles(name: String) {
         let joined = options["j"]?.value ?? "n"
-        if !["oe", "eo", "n"].contains(joined) { options["j"]?.refuse("oe, eo or n") }
+        if !["oe", "eo", "n"].contains(joined) { options["j"]?.reportInvalid("oe, eo or n") }
         let first = file(joined == "eo" ? "e" : "o", name: name)
         let second = joined == "n" ? file("e", name: name) : first
         script.redirect(output: first, errors: second)
@@ -210,9 +216,9 @@ struct PBSScript {
             ("PBS_JOBNAME", name), ("PBS_O_WORKDIR", draft.submitter.folder),
             ("HOME", draft.submitter.environment("HOME")),
         ]
-        var path = isFolder ? "\(given)/\(name).\(stream)\(draft.submitter.number)" : given
-        let task = draft.has("array") ? Draft.index : nil
-        let job = "\(draft.submitter.number)\(task.map { "[\($0)]" } ?? "").godwit"
+        var path = isFolder ? "\(given)/\(name).\(stream)\(draft.submitter.fallbackJobNumber)" : given
+        let task = draft.has("array") ? Draft.taskIndexPlaceholder : nil
+        let job = "\(draft.submitter.fallbackJobNumber)\(task.map { "[\($0)]" } ?? "").godwit"
         for case (let variable, let value?) in pathVariables + [("PBS_JOBID", job), ("PBS_ARRAYID", task)] {
             path = path.replacing("${\(variable)}", with: value).replacing("$" + variable, with: value)
         }
@@ -226,7 +232,7 @@ struct PBSScript {
         let parts = path.parts(between: "\0")
         script.mountFolder(containing: parts[0])
         return .init(
-            word: Draft.word(path),
+            shellWord: Draft.shellWord(path),
             displayPath: parts.joined(separator: "$GODWIT_TASK_INDEX"),
             isSharedByTasks: parts.count == 1
         )

@@ -19,7 +19,7 @@ package enum PyxisOptions {
             let flags = parts.dropFirst(2).flatMap { $0.parts(between: "+") }
             guard parts[0].hasPrefix("/") || parts[0].hasPrefix("."), target.hasPrefix("/"),
                 flags.allSatisfy(["ro", "rw", "rprivate"].contains)
-            else { return option.refuse("mounts such as /data:/data:ro,./results:/results") }
+            else { return option.reportInvalid("mounts such as /data:/data:ro,./results:/results") }
             let mountPoint = absolute(target, from: "/")
             draft.unmount(mountPoint)
             draft.mount(source, at: mountPoint, isReadOnly: flags.contains("ro"))

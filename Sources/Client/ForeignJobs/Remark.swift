@@ -10,7 +10,7 @@ package struct Remark: Sendable, Equatable {
     package var reason: String
 
     /// A sort key that puts remarks about the whole file last.
-    var rank: Int { line == 0 ? .max : line }
+    var sortKey: Int { line == 0 ? .max : line }
 
     /// The severity, subject and reason as one line, which may contain control characters from the file.
     package var text: String {
@@ -34,7 +34,7 @@ package enum Difference: String, Sendable, CaseIterable {
 }
 
 /// The remark for a group of unsupported keys or options.
-struct Omission: Sendable {
+struct UnsupportedKeys: Sendable {
     /// The keys, separated by spaces.
     ///
     /// `parent.key` matches only under that parent.
@@ -50,7 +50,7 @@ struct Omission: Sendable {
 }
 
 /// Remark texts that several formats share.
-enum Reason {
+enum RemarkText {
     static let unknown = "this is not known here, and is left out"
     static let service =
         "the original system restarts it whenever it ends; here it runs once, unless you use 'godwit service apply'"

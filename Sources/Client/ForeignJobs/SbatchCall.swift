@@ -85,7 +85,7 @@ package struct SbatchCall: Sendable {
     /// The script that a job with this command and these arguments was converted from; nil for any other job.
     package static func script(command: [String], arguments: [String]) -> [UInt8]? {
         guard command.last == "godwit", let argument = arguments.first else { return nil }
-        let text = argument.replacing(BatchScript.pathRestoration, with: "", maxReplacements: 1)
+        let text = argument.replacing(BatchScript.restorePathCommand, with: "", maxReplacements: 1)
         guard command.contains(where: { $0.contains("\nprintf %b ") }) else { return Array(text.utf8) }
         // Each backslash begins a byte in four octal digits.
         let parts = text.parts(between: "\\")

@@ -7,7 +7,7 @@ struct ScriptKeys {
     private static let marker = "#GODWIT"
     private static let example = "checkpoint.recovery=restore"
     /// Keys that `#GODWIT` lines cannot set, because the script's environment and launcher are derived from them.
-    private static let reserved = """
+    private static let reservedKeys = """
         name image command arguments expandCommand env user array nodes launch attended service function batchScript \
         stdin stdout stderr
         """.fields
@@ -57,7 +57,7 @@ struct ScriptKeys {
         guard !word.unicodeScalars.contains("\u{FFFD}") else {
             return refuse("it is not UTF-8; save this line as UTF-8")
         }
-        guard !Self.reserved.contains(names[0]) else {
+        guard !Self.reservedKeys.contains(names[0]) else {
             return refuse("a \(Self.marker) line cannot set this; use the scheduler's own option, or a job file")
         }
         guard names[0] != "schedule" || draft.submitter.sbatch == nil else {
@@ -66,7 +66,7 @@ struct ScriptKeys {
         guard documents.count < Self.countLimit else {
             return refuse("a script sets at most \(Self.countLimit) keys; use a job file")
         }
-        var node = DocumentNode.bare(value)
+        var node = DocumentNode.unquoted(value)
         if value.hasPrefix("[") || value.hasPrefix("{") {
             guard let parsed = try? reader(value) else {
                 return refuse("write a list or mapping as in a job file, and in quotes: \"[a, b]\"")
@@ -83,7 +83,7 @@ struct ScriptKeys {
         switch node.content {
         case .scalar(let text, let isQuoted):
             let isPlain = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-+".contains($0)) }
-            return isPlain && !isQuoted && text != "-" ? .bare(text, at: place) : .text(text, at: place)
+            return isPlain && !isQuoted && text != "-" ? .unquoted(text, at: place) : .text(text, at: place)
         case .sequence(let elements): return .list(elements.map { positioned($0, at: place) }, at: place)
         case .mapping(let pairs):
             return .mapping(pairs.map { ($0.key.text, positioned($0.value, at: place)) }, at: place)
@@ -114,14 +114,14 @@ struct ScriptKeys {
                     pairs.append((key.text, value))
                 }
             }
-            return .mapping(pairs, at: old.place.line > 0 || path.isEmpty ? old.place : new.place)
-        case (.sequence(let first), .sequence(let more)): return .list(first + more, at: new.place)
+            return .mapping(pairs, at: old.position.line > 0 || path.isEmpty ? old.position : new.position)
+        case (.sequence(let first), .sequence(let more)): return .list(first + more, at: new.position)
         default:
             let message =
-                old.place.line > 0
-                ? "line \(old.place.line) sets this too; keep one of them"
+                old.position.line > 0
+                ? "line \(old.position.line) sets this too; keep one of them"
                 : "the scheduler's options or their defaults set this; use those, or a job file"
-            draft.refuse(new.place, path, message)
+            draft.refuse(new.position, path, message)
             return old
         }
     }

@@ -20,7 +20,7 @@ struct ScriptScanner {
     private var draft: Draft { script.draft }
 
     /// The script's lines with comments removed.
-    private var code: [(line: Int, text: String)] {
+    private var codeLines: [(line: Int, text: String)] {
         zip(1..., script.lines).filter { $1.fields.first?.hasPrefix("#") == false }
             .map { ($0, String($1.split(separator: " #", maxSplits: 1).first ?? "")) }
     }
@@ -28,14 +28,14 @@ struct ScriptScanner {
     /// Every word of the script and its arguments, resolved to an absolute path in case it names a file.
     var namedPaths: [(line: Int, path: String)] {
         var seen: Set<String> = []
-        return (code + draft.submitter.arguments.map { (line: 0, text: $0) }).flatMap { line, text in
+        return (codeLines + draft.submitter.arguments.map { (line: 0, text: $0) }).flatMap { line, text in
             pathWords(in: text).compactMap { expanded($0, assigned: []) }.filter { seen.insert($0).inserted }
                 .map { (line, absolute($0, from: script.folder)) }
         }
     }
 
-    func remark() {
-        let code = code
+    func addRemarks() {
+        let code = codeLines
         var reported: Set<String> = []
         func remarkOnce(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
             if reported.insert(subject).inserted { draft.remark(line, subject, difference, reason) }
@@ -43,13 +43,13 @@ struct ScriptScanner {
         let assigned = Set(code.flatMap { assignedNames(in: $0.text) })
         let argumentLines = draft.submitter.arguments.map { (line: 0, text: $0) }
         // srun passes its command as arguments.
-        ApptainerUse.note(draft.submitter.arguments, line: 0, in: draft)
+        ApptainerUse.requestNestingIfNeeded(draft.submitter.arguments, line: 0, in: draft)
         for (line, text) in code {
             for name in variableNames(in: text)
             where draft.variable(name) == nil && !script.launchVariables.contains(name) {
                 let isSchedulerVariable = name.hasPrefix("SLURM") || name.hasPrefix("PBS_")
                 if isSchedulerVariable, !assigned.contains(name),
-                    !(SlurmScript.setOnRequest + JobSteps.variables).contains(name)
+                    !(SlurmScript.optionDependentVariables + JobSteps.variables).contains(name)
                 {
                     remarkOnce(line, "$" + name, .variables, "this variable is not set here")
                 } else if name.contains("SCRATCH") || ["WORK", "PROJECT"].contains(name), !assigned.contains(name) {
@@ -60,10 +60,15 @@ struct ScriptScanner {
                 remarkOnce(line, "#!/bin/sh", .shell, Self.needsBash)
             }
             for words in commands(in: text) {
-                ApptainerUse.note(words, line: line, in: draft)
+                ApptainerUse.requestNestingIfNeeded(words, line: line, in: draft)
                 if ApptainerUse.programs.contains(words[0]), ApptainerUse.isPossible(in: draft) { continue }
                 if ["conda", "mamba", "source"].contains(words[0]), words.dropFirst().first == "activate" {
-                    remarkOnce(line, words.joined(separator: " "), nil, "\(draft.software) must have this environment")
+                    remarkOnce(
+                        line,
+                        words.joined(separator: " "),
+                        nil,
+                        "\(draft.softwareDescription) must have this environment"
+                    )
                 } else if ["source", "[[", "declare", "function"].contains(words[0]), script.shell == "sh" {
                     remarkOnce(line, "#!/bin/sh", .shell, Self.needsBash)
                 } else if draft.submitter.sbatch != nil, SbatchCall.commands.contains(words[0]), words[0] != "salloc" {
@@ -82,16 +87,18 @@ struct ScriptScanner {
         }
         for (line, text) in code + argumentLines {
             for path in paths(in: text, assigned: assigned) where !draft.isMounted(path.resolved) {
-                remarkOnce(line, path.written, .paths, Reason.pathNotMounted)
+                remarkOnce(line, path.written, .paths, RemarkText.pathNotMounted)
             }
         }
         remarkOnTunnel()
-        draft.remark(0, "", nil, "the script sees \(draft.visibleFiles)")
+        draft.remark(0, "", nil, "the script sees \(draft.visibleFilesDescription)")
     }
 
     /// Explains the usual Jupyter recipe, which prints an SSH tunnel to the script's host name.
     private func remarkOnTunnel() {
-        let tunnel = code.first { $0.text.contains("ssh ") && ($0.text.contains(" -L") || $0.text.contains(" -NL")) }
+        let tunnel = codeLines.first {
+            $0.text.contains("ssh ") && ($0.text.contains(" -L") || $0.text.contains(" -NL"))
+        }
         guard let tunnel, !draft.has("hostNetwork") else { return }
         let remedy = "reach its server with 'godwit forward PORT JOB:PORT', or submit with --network=host"
         let difference: Difference? = draft.submitter.sbatch == nil ? nil : .network
@@ -116,7 +123,7 @@ struct ScriptScanner {
 
     /// Each use of a command, with its line.
     func uses(of command: String) -> [(line: Int, words: [String])] {
-        code.flatMap { line, text in commands(in: text).filter { $0[0] == command }.map { (line, $0) } }
+        codeLines.flatMap { line, text in commands(in: text).filter { $0[0] == command }.map { (line, $0) } }
     }
 
     private func assignedNames(in text: String) -> [String] {

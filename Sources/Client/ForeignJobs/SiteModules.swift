@@ -25,10 +25,10 @@ struct SiteModules {
     private var draft: Draft { script.draft }
 
     /// Call this after the environment has been inherited.
-    func provide() {
+    func enable() {
         let uses = Self.commands.flatMap(ScriptScanner(script: script).uses)
         for name in Set(uses.map { $0.words[0] }).sorted() {
-            script.programs.append((name, draft.runsOnNodeFiles ? Self.fallback : "#!/bin/sh\n"))
+            script.helperPrograms.append((name, draft.runsOnNodeFiles ? Self.fallback : "#!/bin/sh\n"))
         }
         guard draft.runsOnNodeFiles else {
             // `sbatch` prints only differences, and accepts them.
@@ -50,7 +50,7 @@ struct SiteModules {
         let paths = variables.compactMap(draft.variable).flatMap { $0.parts(between: ":") }
         let hidden = paths.first { path in
             path.hasPrefix("/") && !draft.isMounted(path) && !draft.containerHas(path)
-                && draft.submitter.files.stamp(path) != nil
+                && draft.submitter.files.modificationStamp(path) != nil
         }
         guard let hidden else { return }
         let remedy = "an administrator allows the site's software with 'godwit access paths add'"

@@ -9,17 +9,17 @@ extension SlurmScript {
         hold deadline exclude licenses wrap container-image clusters parsable quiet verbose wait test-only
         """.fields
 
-    private static let conditions = [
+    private static let dependencyConditions = [
         "after": "start", "afterany": "end", "afterok": "success", "afternotok": "failure",
     ]
 
     func read(_ call: SbatchCall, name: String) {
         draft.name = SbatchCall.namePrefix(of: name) + "-" + call.suffix
         // As in Slurm, a job that requests no CPUs still waits until one CPU is free.
-        draft.set("resources.requireCpus", .bare("true"))
-        label(.name, name)
-        label(.comment, options["comment"]?.value ?? "")
-        label(.command, call.path)
+        draft.set("resources.requireCpus", .unquoted("true"))
+        setLabel(.name, name)
+        setLabel(.comment, options["comment"]?.value ?? "")
+        setLabel(.command, call.path)
         readSchedulingOptions(call)
         readStart(call)
         readDependencies(call)
@@ -27,13 +27,13 @@ extension SlurmScript {
         readConstraints()
         readLicences()
         provideCommands(call)
-        if call.streams == .attached { draft.set("attended", .bare("true")) }
+        if call.streams == .attached { draft.set("attended", .unquoted("true")) }
     }
 
     /// Stores a value in a job label for Slurm's commands to show.
     ///
     /// Paths that are too long for a label are dropped.
-    func label(_ key: SlurmJob.Label, _ value: String) {
+    func setLabel(_ key: SlurmJob.Label, _ value: String) {
         guard draft.submitter.sbatch != nil, !value.isEmpty, value.utf8.count <= 1024 || key == .name || key == .comment
         else { return }
         draft.set("labels." + key.rawValue, .text(value))
@@ -46,28 +46,28 @@ extension SlurmScript {
             let value = option.value.cut(at: ",").head
             script.set("SLURM_JOB_" + name.uppercased(), to: value)
             if key == "queue", call.isImplicitPartition { continue }
-            draft.set(key, .text(value, at: option.place))
+            draft.set(key, .text(value, at: option.position))
         }
         if let nice = options["nice"] {
             guard let priority = SlurmJob.priority(ofNice: nice.value.isEmpty ? "100" : nice.value) else {
-                return nice.refuse("a whole number")
+                return nice.reportInvalid("a whole number")
             }
-            draft.set("priority", .bare("\(priority)", at: nice.place))
+            draft.set("priority", .unquoted("\(priority)", at: nice.position))
         }
         if let option = options["priority"] {
-            guard let priority = Int(option.value) else { return option.refuse("a whole number") }
-            draft.set("priority", .bare("\(priority)", at: option.place))
+            guard let priority = Int(option.value) else { return option.reportInvalid("a whole number") }
+            draft.set("priority", .unquoted("\(priority)", at: option.position))
         }
     }
 
     private func readStart(_ call: SbatchCall) {
-        if options["hold"] != nil { draft.set("hold", .bare("true")) }
+        if options["hold"] != nil { draft.set("hold", .unquoted("true")) }
         for (name, key) in [("begin", "notBefore"), ("deadline", "notAfter")] {
             guard let option = options[name] else { continue }
-            guard let moment = call.clock.moment(option.value) else {
-                return option.refuse("a time such as 16:00, now+2hours, tomorrow or 2027-01-31T09:00")
+            guard let moment = call.clock.parseTime(option.value) else {
+                return option.reportInvalid("a time such as 16:00, now+2hours, tomorrow or 2027-01-31T09:00")
             }
-            draft.set(key, .text(Timestamp(seconds: Double(moment)).secondsText, at: option.place))
+            draft.set(key, .text(Timestamp(seconds: Double(moment)).secondsText, at: option.position))
         }
     }
 
@@ -82,13 +82,13 @@ extension SlurmScript {
             }
             var words = part.parts(between: ":")
             // A bare job number after a comma inherits the previous dependency type.
-            if words.count > 1, let known = Self.conditions[words[0].lowercased()] {
+            if words.count > 1, let known = Self.dependencyConditions[words[0].lowercased()] {
                 condition = known
                 words = Array(words.dropFirst())
             }
             let numbers = words.compactMap { JobNumber($0.replacing("_*", with: "")) }
             guard numbers.count == words.count else {
-                return option.refuse(
+                return option.reportInvalid(
                     "singleton, or after, afterany, afterok or afternotok with job numbers, as in afterok:12:13; "
                         + "aftercorr, ? and +TIME are not supported"
                 )
@@ -98,9 +98,12 @@ extension SlurmScript {
         guard !dependencies.isEmpty else { return }
         draft.set(
             "after",
-            .list(dependencies.map { .mapping([("job", .text($0.job)), ("on", .bare($0.on))]) }, at: option.place)
+            .list(
+                dependencies.map { .mapping([("job", .text($0.job)), ("on", .unquoted($0.on))]) },
+                at: option.position
+            )
         )
-        if options["kill-on-invalid-dep"]?.value.lowercased() != "yes" { draft.set("ifNever", .bare("wait")) }
+        if options["kill-on-invalid-dep"]?.value.lowercased() != "yes" { draft.set("ifNever", .unquoted("wait")) }
         script.set("SLURM_JOB_DEPENDENCY", to: option.value)
     }
 
@@ -108,13 +111,15 @@ extension SlurmScript {
         var requested: Set<String> = []
         for (name, key) in [("nodelist", "constraints.node"), ("exclude", "constraints.excludeNode")] {
             guard let option = options[name] else { continue }
-            guard let names = HostList.expand(option.value) else { return option.refuse("nodes such as node[1-4]") }
+            guard let names = HostList.expand(option.value) else {
+                return option.reportInvalid("nodes such as node[1-4]")
+            }
             let nodes = names.map { call.nodeAliases[$0] ?? $0 }
             if !requested.isEmpty, requested.isSubset(of: nodes) {
-                return option.refuse("a list that leaves at least one node of --nodelist")
+                return option.reportInvalid("a list that leaves at least one node of --nodelist")
             }
             requested = Set(nodes)
-            draft.set(key, .list(nodes.map { .text($0, at: option.place) }, at: option.place))
+            draft.set(key, .list(nodes.map { .text($0, at: option.position) }, at: option.position))
         }
     }
 
@@ -124,26 +129,26 @@ extension SlurmScript {
         for request in option.value.split(whereSeparator: ",;".contains) {
             let (name, number) = String(request).replacing("*", with: ":").cut(at: ":")
             guard let count = nonNegativeInteger(number ?? "1"), !name.contains("|") else {
-                return option.refuse("licences such as solver:2,mesher")
+                return option.reportInvalid("licences such as solver:2,mesher")
             }
             if count > 0 { counts[name, default: 0] += count }
         }
         guard !counts.isEmpty else { return }
-        let pairs = counts.sorted(by: <).map { ($0.key, DocumentNode.bare("\($0.value)", at: option.place)) }
-        draft.set("resources.licences", .mapping(pairs, at: option.place))
-        label(.licences, option.value)
+        let pairs = counts.sorted(by: <).map { ($0.key, DocumentNode.unquoted("\($0.value)", at: option.position)) }
+        draft.set("resources.licences", .mapping(pairs, at: option.position))
+        setLabel(.licences, option.value)
         script.set("SLURM_JOB_LICENSES", to: option.value)
     }
 
     private func readConstraints() {
         if let option = options["constraint"] {
             guard !option.value.contains(where: "|*[(".contains) else {
-                return option.refuse("node labels joined by &, such as ssd&rack=4")
+                return option.reportInvalid("node labels joined by &, such as ssd&rack=4")
             }
             let pairs = option.value.split(whereSeparator: "&,".contains).map { String($0).cut(at: "=") }
             draft.set(
                 "constraints.labels",
-                .mapping(pairs.map { ($0.head, .text($0.tail ?? "true", at: option.place)) })
+                .mapping(pairs.map { ($0.head, .text($0.tail ?? "true", at: option.position)) })
             )
         }
         let requests = ["gres", "gpus-per-task", "gpus-per-node", "gpus"].compactMap { options[$0] }
@@ -151,7 +156,7 @@ extension SlurmScript {
             requests.flatMap { $0.value.split(whereSeparator: ":,".contains) }.filter { $0 != "gpu" && Int($0) == nil }
         )
         guard let model = models.first, let count = draft.remove("resources.gpus") else { return }
-        if models.count > 1 { requests[0].refuse("GPUs of one model") }
+        if models.count > 1 { requests[0].reportInvalid("GPUs of one model") }
         draft.set(
             "resources.gpus",
             .mapping([("count", count), ("model", .text(String(model).replacing("_", with: " ")))])
@@ -176,8 +181,10 @@ extension SlurmScript {
             #"for p in "$GODWIT_PROGRAM" "$(command -v godwit)"; do [ -x "$p" ] && exec "$p" slurm "${0##*/}" "$@"; done"#
         let missing = #"echo "${0##*/}: error: the job has no godwit program; add it to the image" >&2; exit 127"#
         for name in SbatchCall.commands where name != "srun" {
-            let known = script.programs.firstIndex { $0.name == name }.map { script.programs.remove(at: $0).text }
-            script.programs.append((name, "#!/bin/sh\n\(search)\n\(known ?? missing)\n"))
+            let known = script.helperPrograms.firstIndex { $0.name == name }.map {
+                script.helperPrograms.remove(at: $0).text
+            }
+            script.helperPrograms.append((name, "#!/bin/sh\n\(search)\n\(known ?? missing)\n"))
         }
     }
 }

@@ -7,8 +7,8 @@ extension SlurmScript {
         let pattern = options["output"]?.value ?? (options["array"] == nil ? "slurm-%j.out" : "slurm-%A_%a.out")
         let output = file(pattern, name: name)
         let errors = options["error"].map { file($0.value, name: name) } ?? output
-        label(.output, output.displayPath)
-        label(.error, errors.displayPath)
+        setLabel(.output, output.displayPath)
+        setLabel(.error, errors.displayPath)
         script.redirect(
             output: output,
             errors: errors,
@@ -64,7 +64,7 @@ extension SlurmScript {
         }
         if word.isEmpty { script.mountFolder(containing: text) }
         return .init(
-            word: word + shellQuoted(text),
+            shellWord: word + shellQuoted(text),
             displayPath: absolute(displayPath + text, from: script.folder),
             isSharedByTasks: isSharedByTasks
         )

@@ -11,7 +11,7 @@ struct SlurmScript {
     var draft: Draft { script.draft }
 
     /// Environment variables that are set only when the matching option is given, as in Slurm and PBS.
-    static let setOnRequest = """
+    static let optionDependentVariables = """
         SLURM_NTASKS SLURM_NPROCS SLURM_CPUS_PER_TASK SLURM_NTASKS_PER_NODE SLURM_MEM_PER_NODE SLURM_MEM_PER_CPU \
         SLURM_ARRAY_JOB_ID SLURM_ARRAY_TASK_ID SLURM_ARRAY_TASK_COUNT SLURM_ARRAY_TASK_MIN SLURM_ARRAY_TASK_MAX \
         SLURM_ARRAY_TASK_STEP SLURM_EXPORT_ENV PBS_ARRAYID PBS_ARRAY_INDEX
@@ -24,15 +24,19 @@ struct SlurmScript {
         """.fields
     /// More GPUs than a node has.
     private static let gpuLimit = 1024
-    private static let omissions = [
-        Omission("partition account qos reservation clusters wckey licenses exclude", nil, Reason.foreignName),
-        Omission("nice priority", nil, Reason.order),
-        Omission("time-min", nil, "the job always gets its full time limit"),
-        Omission("comment quiet verbose profile", nil, Reason.bookkeeping),
-        Omission("parsable", nil, "it is left out; --output json gives the job's ID"),
-        Omission("kill-on-invalid-dep no-kill", nil, "a lost node or failed dependency stops the job"),
-        Omission("oversubscribe overcommit", nil, "the job gets the requested resources, and shares its nodes"),
-        Omission(
+    private static let unsupportedOptions = [
+        UnsupportedKeys(
+            "partition account qos reservation clusters wckey licenses exclude",
+            nil,
+            RemarkText.foreignName
+        ),
+        UnsupportedKeys("nice priority", nil, RemarkText.order),
+        UnsupportedKeys("time-min", nil, "the job always gets its full time limit"),
+        UnsupportedKeys("comment quiet verbose profile", nil, RemarkText.bookkeeping),
+        UnsupportedKeys("parsable", nil, "it is left out; --output json gives the job's ID"),
+        UnsupportedKeys("kill-on-invalid-dep no-kill", nil, "a lost node or failed dependency stops the job"),
+        UnsupportedKeys("oversubscribe overcommit", nil, "the job gets the requested resources, and shares its nodes"),
+        UnsupportedKeys(
             """
             hint distribution threads-per-core cores-per-socket sockets-per-node ntasks-per-core ntasks-per-socket \
             mem-bind gpu-bind gres-flags cpu-freq switches contiguous
@@ -40,13 +44,13 @@ struct SlurmScript {
             nil,
             "nothing is bound to cores or sockets"
         ),
-        Omission("get-user-env", nil, "there is no login environment to copy"),
-        Omission("wait", nil, "it is left out; submit with --wait"),
-        Omission("constraint nodelist", .placement, Reason.placement),
-        Omission("dependency", .dependency, "the job waits for nothing; convert the file and add after"),
-        Omission("begin hold deadline test-only", .start, Reason.start),
-        Omission("container-image", .containers, "give the image with --image"),
-        Omission("propagate", .limits, Reason.limits),
+        UnsupportedKeys("get-user-env", nil, "there is no login environment to copy"),
+        UnsupportedKeys("wait", nil, "it is left out; submit with --wait"),
+        UnsupportedKeys("constraint nodelist", .placement, RemarkText.placement),
+        UnsupportedKeys("dependency", .dependency, "the job waits for nothing; convert the file and add after"),
+        UnsupportedKeys("begin hold deadline test-only", .start, RemarkText.start),
+        UnsupportedKeys("container-image", .containers, "give the image with --image"),
+        UnsupportedKeys("propagate", .limits, RemarkText.limits),
     ]
     private static let flagOptions = """
         requeue no-requeue exclusive oversubscribe overcommit parsable quiet verbose no-kill contiguous get-user-env \
@@ -94,7 +98,7 @@ struct SlurmScript {
         guard var word = rest.popFirst() else { return nil }
         var (name, value): (String?, String?)
         if word.hasPrefix("--") {
-            let known = Set(supportedNames + clusterOptions + omissions.flatMap(\.keys.fields))
+            let known = Set(supportedNames + clusterOptions + unsupportedOptions.flatMap(\.keys.fields))
             let (start, tail) = String(word.dropFirst(2)).cut(at: "=")
             let candidates = known.contains(start) ? [start] : known.filter { $0.hasPrefix(start) }
             name = candidates.count == 1 ? candidates.first : nil
@@ -121,27 +125,27 @@ struct SlurmScript {
             let name = found ?? ""
             let option = ScriptOption(
                 line: directive.line,
-                written: words.joined(separator: " "),
+                originalText: words.joined(separator: " "),
                 value: value,
                 draft: draft
             )
             let lacksValue = value.isEmpty && !Self.flagOptions.contains(name)
             if Self.supportedNames.contains(name) {
                 for other in Self.exclusiveGroups.first(where: { $0.contains(name) }) ?? [] { options[other] = nil }
-                if lacksValue { option.refuse("a value") } else { options[name] = option }
+                if lacksValue { option.reportInvalid("a value") } else { options[name] = option }
             } else if isSbatch, Self.clusterOptions.contains(name) {
                 // Scripts pass variables that may be empty, as in --dependency=$PREVIOUS.
                 options[name] = lacksValue && name != "wrap" ? nil : option
-            } else if let omission = Self.omissions.first(where: { $0.keys.fields.contains(name) }) {
+            } else if let omission = Self.unsupportedOptions.first(where: { $0.keys.fields.contains(name) }) {
                 option.remark(omission.difference, omission.reason)
             } else if isSbatch {
                 draft.refuse(
-                    option.place,
+                    option.position,
                     words[0],
                     "this option is not supported; 'sbatch --help' lists those that are"
                 )
             } else {
-                option.remark(.unknown, Reason.unknown)
+                option.remark(.unknown, RemarkText.unknown)
             }
         }
     }
@@ -174,7 +178,7 @@ struct SlurmScript {
         let layout = readNodes()
         readResources(layout)
         ThreadCounts.set(in: script, layout: layout)
-        JobSteps(script: script).provide()
+        JobSteps(script: script).installCommands()
         readTermination()
         readMail()
         if submitter.sbatch?.streams ?? .files == .files { readFiles(name: name) }
@@ -188,7 +192,7 @@ struct SlurmScript {
         // Agents of version 0.4.0 do not number jobs, so a random number serves as the fallback. `sbatch` uses 0
         // instead, because a retried request must be identical. It never needs the fallback, since 0.4.0 agents refuse
         // its jobs.
-        let number = draft.submitter.sbatch == nil ? draft.submitter.number : 0
+        let number = draft.submitter.sbatch == nil ? draft.submitter.fallbackJobNumber : 0
         guard let array = options["array"], let indices = array.makeArray() else {
             return script.setAtLaunch("SLURM_JOB_ID SLURM_JOBID", to: "${GODWIT_JOB_NUMBER:-\(number)}")
         }
@@ -211,12 +215,12 @@ struct SlurmScript {
         let perNodeOption = options["ntasks-per-node"] ?? options["tasks-per-node"]
         let taskCount = options["ntasks"]?.count
         let perNode = perNodeOption?.count
-        var nodes = options["nodes"].flatMap { $0.part($0.written, value: $0.value.cut(at: "-").head).count } ?? 1
+        var nodes = options["nodes"].flatMap { $0.part($0.originalText, value: $0.value.cut(at: "-").head).count } ?? 1
         if let taskCount, let perNode, options["nodes"]?.value.contains("-") != false {
             nodes = max(nodes, (taskCount + perNode - 1) / perNode)
         }
         let layout = TaskLayout(nodes: min(nodes, taskCount ?? nodes), tasks: taskCount ?? nodes * (perNode ?? 1))
-        script.spread(layout, at: (options["nodes"] ?? perNodeOption)?.place ?? .nowhere)
+        script.applyTaskLayout(layout, at: (options["nodes"] ?? perNodeOption)?.position ?? .wholeFile)
         script.set("SLURM_JOB_NUM_NODES SLURM_NNODES", to: layout.nodes)
         script.setAtLaunch(
             "SLURM_JOB_NODELIST SLURM_NODELIST",
@@ -227,7 +231,7 @@ struct SlurmScript {
         if let perNode { script.set("SLURM_NTASKS_PER_NODE", to: perNode) }
         if let network = options["network"] {
             if network.value == "host" {
-                draft.set("hostNetwork", .bare("true", at: network.place))
+                draft.set("hostNetwork", .unquoted("true", at: network.position))
             } else {
                 network.remark(.unknown, "only --network=host is known, for the nodes' own network")
             }
@@ -238,10 +242,12 @@ struct SlurmScript {
     private func readExclusive(cpus: Int) {
         guard let option = options["exclusive"] else { return }
         guard option.value.isEmpty else {
-            guard draft.submitter.sbatch == nil else { return option.refuse("no value, which takes whole nodes") }
+            guard draft.submitter.sbatch == nil else {
+                return option.reportInvalid("no value, which takes whole nodes")
+            }
             return option.remark(nil, "the job gets the requested resources, and shares its nodes")
         }
-        draft.set("exclusive", .bare("true", at: option.place))
+        draft.set("exclusive", .unquoted("true", at: option.position))
         // The `srun` steps of an exclusive job may use all CPUs of the node.
         script.setupCommands.append("godwit_cpus=$(unset OMP_NUM_THREADS; nproc 2>/dev/null || echo 1)")
         script.setAtLaunch("SLURM_CPUS_ON_NODE", to: "$((godwit_cpus > \(cpus) ? godwit_cpus : \(cpus)))")
@@ -255,9 +261,9 @@ struct SlurmScript {
         let cpus = max(options["cpus-per-gpu"]?.count.map { $0 * gpus } ?? 0, tasks * (perTask ?? 1))
         let requests = "cpus-per-task ntasks ntasks-per-node tasks-per-node cpus-per-gpu".fields
         if let request = requests.compactMap({ options[$0] }).first {
-            draft.requireCPUs(Double(cpus), at: request.place, because: tasks > 1 ? "of \(tasks) tasks" : nil)
+            draft.requireCPUs(Double(cpus), at: request.position, because: tasks > 1 ? "of \(tasks) tasks" : nil)
         } else {
-            draft.set("resources.cpus", .cpus(1, at: .nowhere))
+            draft.set("resources.cpus", .cpus(1, at: .wholeFile))
         }
         script.set("SLURM_CPUS_ON_NODE", to: cpus)
         script.set("SLURM_JOB_CPUS_PER_NODE", to: TaskLayout.text(cpus, times: layout.nodes))
@@ -266,11 +272,11 @@ struct SlurmScript {
         for (key, unit, count) in [("mem-per-gpu", "GPU", gpus), ("mem-per-cpu", "CPU", cpus), ("mem", "NODE", 1)] {
             // A size of 0 requests all of the node's memory, so no limit is set.
             guard let option = options[key], let bytes = option.bytes(unit: 0x1p20), bytes > 0 else { continue }
-            draft.set("resources.memory", .memory(bytes * Double(max(1, count)), at: option.place))
+            draft.set("resources.memory", .memory(bytes * Double(max(1, count)), at: option.position))
             script.set("SLURM_MEM_PER_\(unit)", to: Int(min(bytes / 0x1p20, 1e15)))
         }
         if let disk = options["tmp"], let bytes = disk.bytes(unit: 0x1p20) {
-            draft.setDisk(bytes, at: disk.place)
+            draft.setDisk(bytes, at: disk.position)
             disk.remark(nil, "in Slurm the node only needs to have this much; here it is reserved for each task")
         }
     }
@@ -299,22 +305,22 @@ struct SlurmScript {
             if key == "gpus" { script.set("SLURM_GPUS", to: count) }
             count = min(key == "gpus" ? layout.perNode(count) : count, 1 << 20)
             total = min(count * (key == "gpus-per-task" ? layout.maxTasksPerNode : 1), 1 << 20)
-            draft.set("resources.gpus", .bare("\(total)", at: option.place))
+            draft.set("resources.gpus", .unquoted("\(total)", at: option.position))
             script.set("SLURM_GPUS_ON_NODE", to: total)
         }
-        if total > 0 { nameGPUs(count: total) }
+        if total > 0 { setGPUVariables(count: total) }
         return total
     }
 
     /// Numbers the GPUs from 0, as Slurm does where a job sees only its own, unless the agent has named them.
-    private func nameGPUs(count: Int) {
+    private func setGPUVariables(count: Int) {
         let numbers = (0..<min(count, Self.gpuLimit)).map { "\($0)" }.joined(separator: ",")
         script.setAtLaunch("CUDA_VISIBLE_DEVICES", to: "\"${CUDA_VISIBLE_DEVICES:-\(numbers)}\"")
         script.set("SLURM_JOB_GPUS", to: numbers)
     }
 
     private func readTermination() {
-        if options["no-requeue"] != nil { draft.set("checkpoint.recovery", .bare("fail"), because: "--no-requeue") }
+        if options["no-requeue"] != nil { draft.set("checkpoint.recovery", .unquoted("fail"), because: "--no-requeue") }
         // The default of KillWait in slurm.conf.
         script.stopAllProcesses(grace: 30)
         var limit = 0
@@ -322,16 +328,16 @@ struct SlurmScript {
             if let seconds = SlurmClock.timeLimit(time.value) {
                 limit = seconds
             } else {
-                time.refuse("minutes, HOURS:MINUTES:SECONDS or DAYS-HOURS")
+                time.reportInvalid("minutes, HOURS:MINUTES:SECONDS or DAYS-HOURS")
             }
-            if limit > 0 { draft.set("timeLimit.time", .seconds(limit, at: time.place)) }
+            if limit > 0 { draft.set("timeLimit.time", .seconds(limit, at: time.position)) }
         }
         guard let signal = options["signal"] else { return }
         let (head, leadTime) = signal.value.cut(at: "@")
         let word = String(head.parts(between: ":").last?.uppercased().trimmingPrefix("SIG") ?? "")
         let name = ["1": "HUP", "2": "INT", "10": "USR1", "12": "USR2", "15": "TERM"][word] ?? word
         guard var grace = nonNegativeInteger(leadTime ?? "60") else {
-            return signal.refuse("a signal and seconds, as in B:USR1@60")
+            return signal.reportInvalid("a signal and seconds, as in B:USR1@60")
         }
         guard limit > 0 else { return signal.remark(nil, "without --time it is never sent") }
         // If the lead time is at least the time limit, Slurm sends the signal within 30 s of the job's start.
@@ -348,8 +354,8 @@ struct SlurmScript {
             // Without `B:`, the container's init process sends the signal to the tasks of `srun`, not to the script.
             script.set("GODWIT_STEP_SIGNAL", to: number)
         }
-        draft.set("timeLimit.signal", .bare(name))
-        draft.set("timeLimit.grace", .seconds(grace, at: signal.place))
+        draft.set("timeLimit.signal", .unquoted(name))
+        draft.set("timeLimit.grace", .seconds(grace, at: signal.position))
     }
 
     private func readMail() {
@@ -362,6 +368,6 @@ struct SlurmScript {
             }
             guard draft.has("notify") else { return }
         }
-        if !events.isSubset(of: ["END", "FAIL"]) { option.remark(nil, Reason.mail) }
+        if !events.isSubset(of: ["END", "FAIL"]) { option.remark(nil, RemarkText.mail) }
     }
 }

@@ -38,6 +38,6 @@ enum ThreadCounts {
         script.setAtLaunch(marker, to: "$((SLURM_CPUS_ON_NODE / \(tasks)))")
         script.set("GODWIT_THREAD_VARIABLES", to: variables)
         script.setupCommands.append(command)
-        if tasks > 1 { script.programs.append(("nproc", nproc)) }
+        if tasks > 1 { script.helperPrograms.append(("nproc", nproc)) }
     }
 }

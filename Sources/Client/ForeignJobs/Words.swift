@@ -56,7 +56,7 @@ func variableNames(in text: String) -> [String] {
 func label(from text: String) -> String {
     let words = text.lowercased().split { !$0.isIdentifierCharacter || $0 == "_" }
     let label = words.joined(separator: "-").prefix(63)
-    return label.isEmpty ? "job" : isLabel(text) ? text : String(label.hasSuffix("-") ? label.dropLast() : label)
+    return label.isEmpty ? "job" : isDNSLabel(text) ? text : String(label.hasSuffix("-") ? label.dropLast() : label)
 }
 
 /// Parses a non-negative 32-bit integer, so that the product of two results cannot overflow.
@@ -90,7 +90,7 @@ extension String {
     var fields: [String] { split(whereSeparator: \.isWhitespace).map(String.init) }
 
     /// Whether this absolute path equals `folder` or is inside it.
-    func lies(in folder: String) -> Bool { self == folder || hasPrefix(folder == "/" ? folder : folder + "/") }
+    func isContained(in folder: String) -> Bool { self == folder || hasPrefix(folder == "/" ? folder : folder + "/") }
 
     /// Splits at a separator, keeping empty parts; the result is never empty.
     func parts(between separator: Unicode.Scalar) -> [String] {

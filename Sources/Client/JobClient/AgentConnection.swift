@@ -81,6 +81,6 @@ extension AgentFailure {
 extension RPCFailure {
     /// An error that the client detected before it sent anything.
     static func local(_ message: String, problems: [DocumentProblem] = []) -> Self {
-        Self(.invalid, message, problems: problems, wasNotBegun: true)
+        Self(.invalid, message, problems: problems, isSafeToRetry: true)
     }
 }

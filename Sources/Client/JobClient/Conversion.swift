@@ -22,7 +22,7 @@ package struct Conversion: Sendable {
     /// The arguments of a batch script.
     package var arguments: [String] = []
     /// The ways in which the job may differ from the original.
-    package var accepted: [Difference] = []
+    package var acceptedDifferences: [Difference] = []
 
     package init() {}
 
@@ -155,13 +155,13 @@ package struct Conversion: Sendable {
         submitter.sbatch = sbatch
         submitter.now = Timestamp(seconds: Date.now.timeIntervalSince1970)
         // Scripts do arithmetic with the job number, some of them in 32 bits.
-        submitter.number = .random(in: 100_000_000..<1_000_000_000)
+        submitter.fallbackJobNumber = .random(in: 100_000_000..<1_000_000_000)
         submitter.hasEnvironmentFile = files.exists(source.workingDirectory + "/.env")
-        submitter.file = { try? files.read($0) }
+        submitter.readFile = { try? files.read($0) }
         submitter.files.names = { files.names(in: $0) }
         submitter.files.isFolder = { files.isFolder($0 + "/") }
         submitter.files.link = { files.link(at: $0) }
-        submitter.files.stamp = { files.status($0)?.stamp }
+        submitter.files.modificationStamp = { files.status($0)?.modificationStamp }
         submitter.volumes = volumes.mapValues(absolute)
         submitter.image = image.map { text in
             guard text == "." || ["/", "./", "../"].contains(where: { text.hasPrefix($0) }) else { return .named(text) }

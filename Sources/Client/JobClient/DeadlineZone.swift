@@ -13,8 +13,8 @@ func withTimeZone(
 ) -> (content: [UInt8], remark: String)? {
     guard let problem = problems.first(where: { $0.path == "objective.deadline" }) else { return nil }
     var lines = String(decoding: content, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
-    let line = problem.place.line - 1
-    let column = problem.place.column - 1
+    let line = problem.position.line - 1
+    let column = problem.position.column - 1
     guard lines.indices.contains(line), column >= 0 else { return nil }
     let start = lines[line].prefix(column)
     let quote = lines[line].dropFirst(column).prefix { "\"'".contains($0) }
@@ -30,7 +30,7 @@ func withTimeZone(
     guard let dateTime = ParsedDateTime(text: String(text)) else { return nil }
     let (minutes, remark) =
         dateTime.offset.map { (Int($0 / 60), "") }
-        ?? offset(of: dateTime, calendar.occurrence(ofLocalTime: dateTime.clock.seconds))
+        ?? offset(of: dateTime, calendar.occurrence(ofLocalTime: dateTime.localTime.seconds))
     let moment = dateTime.text + LocalCalendar.offsetText(minutes)
     guard moment != text else { return nil }
     lines[line] = start + quote + moment + rest.dropFirst(text.count)
@@ -42,7 +42,8 @@ extension LocalCalendar {
     package func offsetMinutes(atDeadline text: String, now: Double) -> Int {
         let present = offsetSeconds(Int(now))
         let presentClock = Timestamp(seconds: now + Double(present))
-        guard let clock = TimeOfDay(text: text)?.next(after: presentClock) ?? ParsedDateTime(text: text)?.clock else {
+        guard let clock = TimeOfDay(text: text)?.next(after: presentClock) ?? ParsedDateTime(text: text)?.localTime
+        else {
             return present / 60
         }
         switch occurrence(ofLocalTime: clock.seconds) {
@@ -59,7 +60,7 @@ func offset(of dateTime: ParsedDateTime, _ reading: LocalCalendar.LocalTimeOccur
     case .once(let minutes): return (minutes, "")
     case .never(let before, let after):
         // A skipped local time moves forward by the length of the gap.
-        let shiftedTime = String((dateTime.clock + .seconds((after - before) * 60)).description.prefix(19))
+        let shiftedTime = String((dateTime.localTime + .seconds((after - before) * 60)).description.prefix(19))
         let shiftedText = shiftedTime.replacing("T", with: " ")
         return (before, "the clocks go forward and skip \(text); using \(shiftedText) instead")
     case .twice(let first, let second):

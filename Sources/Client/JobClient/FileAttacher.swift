@@ -8,7 +8,7 @@ import Transport
 import YAML
 
 /// How much of a job's files an agent needs.
-package enum Attachments {
+package enum AttachmentScope {
     /// Only environment files.
     case variables
     /// Environment files, and the digests of input files and images.
@@ -19,15 +19,15 @@ package enum Attachments {
 
 /// Attaches the local files that a document's jobs refer to.
 final class FileAttacher {
-    private let extent: Attachments
+    private let scope: AttachmentScope
     private let submission: Submission
     /// Caches the attachments, because a document may be sent several times.
     private var cache: [String: WireEnclosure?] = [:]
 
     private var files: any SubmitterFiles { submission.submitter.files }
 
-    init(_ extent: Attachments, for submission: Submission) {
-        self.extent = extent
+    init(_ extent: AttachmentScope, for submission: Submission) {
+        self.scope = extent
         self.submission = submission
     }
 
@@ -38,7 +38,7 @@ final class FileAttacher {
         var document = document
         var seen = Set<String>()
         for job in jobs(of: document) {
-            for (need, path) in job.needs where extent != .variables || need == .variables {
+            for (need, path) in job.localFiles where scope != .variables || need == .variables {
                 let digests = (job.files.inputs ?? []).filter { $0.source == .upload(path: path) }.map(\.digest)
                 // A file that is identified by its digest may have been uploaded earlier, and need not exist locally.
                 if need == .image
@@ -49,7 +49,7 @@ final class FileAttacher {
                 let key = "\(need) \(path)"
                 if cache[key] == nil {
                     cache[key] = .some(
-                        try await attachment(need, path, isApplied: job.type.isApplied)
+                        try await attachment(need, path, isApplied: job.type.isDeclarative)
                     )
                 }
                 guard case let attachment?? = cache[key] else { continue }
@@ -73,7 +73,7 @@ final class FileAttacher {
     }
 
     private func attachment(
-        _ need: JobSpecification.Need,
+        _ need: JobSpecification.LocalFileKind,
         _ path: String,
         isApplied: Bool
     ) async throws -> WireEnclosure? {
@@ -106,7 +106,7 @@ final class FileAttacher {
         var upload = Upload(path: path, isFolder: status.kind == .folder, files: files)
         try await submission.whileHashing(path) { try await upload.computeDigest() }
         attachment.sha256 = upload.digest
-        if extent == .content { try await upload.send(for: submission) }
+        if scope == .content { try await upload.send(for: submission) }
         return attachment
     }
 

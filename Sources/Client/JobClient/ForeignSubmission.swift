@@ -34,7 +34,7 @@ extension Submission {
             let failure
         )
             where conversion.image == nil
-            && failure.problems.map({ $0.path == "image" && $0.place.line == 0 }) == [true]
+            && failure.problems.map({ $0.path == "image" && $0.position.line == 0 }) == [true]
         {
             needsAccess = true
         }
@@ -55,9 +55,9 @@ extension Submission {
     {
         var job = job
         report(.remarks(job.remarks))
-        let differences = job.differences(beyond: conversion.accepted)
+        let differences = job.differences(beyond: conversion.acceptedDifferences)
         guard differences.isEmpty else {
-            throw SubmissionFailure.differs(job.kind, accept: conversion.accepted + differences)
+            throw SubmissionFailure.differs(job.kind, accept: conversion.acceptedDifferences + differences)
         }
         var taken = job.isScheduled || conversion.sbatch != nil ? [] : try await takenNames()
         var omittedKeys = Set<String>()

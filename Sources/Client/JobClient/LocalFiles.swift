@@ -20,7 +20,7 @@ package struct LocalFiles: SubmitterFiles {
         return FileStatus(
             kind: type == S_IFREG ? .file : type == S_IFDIR ? .folder : .other,
             isExecutable: status.st_mode & 0o100 != 0,
-            stamp: "\(status.st_mtim.tv_sec).\(status.st_size)"
+            modificationStamp: "\(status.st_mtim.tv_sec).\(status.st_size)"
         )
     }
 
@@ -64,7 +64,7 @@ package struct LocalFiles: SubmitterFiles {
     /// Reads a file of at most `limit` bytes.
     package static func read(_ path: String, limit: Int) throws -> [UInt8] {
         let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw RPCFailure.local("cannot open \(path): \(reason())") }
+        guard descriptor >= 0 else { throw RPCFailure.local("cannot open \(path): \(errnoMessage())") }
         defer { close(descriptor) }
         return try read(descriptor: descriptor, name: path, limit: limit)
     }
@@ -77,7 +77,7 @@ package struct LocalFiles: SubmitterFiles {
             let count = unsafe chunk.withUnsafeMutableBytes { unsafe Glibc.read(descriptor, $0.baseAddress, $0.count) }
             if count < 0 {
                 if errno == EINTR { continue }
-                throw RPCFailure.local("cannot read \(name): \(reason())")
+                throw RPCFailure.local("cannot read \(name): \(errnoMessage())")
             }
             if count == 0 { return bytes }
             bytes += chunk[..<count]
@@ -87,7 +87,7 @@ package struct LocalFiles: SubmitterFiles {
         }
     }
 
-    private static func reason() -> String { unsafe String(cString: strerror(errno)) }
+    private static func errnoMessage() -> String { unsafe String(cString: strerror(errno)) }
 }
 
 extension BlockingStream {

@@ -32,9 +32,9 @@ extension Submission {
             return try nativeDocuments().map { ServiceDocument(document: $0) }
         }
         report(.remarks(services.remarks))
-        let differences = services.differences(beyond: conversion.accepted)
+        let differences = services.differences(beyond: conversion.acceptedDifferences)
         guard differences.isEmpty else {
-            throw SubmissionFailure.differs(first.kind, accept: conversion.accepted + differences)
+            throw SubmissionFailure.differs(first.kind, accept: conversion.acceptedDifferences + differences)
         }
         return services.map { service in
             var document = source

@@ -49,7 +49,7 @@ extension Submission {
     /// Sends each service or function of the file in order, up to the first failure.
     func applyEach<Reply>(
         of services: [ServiceDocument],
-        attaching extent: Attachments,
+        attaching extent: AttachmentScope,
         receive: (Reply) throws -> Void,
         send: (any AgentConnection, WireDocument) async throws -> Reply
     ) async throws {
@@ -72,7 +72,7 @@ extension Submission {
 
     private func perform<Reply>(
         with document: WireDocument,
-        attaching extent: Attachments,
+        attaching extent: AttachmentScope,
         _ send: (any AgentConnection, WireDocument) async throws -> Reply
     ) async throws -> Reply {
         var part = self

@@ -81,7 +81,7 @@ package struct Submission {
     /// An agent refuses a deadline without a time zone, and reports its position. The client inserts the user's zone
     /// there and retries, which works with agents of every release.
     package func perform<Reply>(
-        attaching extent: Attachments,
+        attaching extent: AttachmentScope,
         _ sendRequest: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
         let attacher = FileAttacher(extent, for: self)
@@ -129,7 +129,7 @@ package struct Submission {
             {
                 do { return try await attempt() } catch var second as RPCFailure {
                     // The first request may have arrived.
-                    second.wasNotBegun = second.wasNotBegun && first.rpcFailure.wasNotBegun
+                    second.isSafeToRetry = second.isSafeToRetry && first.rpcFailure.isSafeToRetry
                     throw second
                 }
             }

@@ -32,7 +32,7 @@ package struct FileStatus: Sendable {
     var kind: Kind
     var isExecutable = false
     /// Modification time and size, as `stat -c %Y.%s` prints them.
-    var stamp = "0.0"
+    var modificationStamp = "0.0"
 }
 
 extension SubmitterFiles {
@@ -47,7 +47,7 @@ extension SubmitterFiles {
     package func variables(in path: String, namedBy key: String) throws -> [String] {
         let bytes = try read(path)
         do { return try EnvironmentFile.lines(bytes) } catch {
-            throw SubmissionFailure.usage("\(key) \(path), line \(error.place.line): \(error.message)")
+            throw SubmissionFailure.usage("\(key) \(path), line \(error.position.line): \(error.message)")
         }
     }
 }
@@ -72,7 +72,7 @@ package struct InMemoryFiles: SubmitterFiles {
     }
 
     package func status(_ path: String) -> FileStatus? {
-        if let bytes = contents[path] { return FileStatus(kind: .file, stamp: "0.\(bytes.count)") }
+        if let bytes = contents[path] { return FileStatus(kind: .file, modificationStamp: "0.\(bytes.count)") }
         return names(in: path).isEmpty ? nil : FileStatus(kind: .folder)
     }
 

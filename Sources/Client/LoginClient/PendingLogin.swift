@@ -35,14 +35,14 @@ package struct PendingLogin: Sendable {
         at cluster: ClusterEndpoint,
         software: String
     ) async throws {
-        precondition(!cluster.authorities.isEmpty, "codes go only to an agent that was checked")
+        precondition(!cluster.caCertificates.isEmpty, "codes go only to an agent that was checked")
         self.provider = provider
         key = try TokenKey.random()
         state = base64URL(try SecureRandom.bytes(24))
         let openIDProvider = OpenIDProvider(
             issuer: provider.issuer,
             clientID: provider.clientID,
-            authorities: provider.caPem.isEmpty ? nil : provider.caPem
+            caCertificates: provider.caPem.isEmpty ? nil : provider.caPem
         )
         let relay =
             provider.usesRelay ? LeaderRelay(provider: provider.name, cluster: cluster, software: software) : nil
@@ -56,7 +56,7 @@ package struct PendingLogin: Sendable {
             let nonce = key.hash
             flow = .code(redirect: redirect, verifier: verifier)
             address = try await Self.withRPCErrors {
-                try client.address(redirect: redirect, state: state, nonce: nonce, verifier: verifier)
+                try client.authorizationURL(redirect: redirect, state: state, nonce: nonce, verifier: verifier)
             }
         } else {
             guard provider.allowsDeviceFlow, client.hasDeviceFlow else {
@@ -64,7 +64,7 @@ package struct PendingLogin: Sendable {
             }
             let request = try await Self.withRPCErrors { try await client.requestDeviceCode(verifier: verifier) }
             flow = .device(request)
-            address = request.address
+            address = request.verificationURL
         }
     }
 
@@ -80,7 +80,7 @@ package struct PendingLogin: Sendable {
         isSession: Bool,
         software: String
     ) async throws -> WireTokenReply {
-        precondition(!cluster.authorities.isEmpty, "an ID token goes only to an agent that was checked")
+        precondition(!cluster.caCertificates.isEmpty, "an ID token goes only to an agent that was checked")
         let tokens = try await Self.withRPCErrors {
             switch flow {
             case .device(let request): return try await client.wait(for: request)
@@ -144,7 +144,7 @@ extension ClusterEndpoint {
     }
 
     fileprivate func anonymousCredentials(_ key: TokenKey) throws -> Credentials {
-        let identity = try key.bundle(as: .invitee(cluster: cluster, invitation: .login), trusting: authorities)
+        let identity = try key.bundle(as: .invitee(cluster: cluster, invitation: .login), trusting: caCertificates)
         return Credentials(identity: identity, agents: agents, revocations: revocations)
     }
 }

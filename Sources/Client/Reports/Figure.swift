@@ -276,10 +276,10 @@ package struct Figure {
         lowerBottom: Double
     ) {
         for (index, step) in steps.enumerated() {
-            let x = marks.places[index].x
-            let lane = marks.places[index].lane
+            let x = marks.positions[index].x
+            let lane = marks.positions[index].lane
             let y = laneTop + (Double(lane) + 0.5) * Self.laneHeight
-            let moment = marks.places[index].time
+            let moment = marks.positions[index].time
             canvas.path([(moment, Self.upperTop), (moment, Self.upperTop + Self.upperHeight)], classes: "mark-line")
             canvas.path([(moment, lowerTop), (moment, lowerBottom)], classes: "mark-line")
             canvas.path([(moment, Self.upperTop + Self.upperHeight), (x, y)], classes: "mark-line")

@@ -99,13 +99,13 @@ struct MarkLayout {
     /// A mark's centre and lane.
     ///
     /// `time` is the x coordinate of its event, which differs from `x` if the mark was shifted.
-    struct Place: Equatable {
+    struct MarkPosition: Equatable {
         var x: Double
         var lane: Int
         var time: Double
     }
 
-    private(set) var places: [Place] = []
+    private(set) var positions: [MarkPosition] = []
     private(set) var laneCount = 0
 
     private static let laneLimit = 5
@@ -119,23 +119,23 @@ struct MarkLayout {
             let x = scale.x(time)
             if let lane = ends.firstIndex(where: { $0 + spacing <= x }) {
                 ends[lane] = x
-                places.append(Place(x: x, lane: lane, time: x))
+                positions.append(MarkPosition(x: x, lane: lane, time: x))
             } else if ends.count < Self.laneLimit {
                 ends.append(x)
-                places.append(Place(x: x, lane: ends.count - 1, time: x))
+                positions.append(MarkPosition(x: x, lane: ends.count - 1, time: x))
             } else {
                 let lane = ends.indices.min { ends[$0] < ends[$1] } ?? 0
                 ends[lane] += spacing
-                places.append(Place(x: ends[lane], lane: lane, time: x))
+                positions.append(MarkPosition(x: ends[lane], lane: lane, time: x))
             }
         }
         laneCount = ends.count
         // Shift marks that overflow the axis back to the left, keeping their order within each lane.
         for lane in 0..<laneCount {
             var limit = scale.right + spacing / 2
-            for index in places.indices.reversed() where places[index].lane == lane {
-                if places[index].x > limit { places[index].x = limit }
-                limit = places[index].x - spacing
+            for index in positions.indices.reversed() where positions[index].lane == lane {
+                if positions[index].x > limit { positions[index].x = limit }
+                limit = positions[index].x - spacing
             }
         }
     }
@@ -155,7 +155,7 @@ struct HistoryLegend {
         timeWidth = times.reduce(0) { max($0, Double($1.count)) } * 12 * 0.62 + 14
         let textWidth = Int((960 - 52 - timeWidth - 28) / (12 * 0.58))
         rows = zip(steps, times).enumerated().map { index, step in
-            (index + 1, step.1, wrapped(style.message(step.0.sentence), to: textWidth), HistoryStep.tone(step.0.kind))
+            (index + 1, step.1, wrapped(style.message(step.0.message), to: textWidth), HistoryStep.tone(step.0.kind))
         }
     }
 

@@ -9,7 +9,7 @@ package struct HealthSummary {
     package var problems: [Problem]
 
     package init(_ reply: WireStatusReply, _ style: Presentation) {
-        problems = reply.allProblems(now: style.now, moment: style.moment)
+        problems = reply.allProblems(now: style.now, formatTime: style.timeText)
         health = Health(of: problems)
     }
 

@@ -17,15 +17,15 @@ package struct JobHistory {
         opening = style.opening(job)
         steps =
             includesAll
-            ? reply.decisions.map { HistoryStep(decisions: [$0], sentence: $0.sentence) }
+            ? reply.decisions.map { HistoryStep(decisions: [$0], message: $0.sentence) }
             : HistoryStep.steps(reply.decisions.filter { $0.isRelevant(to: reply.job) }, style: style)
         // A service or function is only the parent record of its containers, and uses no CPU time itself.
         closing = job.isServiceOrFunction && job.hasCounts ? [] : [style.usageSummary(reply)]
         if includesAll, !reply.checkpointRule.isEmpty { closing.append(oneLine(reply.checkpointRule)) }
         // The last step usually says why the job ended.
-        if steps.last.map({ oneLine($0.sentence) }) == oneLine(job.message) { job.message = "" }
+        if steps.last.map({ oneLine($0.message) }) == oneLine(job.message) { job.message = "" }
         if !closing.isEmpty || job.hasEnded { closing.append(style.ending(job)) }
-        if !reply.cutOff.isEmpty, reply.cutOff != steps.last?.sentence { closing.append(oneLine(reply.cutOff)) }
+        if !reply.cutOff.isEmpty, reply.cutOff != steps.last?.message { closing.append(oneLine(reply.cutOff)) }
     }
 }
 
@@ -36,7 +36,7 @@ package struct HistoryStep: Equatable {
     /// The list is never empty.
     var decisions: [WireDecision]
     /// The message of the decision, or a summary of several.
-    package var sentence: String
+    package var message: String
 
     /// Seconds since 1970 of the first decision.
     package var time: Double { decisions.first?.timeUnixSeconds ?? 0 }
@@ -51,9 +51,9 @@ package struct HistoryStep: Equatable {
         var run: [WireDecision] = []
         func endRun() {
             if run.count > 3 {
-                steps.append(HistoryStep(decisions: run, sentence: summary(run, style)))
+                steps.append(HistoryStep(decisions: run, message: summary(run, style)))
             } else {
-                steps += run.map { HistoryStep(decisions: [$0], sentence: $0.sentence) }
+                steps += run.map { HistoryStep(decisions: [$0], message: $0.sentence) }
             }
             run = []
         }
@@ -87,14 +87,14 @@ package struct HistoryStep: Equatable {
     }
 
     private static func summary(_ run: [WireDecision], _ style: Presentation) -> String {
-        let span = style.length((run.last?.timeUnixSeconds ?? 0) - (run.first?.timeUnixSeconds ?? 0))
+        let span = style.durationText((run.last?.timeUnixSeconds ?? 0) - (run.first?.timeUnixSeconds ?? 0))
         let last = oneLine(run.last?.sentence ?? "")
         if run.first?.kind == Decision.Kind.checkpointed.rawValue {
             return "\(run.count) checkpoints were taken within \(span). The last: \(last)"
         }
         let lengths = run.compactMap { $0.numbers["iterationSeconds"] }
         let range = lengths.min().flatMap { low in lengths.max().map { (low, $0) } }
-        let durationText = range.map { ", each in \(style.length($0)) to \(style.length($1))" } ?? ""
+        let durationText = range.map { ", each in \(style.durationText($0)) to \(style.durationText($1))" } ?? ""
         return "\(run.count) iterations were completed within \(span)\(durationText). The last: \(last)"
     }
 }
@@ -141,7 +141,7 @@ extension Presentation {
     package func elapsed(_ seconds: Double) -> String {
         let size = abs(seconds)
         // Show tenths of a second below 100 s, because early decisions are often less than a second apart.
-        let text = size < 99.95 ? "\(size.text(decimals: 1)) s" : length(size)
+        let text = size < 99.95 ? "\(size.text(decimals: 1)) s" : durationText(size)
         return size < 0.05 ? "+0 s" : "\(seconds < 0 ? "-" : "+")\(text)"
     }
 
@@ -151,14 +151,14 @@ extension Presentation {
             let kindName = job.kind == "function" ? "Function" : "Service"
             let what = !job.hasCounts ? "Instance" : job.parentID.isEmpty ? kindName : "Version"
             let name = "\(what) \(printable(job.name)) (\(printable(job.id)))"
-            return "\(name) was created\(job.hasCounts ? who : "") at \(moment(job.submittedUnixSeconds))."
+            return "\(name) was created\(job.hasCounts ? who : "") at \(timeText(job.submittedUnixSeconds))."
         }
         let what = job.kind.isEmpty ? "Job" : "\(job.kind == "iterative" ? "Iterative" : "Batch") job"
         var text = "\(what) \(printable(job.name)) (\(printable(job.id))) was submitted\(who) at "
-        text += "\(moment(job.submittedUnixSeconds))"
+        text += "\(timeText(job.submittedUnixSeconds))"
         if job.hasDeadline {
-            let allowed = length(job.deadlineUnixSeconds - job.submittedUnixSeconds)
-            text += " and has \(allowed), until \(clock(job.deadlineUnixSeconds))."
+            let allowed = durationText(job.deadlineUnixSeconds - job.submittedUnixSeconds)
+            text += " and has \(allowed), until \(absoluteTime(job.deadlineUnixSeconds))."
         } else {
             text += job.isMirrored ? ". A batch system runs it." : ". It has no deadline and uses idle CPU."
         }
@@ -170,11 +170,11 @@ extension Presentation {
         let job = reply.job
         if !job.usesClusterResources { return "Its CPU time is not measured; `godwit usage` has its core hours." }
         if job.hasCounts, job.consumedCpuSeconds == 0 { return "CPU time is counted for each of its jobs." }
-        var sentences = ["It has consumed \(length(job.consumedCpuSeconds)) of CPU time"]
-        if let lead = job.lead, !job.hasEnded {
+        var sentences = ["It has consumed \(durationText(job.consumedCpuSeconds)) of CPU time"]
+        if let lead = job.cpuSecondsAhead, !job.hasEnded {
             sentences[0] +=
                 abs(lead) < 0.05
-                ? ", as planned" : ", \(length(abs(lead))) \(lead > 0 ? "ahead of" : "behind") its plan"
+                ? ", as planned" : ", \(durationText(abs(lead))) \(lead > 0 ? "ahead of" : "behind") its plan"
         }
         let running = reply.samples.filter { $0.allocationVcpus > 0 }
         if let low = running.map(\.allocationVcpus).min(), let high = running.map(\.allocationVcpus).max() {
@@ -214,11 +214,12 @@ extension Presentation {
     package func ending(_ job: WireJobSummary) -> String {
         if job.hasEnded {
             let end = job.endedUnixSeconds
-            var text = "It \(job.state == "cancelled" ? "was cancelled" : job.state) at \(moment(end))"
+            var text = "It \(job.state == "cancelled" ? "was cancelled" : job.state) at \(timeText(end))"
             if job.hasDeadline, job.state == "completed" {
                 let margin = job.deadlineUnixSeconds - end
                 text +=
-                    margin >= 0 ? ", \(length(margin)) before its deadline" : ", \(length(-margin)) after its deadline"
+                    margin >= 0
+                    ? ", \(durationText(margin)) before its deadline" : ", \(durationText(-margin)) after its deadline"
             }
             let reason = oneLine(job.state == "completed" ? job.warningText : job.message)
             return text + "." + (reason.isEmpty ? "" : " \(reason)")
@@ -231,10 +232,10 @@ extension Presentation {
         // A predicted end in the past means that the job declared too little work.
         let isPredicted = job.predictedEndUnixSeconds > now
         if isPredicted, let slack = job.slack {
-            let distance = slack >= 0 ? "\(length(slack)) before" : "\(length(-slack)) after"
-            text += "; it is predicted to end at \(moment(job.predictedEndUnixSeconds)), \(distance) its deadline"
+            let distance = slack >= 0 ? "\(durationText(slack)) before" : "\(durationText(-slack)) after"
+            text += "; it is predicted to end at \(timeText(job.predictedEndUnixSeconds)), \(distance) its deadline"
         } else if isPredicted {
-            text += "; it is predicted to end at \(moment(job.predictedEndUnixSeconds))"
+            text += "; it is predicted to end at \(timeText(job.predictedEndUnixSeconds))"
         }
         if job.hasEstimate { text += "; \(estimateText(job.estimate))" }
         let reason =

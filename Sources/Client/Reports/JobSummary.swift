@@ -21,7 +21,9 @@ extension WireJobSummary {
         return slackSeconds
     }
     /// How many CPU seconds the job is ahead of its plan, negative when behind; nil without a plan.
-    package var lead: Double? { hasDeadline && desiredCpuSeconds > 0 ? consumedCpuSeconds - desiredCpuSeconds : nil }
+    package var cpuSecondsAhead: Double? {
+        hasDeadline && desiredCpuSeconds > 0 ? consumedCpuSeconds - desiredCpuSeconds : nil
+    }
 
     /// The job's warnings.
     ///
@@ -104,11 +106,12 @@ extension Presentation {
     /// For example `31.0 s consumed, 29.1 s desired: 1.9 s ahead`.
     package func cpuTimeText(_ job: WireJobSummary) -> String {
         if !job.usesClusterResources { return "not measured" }
-        let consumed = "\(length(job.consumedCpuSeconds)) consumed"
-        guard let lead = job.lead else { return consumed }
+        let consumed = "\(durationText(job.consumedCpuSeconds)) consumed"
+        guard let lead = job.cpuSecondsAhead else { return consumed }
         let progressText =
-            abs(lead) < 0.05 ? "exactly on plan" : lead > 0 ? "\(length(lead)) ahead" : "\(length(-lead)) behind"
-        return "\(consumed), \(length(job.desiredCpuSeconds)) desired: \(progressText)"
+            abs(lead) < 0.05
+            ? "exactly on plan" : lead > 0 ? "\(durationText(lead)) ahead" : "\(durationText(-lead)) behind"
+        return "\(consumed), \(durationText(job.desiredCpuSeconds)) desired: \(progressText)"
     }
 
     /// A job's allocated vCPUs, and its usage if that is known.
@@ -117,7 +120,7 @@ extension Presentation {
     }
 
     /// The admission verdict on a job's deadline, in a few words.
-    package func admissionWord(_ admission: WireAdmission) -> String {
+    package func admissionText(_ admission: WireAdmission) -> String {
         switch admission.verdict {
         case .feasible: "on time"
         case .feasibleAfterScaling: "on time after scaling out"

@@ -33,31 +33,31 @@ package struct Presentation: Sendable {
     package var unknown: String { usesUnicode ? "–" : "-" }
 
     /// A length of time: `9.0 s`, `3 min 20 s`.
-    package func length(_ seconds: Double) -> String {
+    package func durationText(_ seconds: Double) -> String {
         // About 9e9 seconds fit into 64-bit nanoseconds.
         guard seconds.isFinite, abs(seconds) < 9e9 else { return unknown }
         return Duration.nanoseconds(Int64((seconds * 1e6).rounded()) * 1000).text
     }
 
     /// A time relative to now: `in 48 s`, `2 min 3 s ago`.
-    package func distance(to moment: Double) -> String {
+    package func relativeTime(to moment: Double) -> String {
         let seconds = moment - now
         if abs(seconds) < 0.5 { return "now" }
         // Round to whole seconds, because tenths would flicker in a live display.
         let shown = abs(seconds) < 1 ? abs(seconds) : abs(seconds).rounded()
-        let text = abs(seconds) < 10 ? "\(shown.text(decimals: shown < 1 ? 1 : 0)) s" : length(shown)
+        let text = abs(seconds) < 10 ? "\(shown.text(decimals: shown < 1 ? 1 : 0)) s" : durationText(shown)
         return seconds > 0 ? "in \(text)" : "\(text) ago"
     }
 
     /// A point in time in the reader's time zone: `2026-11-21 12:01:22`.
-    package func clock(_ moment: Double) -> String { calendar.date(moment).text }
+    package func absoluteTime(_ moment: Double) -> String { calendar.date(moment).text }
 
     /// An agent's message as one line, with its times written as ``absoluteTime(_:)`` writes them.
     package func message(_ text: String) -> String { calendar.localized(oneLine(text)) }
 
     /// A time in both absolute and relative form: `2026-11-21 12:01:22 (in 48 s)`.
-    package func moment(_ moment: Double) -> String {
-        showsRelativeTimes ? "\(clock(moment)) (\(distance(to: moment)))" : clock(moment)
+    package func timeText(_ moment: Double) -> String {
+        showsRelativeTimes ? "\(absoluteTime(moment)) (\(relativeTime(to: moment)))" : absoluteTime(moment)
     }
 
     /// vCPUs with two decimals.

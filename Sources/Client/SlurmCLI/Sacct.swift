@@ -15,12 +15,12 @@ package struct Sacct {
             self.value = value
         }
 
-        static func both(_ name: String, _ width: Int, _ value: @escaping (SlurmJob) -> String) -> Field {
+        static func jobAndStepField(_ name: String, _ width: Int, _ value: @escaping (SlurmJob) -> String) -> Field {
             Field(name, width) { value($0.job) }
         }
 
         /// A field that is empty for a job step.
-        static func job(_ name: String, _ width: Int, _ value: @escaping (SlurmJob) -> String) -> Field {
+        static func jobOnlyField(_ name: String, _ width: Int, _ value: @escaping (SlurmJob) -> String) -> Field {
             Field(name, width) { $0.isStep ? "" : value($0.job) }
         }
     }
@@ -62,7 +62,7 @@ package struct Sacct {
     package private(set) var selection: SlurmSelection
     private let arguments: SlurmArguments
     private let availableFields: [Field]
-    private let until: Int?
+    private let endTime: Int?
     private var fields: [Field] = []
 
     /// Parses the command line.
@@ -71,11 +71,11 @@ package struct Sacct {
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
         let arguments = try SlurmArguments(words, table: Self.optionTable)
         func moment(_ text: String) throws(SlurmError) -> Int {
-            if let moment = caller.clock.moment(text, isPast: true) { return moment }
+            if let moment = caller.clock.parseTime(text, isPast: true) { return moment }
             throw SlurmError("Invalid time specification: \(text); write one such as 2027-01-31T09:00 or now-2days")
         }
         self.arguments = arguments
-        until = try arguments["endtime"].map(moment)
+        endTime = try arguments["endtime"].map(moment)
         availableFields = Self.fields(caller, memory: try Self.memoryFormat(arguments))
         selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
         let hasJobIDs = !selection.specifiers.isEmpty
@@ -128,7 +128,7 @@ package struct Sacct {
     /// Formats the jobs that the cluster returned.
     package func lines(_ found: [SlurmJob]) -> [String] {
         if arguments.has("helpformat") { return availableFields.map(\.name) }
-        var jobs = found.filter { $0.submitted <= until ?? .max }
+        var jobs = found.filter { $0.submitTime <= endTime ?? .max }
         // Slurm's accounting database records a COMPLETING job as RUNNING.
         for index in jobs.indices where jobs[index].state == .completing { jobs[index].state = .running }
         jobs = selection.select(jobs)
@@ -175,45 +175,45 @@ package struct Sacct {
     private static func fields(_ caller: SlurmCaller, memory: MemoryFormat) -> [Field] {
         let clock = caller.clock
         let supportedFields: [Field] = [
-            .both("Account", 10, \.account),
-            .both("AllocCPUS", 10) { "\($0.allCPUs)" },
-            .both("AllocNodes", 10) { "\($0.nodes.isEmpty ? 0 : $0.nodeCount)" },
-            .both("AllocTRES", 10) { $0.nodes.isEmpty ? "" : $0.resources.sorted().joined(separator: ",") },
-            .both("Cluster", 10) { _ in caller.cluster },
-            .job("Comment", 14, \.comment),
-            .both("CPUTime", 10) { longDuration($0.elapsed * $0.allCPUs) },
-            .both("CPUTimeRAW", 10) { "\($0.elapsed * $0.allCPUs)" },
-            .both("Elapsed", 10) { longDuration($0.elapsed) },
-            .both("ElapsedRaw", 10) { "\($0.elapsed)" },
-            .both("Eligible", 19) { clock.text($0.notBefore ?? $0.submitted) },
-            .both("End", 19) { clock.text($0.end, or: "Unknown") },
-            .both("ExitCode", 8, \.exitText),
-            Field("JobID", -12) { $0.job.shownID + ($0.isStep ? ".batch" : "") },
+            .jobAndStepField("Account", 10, \.account),
+            .jobAndStepField("AllocCPUS", 10) { "\($0.totalCPUs)" },
+            .jobAndStepField("AllocNodes", 10) { "\($0.nodes.isEmpty ? 0 : $0.nodeCount)" },
+            .jobAndStepField("AllocTRES", 10) { $0.nodes.isEmpty ? "" : $0.resources.sorted().joined(separator: ",") },
+            .jobAndStepField("Cluster", 10) { _ in caller.cluster },
+            .jobOnlyField("Comment", 14, \.comment),
+            .jobAndStepField("CPUTime", 10) { longDuration($0.elapsed * $0.totalCPUs) },
+            .jobAndStepField("CPUTimeRAW", 10) { "\($0.elapsed * $0.totalCPUs)" },
+            .jobAndStepField("Elapsed", 10) { longDuration($0.elapsed) },
+            .jobAndStepField("ElapsedRaw", 10) { "\($0.elapsed)" },
+            .jobAndStepField("Eligible", 19) { clock.text($0.notBefore ?? $0.submitTime) },
+            .jobAndStepField("End", 19) { clock.text($0.end, or: "Unknown") },
+            .jobAndStepField("ExitCode", 8, \.exitText),
+            Field("JobID", -12) { $0.job.displayID + ($0.isStep ? ".batch" : "") },
             Field("JobIDRaw", -12) { $0.job.rawID + ($0.isStep ? ".batch" : "") },
-            .both("JobName", 10, \.name),
+            .jobAndStepField("JobName", 10, \.name),
             Field("MaxRSS", 10) { $0.isStep ? $0.job.peakKibibytes.map(memory.measured) ?? "" : "" },
-            .both("NCPUS", 10) { "\($0.allCPUs)" },
-            .both("NNodes", 8) { "\($0.nodeCount)" },
-            .both("NodeList", 15) { $0.nodeList.or("None assigned") },
+            .jobAndStepField("NCPUS", 10) { "\($0.totalCPUs)" },
+            .jobAndStepField("NNodes", 8) { "\($0.nodeCount)" },
+            .jobAndStepField("NodeList", 15) { $0.nodeList.or("None assigned") },
             Field("NTasks", 8) { $0.isStep ? "1" : "" },
-            .job("Partition", 10, \.partition),
-            .job("Priority", 10) { "\($0.shownPriority)" },
-            .job("QOS", 10) { _ in "normal" },
-            .job("Reason", 22) { $0.state == .pending ? $0.reason : "None" },
-            .both("ReqCPUS", 8) { "\($0.allCPUs)" },
-            .job("ReqMem", 10) { memory.requested($0.mebibytes * $0.nodeCount) },
-            .both("ReqNodes", 8) { "\($0.nodeCount)" },
-            .job("ReqTRES", 10) { $0.resources.sorted().joined(separator: ",") },
-            .job("Reservation", 20, \.reservation),
-            .both("Start", 19) { clock.text($0.start, or: $0.state.isFinal ? "None" : "Unknown") },
-            .both("State", 10, \.state.rawValue),
-            .both("Submit", 19) { clock.text($0.submitted) },
-            .job("SystemComment", 15, \.systemComment),
-            .job("Timelimit", 10) { $0.timeLimit.map(longDuration) ?? "UNLIMITED" },
-            .job("TimelimitRaw", 10) { job in job.timeLimit.map { "\(($0 + 59) / 60)" } ?? "UNLIMITED" },
-            .both("TotalCPU", 10) { cpuTime($0.cpuMilliseconds) },
-            .job("User", 9, \.user),
-            .job("WorkDir", 20, \.folder),
+            .jobOnlyField("Partition", 10, \.partition),
+            .jobOnlyField("Priority", 10) { "\($0.displayPriority)" },
+            .jobOnlyField("QOS", 10) { _ in "normal" },
+            .jobOnlyField("Reason", 22) { $0.state == .pending ? $0.reason : "None" },
+            .jobAndStepField("ReqCPUS", 8) { "\($0.totalCPUs)" },
+            .jobOnlyField("ReqMem", 10) { memory.requested($0.mebibytes * $0.nodeCount) },
+            .jobAndStepField("ReqNodes", 8) { "\($0.nodeCount)" },
+            .jobOnlyField("ReqTRES", 10) { $0.resources.sorted().joined(separator: ",") },
+            .jobOnlyField("Reservation", 20, \.reservation),
+            .jobAndStepField("Start", 19) { clock.text($0.start, or: $0.state.isFinal ? "None" : "Unknown") },
+            .jobAndStepField("State", 10, \.state.rawValue),
+            .jobAndStepField("Submit", 19) { clock.text($0.submitTime) },
+            .jobOnlyField("SystemComment", 15, \.systemComment),
+            .jobOnlyField("Timelimit", 10) { $0.timeLimit.map(longDuration) ?? "UNLIMITED" },
+            .jobOnlyField("TimelimitRaw", 10) { job in job.timeLimit.map { "\(($0 + 59) / 60)" } ?? "UNLIMITED" },
+            .jobAndStepField("TotalCPU", 10) { cpuTime($0.cpuMilliseconds) },
+            .jobOnlyField("User", 9, \.user),
+            .jobOnlyField("WorkDir", 20, \.workingDirectory),
         ]
         let empty = emptyFields.split(separator: " ").map { String($0).splitOnce(at: "%") }.map { name, width in
             Field(name, Int(width ?? "") ?? 0) { _ in "" }

@@ -11,7 +11,7 @@ package struct Sacctmgr {
     package private(set) var user: String
     private let caller: SlurmCaller
     private var format = "User%10,Account"
-    private let style: [String]
+    private let outputFlags: [String]
 
     /// Reads the command line.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
@@ -23,7 +23,7 @@ package struct Sacctmgr {
         else { throw unsupported }
         user = caller.user
         self.caller = caller
-        style = ["noheader", "parsable", "parsable2"].filter(arguments.has).map { "--" + $0 }
+        outputFlags = ["noheader", "parsable", "parsable2"].filter(arguments.has).map { "--" + $0 }
         for (key, value) in operands.dropFirst(2).map({ $0.splitOnce(at: "=") }) {
             switch (key.lowercased(), value) {
             case ("where", nil), ("withassoc", nil): break
@@ -44,6 +44,6 @@ package struct Sacctmgr {
             row.account = account
             return row
         }
-        return try Sacct(style + ["--allusers", "--format", format], caller: caller).lines(rows)
+        return try Sacct(outputFlags + ["--allusers", "--format", format], caller: caller).lines(rows)
     }
 }

@@ -60,9 +60,10 @@ package struct Scancel {
         // These filters can match only some of an array's tasks.
         let splitsArrays = ["state", "nodelist", "partition", "account", "reservation"].contains(where: arguments.has)
         for job in jobs.filter({ $0.state == .pending }) + jobs {
-            let namesWholeArray = selection.specifiers["\(job.order.0)"]?.contains { $0.indices == nil } == true
+            let namesWholeArray = selection.specifiers["\(job.sortOrder.0)"]?.contains { $0.indices == nil } == true
             let reference =
-                !splitsArrays && (selection.specifiers.isEmpty || namesWholeArray) ? job.wholeReference : job.reference
+                !splitsArrays && (selection.specifiers.isEmpty || namesWholeArray)
+                ? job.jobOrArrayReference : job.reference
             if seen.insert(reference).inserted { batches[job.state == .pending ? 0 : 1].append(reference) }
         }
         return batches

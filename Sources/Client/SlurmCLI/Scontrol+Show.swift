@@ -78,7 +78,7 @@ extension Scontrol {
     ) throws(SlurmError) -> [Item] {
         let wanted = Set(names)
         if let missing = wanted.subtracting(all.map(name)).min() {
-            throw SlurmError("\(kind) \(missing) not found", isBare: true)
+            throw SlurmError("\(kind) \(missing) not found", omitsPrefix: true)
         }
         return all.filter { wanted.isEmpty || wanted.contains(name($0)) }
     }
@@ -91,18 +91,18 @@ extension Scontrol {
         return record([
             "JobId=\(job.rawID)\(array) JobName=\(job.name)",
             "UserId=\(job.user)",
-            "Priority=\(job.shownPriority) Nice=\(-job.priority) Account=\(job.account.or("(null)")) QOS=normal",
+            "Priority=\(job.displayPriority) Nice=\(-job.priority) Account=\(job.account.or("(null)")) QOS=normal",
             "JobState=\(job.state.rawValue) Reason=\(job.reason) Dependency=\(dependencies)",
             "Requeue=\(job.requeues ? 1 : 0) BatchFlag=1 ExitCode=\(job.exitText)",
             "RunTime=\(longDuration(job.elapsed)) TimeLimit=\(job.timeLimit.map(longDuration) ?? "UNLIMITED") TimeMin=N/A",
-            "SubmitTime=\(clock.text(job.submitted)) EligibleTime=\(clock.text(job.notBefore ?? job.submitted))",
+            "SubmitTime=\(clock.text(job.submitTime)) EligibleTime=\(clock.text(job.notBefore ?? job.submitTime))",
             "StartTime=\(start) EndTime=\(end) Deadline=\(clock.text(job.deadline, or: "N/A"))",
             "Partition=\(job.partition)", "NodeList=\(job.nodeList)", job.nodes.first.map { "BatchHost=\($0)" },
-            "NumNodes=\(job.nodeCount) NumCPUs=\(job.allCPUs)", "TRES=\(job.resources.joined(separator: ","))",
+            "NumNodes=\(job.nodeCount) NumCPUs=\(job.totalCPUs)", "TRES=\(job.resources.joined(separator: ","))",
             "MinCPUsNode=\(job.cpus) MinMemoryNode=\(job.memoryText)",
             job.reservation.isEmpty ? nil : "Reservation=\(job.reservation)",
             job.licences.isEmpty ? nil : "Licenses=\(job.licences)",
-            "Command=\(job.command.or("(null)"))", "WorkDir=\(job.folder)",
+            "Command=\(job.command.or("(null)"))", "WorkDir=\(job.workingDirectory)",
             job.comment.isEmpty ? nil : "Comment=\(job.comment)",
             job.systemComment.isEmpty ? nil : "SystemComment=\(job.systemComment)",
             "StdErr=\(job.path(job.error))", "StdOut=\(job.path(job.output))",

@@ -27,7 +27,7 @@ package struct Scontrol {
         /// In seconds; 0 removes the limit.
         package var timeLimit: Int?
         /// Godwit's priority, and the maximum number of concurrent array tasks.
-        package var priority, atOnce: Int?
+        package var priority, maxConcurrentTasks: Int?
         /// The names of the Godwit account, queue and reservation.
         package var account, partition, reservation: String?
     }
@@ -127,7 +127,7 @@ package struct Scontrol {
             case "account": update.account = value
             case "reservation", "reservationname": update.reservation = value
             case "nice": update.priority = try requireValid(SlurmJob.priority(ofNice: value))
-            case "arraytaskthrottle": update.atOnce = try requireValid(UInt32(value).map { Int($0) })
+            case "arraytaskthrottle": update.maxConcurrentTasks = try requireValid(UInt32(value).map { Int($0) })
             default: throw SlurmError("Update of this parameter is not supported: \(word); a job's \(keys) are")
             }
         }
@@ -147,6 +147,6 @@ package struct Scontrol {
 extension SlurmJob {
     /// Godwit's priority for a value of `--nice`.
     package static func priority(ofNice text: String) -> Int? {
-        Int32(text).map { max(SchedulingOptions.priorities.lowerBound, -Int($0)) }
+        Int32(text).map { max(SchedulingOptions.priorityRange.lowerBound, -Int($0)) }
     }
 }

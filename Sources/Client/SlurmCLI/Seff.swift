@@ -17,22 +17,22 @@ package struct Seff {
     /// One report for each job or task that the cluster returned.
     package func lines(_ found: [SlurmJob]) throws(SlurmError) -> [String] {
         let jobs = selection.select(found)
-        if jobs.isEmpty { throw SlurmError("Job not found.", isBare: true) }
+        if jobs.isEmpty { throw SlurmError("Job not found.", omitsPrefix: true) }
         return jobs.map { header(of: $0) + efficiency(of: $0) }.joined(separator: [""]).map { cell($0) }
     }
 
     private func header(of job: SlurmJob) -> [String] {
         var lines = ["Job ID: \(job.rawID)"]
-        if job.array != nil { lines.append("Array Job ID: \(job.shownID)") }
+        if job.array != nil { lines.append("Array Job ID: \(job.displayID)") }
         lines.append("Cluster: \(cluster)")
         lines.append("User/Group: \(job.user)/\(job.account.or(job.user))")
         lines.append("State: \(job.state.rawValue)" + (job.state.isFinal ? " (exit code \(job.exitCode))" : ""))
-        return lines + (job.allCPUs == 1 ? ["Cores: 1"] : ["Nodes: \(job.nodeCount)", "Cores per node: \(job.cpus)"])
+        return lines + (job.totalCPUs == 1 ? ["Cores: 1"] : ["Nodes: \(job.nodeCount)", "Cores per node: \(job.cpus)"])
     }
 
     private func efficiency(of job: SlurmJob) -> [String] {
         if job.state == .pending { return ["Efficiency not available for jobs in the PENDING state."] }
-        let coreSeconds = job.elapsed * job.allCPUs
+        let coreSeconds = job.elapsed * job.totalCPUs
         let cpuSeconds = job.cpuMilliseconds / 1000
         var lines = [
             "CPU Utilized: \(longDuration(cpuSeconds))",

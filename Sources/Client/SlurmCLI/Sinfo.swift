@@ -6,7 +6,7 @@ package struct Sinfo {
         var nodes: [SlurmCluster.Node]
 
         /// A value that all nodes of the group share.
-        func shared(_ value: (SlurmCluster.Node) -> String) -> String { nodes.first.map(value) ?? "n/a" }
+        func commonValue(_ value: (SlurmCluster.Node) -> String) -> String { nodes.first.map(value) ?? "n/a" }
 
         /// Counts nodes or CPUs as allocated, idle, other and total; `total` returns the amount that one node has.
         func counts(total: (SlurmCluster.Node) -> Int) -> [String] {
@@ -104,39 +104,41 @@ package struct Sinfo {
         return [
             Field("a", "available", "AVAIL") { $0.partition.isUp ? "up" : "down" },
             Field("A", "nodeai", "NODES(A/I)") { $0.counts { _ in 1 }.prefix(2).joined(separator: "/") },
-            Field("b", "features_act", "ACTIVE_FEATURES") { $0.shared(\.featureList) },
-            Field("c", "cpus", "CPUS") { $0.shared(\.cpus.description) },
+            Field("b", "features_act", "ACTIVE_FEATURES") { $0.commonValue(\.featureList) },
+            Field("c", "cpus", "CPUS") { $0.commonValue(\.cpus.description) },
             Field("C", "cpusstate", "CPUS(A/I/O/T)") { $0.counts(total: \.cpus).joined(separator: "/") },
             Field("d", "disk", "TMP_DISK") { _ in "0" },
             Field("D", "nodes", "NODES") { "\($0.nodes.count)" },
-            Field("e", "freemem", "FREE_MEM") { $0.shared(\.freeMebibytes.description) },
-            Field("E", "reason", "REASON") { $0.shared(\.reason) },
-            Field("f", "features", "AVAIL_FEATURES") { $0.shared(\.featureList) },
+            Field("e", "freemem", "FREE_MEM") { $0.commonValue(\.freeMebibytes.description) },
+            Field("E", "reason", "REASON") { $0.commonValue(\.reason) },
+            Field("f", "features", "AVAIL_FEATURES") { $0.commonValue(\.featureList) },
             Field("F", "nodeaiot", "NODES(A/I/O/T)") { $0.counts { _ in 1 }.joined(separator: "/") },
             Field("g", "groups", "GROUPS") { _ in "all" },
-            Field("G", "gres", "GRES") { $0.shared(\.gres) },
+            Field("G", "gres", "GRES") { $0.commonValue(\.gres) },
             Field("h", "oversubscribe", "OVERSUBSCRIBE") { _ in "NO" },
             Field("H", "timestamp", "TIMESTAMP") { _ in "Unknown" },
             Field("I", "priorityjobfactor", "PRIO_JOB_FACTOR") { _ in "1" },
             Field("l", "time", "TIMELIMIT") { $0.partition.timeLimit.map(shortDuration) ?? "infinite" },
             Field("L", "defaulttime", "DEFAULTTIME") { _ in "n/a" },
-            Field("m", "memory", "MEMORY") { $0.shared(\.mebibytes.description) },
-            Field("n", "nodehost", "HOSTNAMES") { $0.shared(\.name) },
+            Field("m", "memory", "MEMORY") { $0.commonValue(\.mebibytes.description) },
+            Field("n", "nodehost", "HOSTNAMES") { $0.commonValue(\.name) },
             Field("N", "nodelist", "NODELIST") { HostList.compress($0.nodes.map(\.name)) },
-            Field("o", "nodeaddr", "NODE_ADDR") { $0.shared(\.address) },
-            Field("O", "cpusload", "CPU_LOAD") { $0.shared(\.loadText) },
+            Field("o", "nodeaddr", "NODE_ADDR") { $0.commonValue(\.address) },
+            Field("O", "cpusload", "CPU_LOAD") { $0.commonValue(\.loadText) },
             Field("p", "prioritytier", "PRIO_TIER") { _ in "1" },
             Field("P", "partition", "PARTITION") { $0.partition.name + ($0.partition.isDefault ? "*" : "") },
             Field("r", "root", "ROOT") { _ in "no" },
             Field("R", "partitionname", "PARTITION", \.partition.name),
             Field("s", "size", "JOB_SIZE") { _ in "1-infinite" },
-            Field("t", "statecompact", "STATE") { $0.shared(\.state.short) },
-            Field("T", "statelong", "STATE") { $0.shared(\.state.long) },
+            Field("t", "statecompact", "STATE") { $0.commonValue(\.state.short) },
+            Field("T", "statelong", "STATE") { $0.commonValue(\.state.long) },
             Field("u", "user", "USER") { _ in "Unknown" },
             Field("w", "weight", "WEIGHT") { _ in "1" },
-            Field("z", "socketcorethread", "S:C:T") { $0.shared { "\($0.cpus):1:1" } },
-            Field(nil, "allocmem", "ALLOCMEM") { $0.shared(\.allocatedMebibytes.description) },
-            Field(nil, "gresused", "GRES_USED") { $0.shared { $0.gpus > 0 ? "gpu:\($0.allocatedGPUs)" : "(null)" } },
+            Field("z", "socketcorethread", "S:C:T") { $0.commonValue { "\($0.cpus):1:1" } },
+            Field(nil, "allocmem", "ALLOCMEM") { $0.commonValue(\.allocatedMebibytes.description) },
+            Field(nil, "gresused", "GRES_USED") {
+                $0.commonValue { $0.gpus > 0 ? "gpu:\($0.allocatedGPUs)" : "(null)" }
+            },
         ]
     }
 }

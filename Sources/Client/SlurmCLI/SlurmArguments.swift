@@ -3,15 +3,15 @@ package struct SlurmError: Error, Equatable {
     /// The message, which keeps Slurm's wording where other programs match on it.
     package let text: String
     /// Whether it is printed without the command's name.
-    package let isBare: Bool
+    package let omitsPrefix: Bool
 
-    package init(_ text: String, isBare: Bool = false) {
+    package init(_ text: String, omitsPrefix: Bool = false) {
         self.text = text
-        self.isBare = isBare
+        self.omitsPrefix = omitsPrefix
     }
 
     /// The error that `squeue` and `scontrol` print for an unknown job.
-    package static let unknownJob = SlurmError("slurm_load_jobs error: Invalid job id specified", isBare: true)
+    package static let unknownJob = SlurmError("slurm_load_jobs error: Invalid job id specified", omitsPrefix: true)
 }
 
 /// A command line as getopt_long(3) reads it.

@@ -37,9 +37,9 @@ package struct SlurmClock: Sendable {
     /// Parses a time in the syntax of `--begin`.
     ///
     /// A bare time of day means its next occurrence, or with `isPast` its previous one.
-    package func moment(_ text: String, isPast: Bool = false) -> Int? {
+    package func parseTime(_ text: String, isPast: Bool = false) -> Int? {
         let text = text.lowercased()
-        if text.hasPrefix("now") { return relative(text.dropFirst(3)) }
+        if text.hasPrefix("now") { return parseRelativeTime(text.dropFirst(3)) }
         let local = callTime + offset(callTime)
         let today = local - local % Self.day
         var localTime = ["today": today, "tomorrow": today + Self.day][text] ?? date(text, isPast: isPast)
@@ -50,7 +50,7 @@ package struct SlurmClock: Sendable {
         return localTime.map { $0 - offset($0 - offset($0)) }
     }
 
-    private func relative(_ text: Substring) -> Int? {
+    private func parseRelativeTime(_ text: Substring) -> Int? {
         guard let sign = text.first else { return callTime }
         let digits = text.dropFirst().prefix(while: \.isNumber)
         let name = String(text.dropFirst(digits.count + 1))
@@ -63,7 +63,7 @@ package struct SlurmClock: Sendable {
 
     /// Parses `YYYY-MM-DD[THH[:MM[:SS]]]` or `MM/DD[/YY][-HH:MM[:SS]]`, where the slashes may be dots or omitted.
     private func date(_ text: String, isPast: Bool) -> Int? {
-        func start(of date: String) -> Int? { ParsedDateTime(text: date + "T00:00").map { Int($0.clock.seconds) } }
+        func start(of date: String) -> Int? { ParsedDateTime(text: date + "T00:00").map { Int($0.localTime.seconds) } }
         if let day = start(of: String(text.prefix(10))) {
             let time = String(text.dropFirst(11))
             return time.isEmpty ? day : Self.timeOfDay(time.count == 2 ? time + ":00" : time).map { day + $0 }

@@ -65,7 +65,7 @@ package struct SlurmJob: Sendable, Equatable {
     /// The script's path; empty if unknown.
     package var command = ""
     /// The working directory; empty if unknown.
-    package var folder = ""
+    package var workingDirectory = ""
     /// The file for standard output; empty if unknown.
     package var output = ""
     /// The file for standard error; empty if unknown.
@@ -91,7 +91,7 @@ package struct SlurmJob: Sendable, Equatable {
     /// Godwit's priority, which is 0 by default.
     package var priority = 0
     /// When it was submitted.
-    package var submitted = 0
+    package var submitTime = 0
     /// The job's start, end, earliest start and deadline; for a pending job, `start` is an estimate.
     package var start, end, notBefore, deadline: Int?
     /// In seconds.
@@ -118,23 +118,23 @@ package struct SlurmJob: Sendable, Equatable {
         let number: Int
         var indices: TaskIndices
         var isGroup: Bool
-        let atOnce: Int
+        let maxConcurrentTasks: Int
 
         /// `maxConcurrentTasks` is the maximum number of concurrent tasks, or 0 for no limit.
-        package init(number: Int, indices: TaskIndices, isGroup: Bool, atOnce: Int) {
+        package init(number: Int, indices: TaskIndices, isGroup: Bool, maxConcurrentTasks: Int) {
             self.number = number
             self.indices = indices
             self.isGroup = isGroup
-            self.atOnce = atOnce
+            self.maxConcurrentTasks = maxConcurrentTasks
         }
 
-        var text: String { indices.description + (isGroup && atOnce > 0 ? "%\(atOnce)" : "") }
+        var text: String { indices.description + (isGroup && maxConcurrentTasks > 0 ? "%\(maxConcurrentTasks)" : "") }
     }
 }
 
 extension SlurmJob {
     /// The job ID as Slurm displays it: `12`, `12_3` or `12_[4-9]`.
-    package var shownID: String {
+    package var displayID: String {
         guard let array, number > 0 || array.isGroup || !id.contains("-") else { return rawID }
         // Pending tasks share their array's ID. Add their indices, because the bare ID also covers the running tasks.
         let whole = number > 0 ? "\(array.number)" : id
@@ -145,21 +145,21 @@ extension SlurmJob {
     package var reference: String { array.flatMap { $0.isGroup ? "\(id)[\($0.indices)]" : nil } ?? id }
 
     /// Godwit's reference to the job, or to its whole array.
-    package var wholeReference: String { number > 0 ? "#\(array?.number ?? number)" : id }
+    package var jobOrArrayReference: String { number > 0 ? "#\(array?.number ?? number)" : id }
 
     var rawID: String { number > 0 ? "\(number)" : id }
     var nodeList: String { HostList.compress(nodes) }
-    var allCPUs: Int { cpus * nodeCount }
+    var totalCPUs: Int { cpus * nodeCount }
     var exitText: String { "\(exitCode):\(signal)" }
     var memoryText: String { SlurmCLI.memoryText(mebibytes) }
     var expectedEnd: Int? { end ?? start.flatMap { start in timeLimit.map { start + $0 } } }
     /// The priority as Slurm shows it: 0 for a held job, and otherwise Godwit's priority shifted to be positive.
-    var shownPriority: Int { ["JobHeldUser", "JobHeldAdmin"].contains(reason) ? 0 : priority + 1001 }
-    var order: (Int, Int) { (array?.number ?? number, array.map { $0.isGroup ? .max : $0.indices[0] } ?? 0) }
+    var displayPriority: Int { ["JobHeldUser", "JobHeldAdmin"].contains(reason) ? 0 : priority + 1001 }
+    var sortOrder: (Int, Int) { (array?.number ?? number, array.map { $0.isGroup ? .max : $0.indices[0] } ?? 0) }
 
     var resources: [String] {
-        ["cpu=\(allCPUs)"] + (mebibytes > 0 ? ["mem=\(SlurmCLI.memoryText(mebibytes * nodeCount))"] : [])
-            + ["node=\(nodeCount)", "billing=\(allCPUs)"] + (gpus > 0 ? ["gres/gpu=\(gpus * nodeCount)"] : [])
+        ["cpu=\(totalCPUs)"] + (mebibytes > 0 ? ["mem=\(SlurmCLI.memoryText(mebibytes * nodeCount))"] : [])
+            + ["node=\(nodeCount)", "billing=\(totalCPUs)"] + (gpus > 0 ? ["gres/gpu=\(gpus * nodeCount)"] : [])
     }
 
     /// One entry per task if this is a group of pending tasks, and otherwise the job itself.

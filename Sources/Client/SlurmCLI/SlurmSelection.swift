@@ -55,7 +55,7 @@ struct JobSpecifier: Sendable {
         self.step = step
         indices = list.flatMap { try? TaskIndices(text: $0) }
         // A Godwit job ID has 12 characters. An array task or a scheduled run appends a dash and an index.
-        let isID = job.splitOnce(at: "-").head.count == 12 && isLabel(job)
+        let isID = job.splitOnce(at: "-").head.count == 12 && isDNSLabel(job)
         guard JobNumber(job) != nil || isID, (indices == nil) == (list == nil) else {
             throw SlurmError("Invalid job id \(text)")
         }
@@ -71,13 +71,13 @@ struct JobSpecifier: Sendable {
         return try words.map { word throws(SlurmError) in try JobSpecifier(String(word)) }
     }
 
-    var wholeReference: String { JobNumber(job) == nil ? job : "#" + job }
+    var jobOrArrayReference: String { JobNumber(job) == nil ? job : "#" + job }
 
     /// The reference to send to the cluster.
     ///
     /// The cluster can list a whole array or a single task. For a range, the client fetches the array and filters it.
     var reference: String {
-        wholeReference + (indices.flatMap { $0.count == 1 ? "[\($0)]" : nil } ?? "")
+        jobOrArrayReference + (indices.flatMap { $0.count == 1 ? "[\($0)]" : nil } ?? "")
     }
 }
 
@@ -130,11 +130,11 @@ package struct SlurmSelection: Sendable {
 
     /// The selected jobs and task ranges, in the notation of Godwit's API.
     package var targets: [String] {
-        specifiers.values.joined().map { $0.wholeReference + ($0.indices.map { "[\($0)]" } ?? "") }.sorted()
+        specifiers.values.joined().map { $0.jobOrArrayReference + ($0.indices.map { "[\($0)]" } ?? "") }.sorted()
     }
 
     func specifiers(of job: SlurmJob) -> [JobSpecifier] {
-        Set([job.id.splitOnce(at: "-").head, job.id, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
+        Set([job.id.splitOnce(at: "-").head, job.id, job.rawID, "\(job.sortOrder.0)"]).flatMap { specifiers[$0] ?? [] }
     }
 
     /// The matching jobs, sorted by number; a group of pending tasks is reduced to the requested indices.
@@ -146,7 +146,7 @@ package struct SlurmSelection: Sendable {
             ]
             return filters.allSatisfy { $0.isEmpty || $0.contains($1) } && states?.contains(job.state) != false
                 && (nodes.isEmpty || job.nodes.contains(where: nodes.contains))
-        }.compactMap(narrowed).sorted { $0.order < $1.order }
+        }.compactMap(narrowed).sorted { $0.sortOrder < $1.sortOrder }
     }
 
     private func narrowed(_ job: SlurmJob) -> SlurmJob? {

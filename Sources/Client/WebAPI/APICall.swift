@@ -94,7 +94,7 @@ extension Response {
     ) -> Self {
         let body = Body.stream { write in
             do { try await produce(write) } catch {
-                throw HTTPListener.Replacement(APIError(error).response.secured())
+                throw HTTPListener.Replacement(APIError(error).response.withSecurityHeaders())
             }
         }
         return Self(.ok, headers: headers, body: body)
@@ -103,7 +103,7 @@ extension Response {
     static func redirect(to address: String) -> Self { Self(.seeOther, headers: ["location": address]) }
 
     /// The response with the security headers that every response carries.
-    func secured() -> Self {
+    func withSecurityHeaders() -> Self {
         let policy =
             "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' blob:; "
             + "media-src blob:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "

@@ -39,16 +39,16 @@ struct Endpoint: Sendable {
     /// The RPC methods that the endpoint calls.
     ///
     /// The first determines the required role.
-    let methods: [MethodFacts]
+    let methods: [MethodDescriptor]
     let body: Body
     let output: Output
     let status: HTTPResponseStatus
     /// Whether it needs no credential.
     var isPublic = false
     /// Whether a token may also come as the password of basic authentication.
-    var takesBasicLogin = false
+    var acceptsBasicAuth = false
     var takesIdempotencyKey: Bool
-    let answer: @Sendable (Endpoint, APICall) async throws -> Response
+    let handler: @Sendable (Endpoint, APICall) async throws -> Response
 
     private let segments: [Substring]
     private let input: any Message.Type
@@ -62,12 +62,12 @@ struct Endpoint: Sendable {
         _ verb: HTTPMethod,
         _ path: String,
         _ summary: String,
-        calls methods: [MethodFacts],
+        calls methods: [MethodDescriptor],
         body: Body = .none,
         fields: [String]? = nil,
         status: HTTPResponseStatus = .ok,
         output: Output,
-        answer: @escaping @Sendable (Input, APICall) async throws -> Response
+        handler: @escaping @Sendable (Input, APICall) async throws -> Response
     ) {
         self.verb = verb
         self.summary = summary
@@ -81,10 +81,10 @@ struct Endpoint: Sendable {
         var isCached = verb != .GET && [.none, .json].contains(body) && !methods.isEmpty
         if case .json = output {} else { isCached = false }
         takesIdempotencyKey = isCached
-        self.answer = { [isCached] endpoint, call in
+        self.handler = { [isCached] endpoint, call in
             let input: Input = try await endpoint.read(call)
             @Sendable func respond() async throws -> Response {
-                var response = try await answer(input, call)
+                var response = try await handler(input, call)
                 if response.status == .ok { response.status = status }
                 return response
             }
@@ -179,12 +179,12 @@ extension Endpoint {
         status: HTTPResponseStatus = .ok,
         prepare: @escaping @Sendable (inout Input) throws -> Void = { _ in }
     ) {
-        let isStream = method.facts.flow == .replies
+        let isStream = method.descriptor.streaming == .serverStream
         self.init(
             verb,
             path,
             summary,
-            calls: [method.facts],
+            calls: [method.descriptor],
             body: verb == .GET || verb == .DELETE ? .none : .json,
             fields: fields,
             status: status,
@@ -208,9 +208,9 @@ extension Endpoint {
     }
 
     /// Returns a copy of the endpoint for callers that cannot set a header, but take a password in their URL.
-    func acceptingBasicLogin() -> Self {
+    func acceptingBasicAuth() -> Self {
         var endpoint = self
-        endpoint.takesBasicLogin = true
+        endpoint.acceptsBasicAuth = true
         return endpoint
     }
 

@@ -42,7 +42,7 @@ actor IdempotencyCache {
         do { return try await response.value } catch {
             // Keep a failure cached only if the request may have taken effect. Otherwise a retry must run it again.
             let failure = error as? RPCFailure
-            if failure?.wasNotBegun != false || ![.unavailable, .deadlineExceeded].contains(failure?.code) {
+            if failure?.isSafeToRetry != false || ![.unavailable, .deadlineExceeded].contains(failure?.code) {
                 entries[key] = nil
                 keysByAge.removeAll { $0 == key }
             }

@@ -11,7 +11,7 @@ package final class WebServer: Sendable {
         var limits = HTTPListener.Limits()
         limits.methods = nil
         limits.connections = 512
-        limits.idle = .seconds(75)
+        limits.idleTimeout = .seconds(75)
         return limits
     }
 
@@ -30,10 +30,10 @@ package final class WebServer: Sendable {
     package init(_ settings: WebSettings, show: @escaping @Sendable (_ token: String) -> Void = { _ in }) {
         self.settings = settings
         pool = ConnectionPool(settings)
-        sessions = Sessions(settings, show: show)
+        sessions = Sessions(settings, showLoginToken: show)
         logins = Logins(settings, pool: pool)
         uploadSpace = UploadSpace(folder: settings.temporaryFolder, limitBytes: settings.uploadLimitBytes)
-        pages = PageFiles(folder: settings.pages)
+        pages = PageFiles(folder: settings.staticFilesFolder)
         workspaces = WorkspaceProxy(settings, pool: pool, pages: pages)
     }
 
@@ -48,7 +48,9 @@ package final class WebServer: Sendable {
     /// Answers one request.
     package func respond(to request: HTTPListener.Request) async -> HTTPListener.Response {
         if let response = await workspaces.respond(to: request) { return response }
-        do { return try await route(request).secured() } catch { return APIError(error).response.secured() }
+        do { return try await route(request).withSecurityHeaders() } catch {
+            return APIError(error).response.withSecurityHeaders()
+        }
     }
 
     private func route(_ request: Request) async throws -> Response {
@@ -71,7 +73,7 @@ package final class WebServer: Sendable {
         let candidates = path.starts(with: ["api", "v1"]) ? Endpoint.all.filter { $0.match(rest) != nil } : []
         let endpoint = candidates.first { $0.verb == request.method }
         var call = APICall(request: request, server: self, query: try queryItems(request.query))
-        if endpoint?.takesBasicLogin == true {
+        if endpoint?.acceptsBasicAuth == true {
             try await authenticate(&call, as: sessions.basicOrBearerCredential(of: call))
         } else if endpoint?.isPublic != true {
             try await authenticate(&call, as: sessions.credential(of: call))
@@ -86,7 +88,7 @@ package final class WebServer: Sendable {
             throw refusal
         }
         call.pathValues = endpoint.match(rest) ?? []
-        return try await endpoint.answer(endpoint, call)
+        return try await endpoint.handler(endpoint, call)
     }
 
     private func authenticate(_ call: inout APICall, as credential: Credential) async throws {

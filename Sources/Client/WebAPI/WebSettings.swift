@@ -44,13 +44,13 @@ package struct WebSettings: Sendable {
         /// The closure reloads the owner's credentials, because they may be renewed.
         case owner(@Sendable () throws -> Credentials)
         /// A shared server for all users who have a token.
-        case everybody(at: Address)
+        case shared(at: Address)
     }
 
     package var audience: Audience
     package var cluster: ClusterEndpoint
     /// The folder with the static files of the web UI.
-    package var pages: String
+    package var staticFilesFolder: String
     /// The parent domain under which each work space (an interactive app such as a notebook) gets an HTTPS host name.
     ///
     /// Without it, an HTTPS server serves no work spaces.
@@ -60,13 +60,13 @@ package struct WebSettings: Sendable {
     /// The maximum total size of the uploads in ``temporaryFolder``.
     package var uploadLimitBytes = 4 << 30
 
-    package init(audience: Audience, cluster: ClusterEndpoint, pages: String) {
+    package init(audience: Audience, cluster: ClusterEndpoint, staticFilesFolder: String) {
         self.audience = audience
         self.cluster = cluster
-        self.pages = pages
+        self.staticFilesFolder = staticFilesFolder
     }
 
-    var address: Address? { if case .everybody(let address) = audience { address } else { nil } }
+    var address: Address? { if case .shared(let address) = audience { address } else { nil } }
 
     /// The path prefix of the server, with a slash at both ends.
     var basePath: String { (address?.path ?? []).map { "/" + $0 }.joined() + "/" }

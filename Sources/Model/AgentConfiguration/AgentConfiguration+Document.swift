@@ -56,26 +56,26 @@ extension AgentConfiguration {
     }
 
     /// The advice for an unknown key that resembles no known one.
-    private static let listOfKeys = "`godwitd config default --role worker` lists every key"
+    private static let unknownKeyHint = "`godwitd config default --role worker` lists every key"
 
     /// Applies one override, and returns its errors, each labelled with the override's origin.
     package mutating func apply(_ override: Override) -> [DocumentProblem] {
         let place = SourcePosition(line: 1, column: 1)
         guard let field = ConfigurationField.all.first(where: { $0.path == override.path }) else {
             let closest = closestText(to: override.path, among: ConfigurationField.all.map(\.path))
-            let remedy = closest.map { "did you mean '\($0)'?" } ?? Self.listOfKeys
+            let remedy = closest.map { "did you mean '\($0)'?" } ?? Self.unknownKeyHint
             return [
                 DocumentProblem(
-                    place: place,
+                    position: place,
                     path: override.origin,
                     message: "unknown key '\(override.path)'; \(remedy)"
                 )
             ]
         }
         var reader = DocumentReader()
-        let node = DocumentNode(content: .scalar(text: override.value, isQuoted: false), place: place)
+        let node = DocumentNode(content: .scalar(text: override.value, isQuoted: false), position: place)
         field.set(node, in: &self, reader: &reader)
-        return reader.problems.map { DocumentProblem(place: place, path: override.origin, message: $0.message) }
+        return reader.problems.map { DocumentProblem(position: place, path: override.origin, message: $0.message) }
     }
 
     /// The overrides in the environment, sorted by variable name, and an error for each variable that looks mistyped.
@@ -85,7 +85,7 @@ extension AgentConfiguration {
         var overrides: [Override] = []
         var problems: [DocumentProblem] = []
         for (name, value) in environment.sorted(by: { $0.key < $1.key }) where name.hasPrefix(prefix) {
-            if let field = fields.first(where: { $0.variable == name }) {
+            if let field = fields.first(where: { $0.environmentVariable == name }) {
                 overrides.append(Override(path: field.path, value: value, origin: name))
                 continue
             }
@@ -94,15 +94,15 @@ extension AgentConfiguration {
             let namesSection = ConfigurationSection.allCases.contains { name.hasPrefix($0.variablePrefix) }
             let closestSuffix = closestText(
                 to: String(name.dropFirst(prefix.count)),
-                among: fields.map { String($0.variable.dropFirst(prefix.count)) },
+                among: fields.map { String($0.environmentVariable.dropFirst(prefix.count)) },
                 matchesPrefixes: false
             )
             let closest = closestSuffix.map { prefix + $0 }
             guard namesSection || closest != nil else { continue }
-            let remedy = closest.map { "did you mean \($0)?" } ?? Self.listOfKeys
+            let remedy = closest.map { "did you mean \($0)?" } ?? Self.unknownKeyHint
             problems.append(
                 DocumentProblem(
-                    place: SourcePosition(line: 1, column: 1),
+                    position: SourcePosition(line: 1, column: 1),
                     path: name,
                     message: "unknown environment variable; \(remedy)"
                 )
@@ -119,7 +119,7 @@ extension AgentConfiguration {
             guard let equals = flag.firstIndex(of: "="), equals != flag.startIndex else {
                 problems.append(
                     DocumentProblem(
-                        place: SourcePosition(line: 1, column: 1),
+                        position: SourcePosition(line: 1, column: 1),
                         path: "--set \(flag)",
                         message: "expected section.key=value, for example listen.port=7420"
                     )

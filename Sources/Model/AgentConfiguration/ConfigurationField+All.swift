@@ -3,7 +3,7 @@ import ClusterModel
 // The list of all keys, and the keys for the agent's identity, cluster, folders and programs.
 extension ConfigurationField {
     static let day: Duration = .seconds(86400)
-    static let disk: ClosedRange<ByteCount> = .zero ... .bytes(1 << 60)
+    static let diskSizeRange: ClosedRange<ByteCount> = .zero ... .bytes(1 << 60)
 
     /// Every field, in the order of the file.
     package static let all: [ConfigurationField] =
@@ -48,7 +48,7 @@ extension ConfigurationField {
         } read: { node, path, configuration, reader in
             guard let text = reader.text(node, path: path, expected: "a path") else { return }
             guard text.isEmpty || text.hasPrefix("/") else {
-                return reader.report(node.place, path, "'\(text)' must be an absolute path; write /\(text)")
+                return reader.report(node.position, path, "'\(text)' must be an absolute path; write /\(text)")
             }
             configuration.identity.issuer = text
         },
@@ -115,7 +115,7 @@ extension ConfigurationField {
                 return
             }
             do throws(PeerAddress.Problem) { configuration.cluster.advertise = try PeerAddress(text) } catch {
-                reader.report(node.place, path, error.message)
+                reader.report(node.position, path, error.message)
             }
         },
         .optional(
@@ -264,7 +264,7 @@ extension ConfigurationField {
         } read: { node, path, configuration, reader in
             guard let text = reader.text(node, path: path, expected: "a path") else { return }
             guard text.isEmpty || text.hasPrefix("/") else {
-                return reader.report(node.place, path, "'\(text)' must be an absolute path; write /\(text)")
+                return reader.report(node.position, path, "'\(text)' must be an absolute path; write /\(text)")
             }
             configuration.programs.shim = text
         },
@@ -310,19 +310,19 @@ private func addresses(_ node: DocumentNode, _ path: String, _ reader: inout Doc
     case .sequence(let nodes):
         for node in nodes {
             guard let text = reader.text(node, path: path, expected: "HOST or HOST:PORT") else { return nil }
-            elements.append((text, node.place))
+            elements.append((text, node.position))
         }
     case .scalar(let text, _):
         // An empty list is written as `[]` in a file, and so also in a flag.
         guard text != "[]" else { return [] }
-        elements = text.split { $0 == "," || $0.isWhitespace }.map { (String($0), node.place) }
+        elements = text.split { $0 == "," || $0.isWhitespace }.map { (String($0), node.position) }
     case .mapping:
-        reader.report(node.place, path, "expected a list such as [10.0.0.1, 10.0.0.2:7420], found \(node.kindText)")
+        reader.report(node.position, path, "expected a list such as [10.0.0.1, 10.0.0.2:7420], found \(node.kindText)")
         return nil
     }
     guard elements.count <= ClusterConfiguration.joinLimit else {
         reader.report(
-            node.place,
+            node.position,
             path,
             "\(elements.count) addresses are too many; list at most \(ClusterConfiguration.joinLimit)"
         )

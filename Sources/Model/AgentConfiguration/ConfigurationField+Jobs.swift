@@ -74,7 +74,7 @@ extension ConfigurationField {
             .checkpoints,
             "spaceLimit",
             \.checkpoints.spaceLimit,
-            disk,
+            diskSizeRange,
             "The disk space for compressed checkpoints. Above 90 %, the oldest unneeded ones are deleted; a "
                 + "checkpoint that would exceed it is refused."
         ),
@@ -82,7 +82,7 @@ extension ConfigurationField {
             .checkpoints,
             "minimumFree",
             \.checkpoints.minimumFree,
-            disk,
+            diskSizeRange,
             "Free space that a checkpoint leaves on the disk of the state folder."
         ),
         .integer(
@@ -105,7 +105,7 @@ extension ConfigurationField {
             .checkpoints,
             "copyRate",
             \.checkpoints.copyRate,
-            disk,
+            diskSizeRange,
             "Total bandwidth per second for replicating checkpoints; 0 means no limit. A copy that a job is "
                 + "waiting for is not throttled."
         ),
@@ -113,7 +113,7 @@ extension ConfigurationField {
             .checkpoints,
             "migrationRate",
             \.checkpoints.migrationRate,
-            disk,
+            diskSizeRange,
             "Total bandwidth per second for live migrations; 0 means no limit."
         ),
         .duration(
@@ -128,14 +128,14 @@ extension ConfigurationField {
             .checkpoints,
             "scrubRate",
             \.checkpoints.scrubRate,
-            disk,
+            diskSizeRange,
             "Bytes read per second for scrubbing; 0 means no limit."
         ),
         .bytes(
             .images,
             "cacheLimit",
             \.images.cacheLimit,
-            disk,
+            diskSizeRange,
             "The disk space for unpacked images; the least recently used are evicted first."
         ),
         .duration(
@@ -305,21 +305,21 @@ extension ConfigurationField {
             .limits,
             "disk",
             \.limits.disk,
-            disk,
+            diskSizeRange,
             "The total `resources.disk` of this node's jobs; 0 means the free space when the agent starts."
         ),
         .bytes(
             .limits,
             "fileCache",
             \.limits.fileCache,
-            disk,
+            diskSizeRange,
             "The size of the cache of job input files; the least recently used are evicted first."
         ),
         .bytes(
             .limits,
             "datasetCache",
             \.limits.datasetCache,
-            disk,
+            diskSizeRange,
             "The size of the cache of data sets; replicas and versions in use do not count."
         ),
         Self(
@@ -412,11 +412,15 @@ extension DocumentReader {
         if case .sequence(let nodes) = node.content { elements = nodes }
         let names = elements.flatMap { (text($0, path: path) ?? "").split(whereSeparator: ", []".contains) }
         for name in names where name.prefix(while: { $0 != "=" }).split(separator: "/").count != 2 {
-            report(node.place, path, "'\(name.prefix(40))' is not a CDI name; write VENDOR/CLASS or VENDOR/CLASS=NAME")
+            report(
+                node.position,
+                path,
+                "'\(name.prefix(40))' is not a CDI name; write VENDOR/CLASS or VENDOR/CLASS=NAME"
+            )
         }
         // The names are published in a node label, whose length is limited.
         if names.joined(separator: ",").utf8.count > 1000 {
-            report(node.place, path, "the list is longer than 1000 characters; name kinds instead of their devices")
+            report(node.position, path, "the list is longer than 1000 characters; name kinds instead of their devices")
         }
         return names.map(String.init)
     }

@@ -19,7 +19,7 @@ extension ConfigurationField {
             guard let text = reader.text(node, path: path, expected: "a path") else { return }
             let isName = !isAbsolute && !text.contains("/")
             guard !text.utf8.contains(0), text.hasPrefix("/") || isName else {
-                return reader.report(node.place, path, "'\(text)' must be an absolute path; write /\(text)")
+                return reader.report(node.position, path, "'\(text)' must be an absolute path; write /\(text)")
             }
             configuration[keyPath: property] = text
         }
@@ -40,7 +40,7 @@ extension ConfigurationField {
             guard let text = reader.text(node, path: path, expected: "\(unit), such as \(example)") else { return }
             let value = parse(text)
             guard value != nil || text.isEmpty else {
-                return reader.report(node.place, path, "'\(text)' is not \(unit); write for example \(example)")
+                return reader.report(node.position, path, "'\(text)' is not \(unit); write for example \(example)")
             }
             configuration[keyPath: property] = value
         }
@@ -67,7 +67,7 @@ extension ConfigurationField {
                 if text.hasPrefix("["), text.hasSuffix("]") { text = text.dropFirst().dropLast() }
                 for word in text.split(whereSeparator: ", \"".contains).map(String.init) {
                     guard let value = parse(word) else {
-                        return reader.report(element.place, path, "expected a \(unit), found '\(word.prefix(80))'")
+                        return reader.report(element.position, path, "expected a \(unit), found '\(word.prefix(80))'")
                     }
                     values.append(value)
                 }
@@ -88,7 +88,7 @@ extension ConfigurationField {
             guard let text = reader.text(node, path: path, expected: "an IP address") else { return }
             guard isAddress(text) else {
                 let remedy = "write an address such as 0.0.0.0, 127.0.0.1 or \"::\", without a port"
-                return reader.report(node.place, path, "'\(text)' is not an IP address; \(remedy)")
+                return reader.report(node.position, path, "'\(text)' is not an IP address; \(remedy)")
             }
             configuration[keyPath: property] = text
         }

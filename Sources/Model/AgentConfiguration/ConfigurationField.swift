@@ -18,7 +18,7 @@ package struct ConfigurationField: Sendable {
     package var path: String { "\(section.rawValue).\(key)" }
 
     /// The environment variable that overrides the key, such as `GODWIT_QOS_CONTROL_PERIOD`.
-    package var variable: String { section.variablePrefix + upperSnakeCase(key) }
+    package var environmentVariable: String { section.variablePrefix + upperSnakeCase(key) }
 
     /// This key's value in a configuration, in the syntax of the file.
     package func text(in configuration: AgentConfiguration) -> String { show(configuration) }

@@ -14,7 +14,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
     package var holdBuffer: ByteCount = .mebibytes(4)
 
     /// The network that the node offers to jobs, or nil if it has no bridge or the settings conflict.
-    package var offered: NodeNetwork? {
+    package var nodeNetwork: NodeNetwork? {
         guard bridge != nil, let subnet, problems.isEmpty else { return nil }
         return NodeNetwork(subnet: subnet, range: range ?? Self.hostRange(subnet), gateway: gateway)
     }
@@ -29,7 +29,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
     /// An error for each setting that is missing or inconsistent with the others.
     var problems: [DocumentProblem] {
         func problem(_ key: String, _ message: String) -> DocumentProblem {
-            DocumentProblem(place: SourcePosition(line: 1, column: 1), path: "network.\(key)", message: message)
+            DocumentProblem(position: SourcePosition(line: 1, column: 1), path: "network.\(key)", message: message)
         }
         guard let subnet else {
             let missing = "is missing; write the network that the bridge is in, such as 10.42.0.0/16"

@@ -30,7 +30,7 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
             host = text[..<colon]
             port = text[text.index(after: colon)...]
         }
-        guard Self.isName(host) || isAddress(String(host)) else { throw malformed }
+        guard Self.isDNSName(host) || isAddress(String(host)) else { throw malformed }
         // Refuse only wildcard addresses. `localhost` is allowed, for trying out a cluster on one machine.
         guard host.contains(where: { !"0:.".contains($0) }) else {
             throw Problem(
@@ -67,7 +67,7 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
     package var description: String { port == nil ? host : text() }
 
     /// Whether a text may be a DNS name (RFC 1123, section 2.1), an IPv4 address included.
-    private static func isName(_ text: Substring) -> Bool {
+    private static func isDNSName(_ text: Substring) -> Bool {
         let labels = text.split(separator: ".", omittingEmptySubsequences: false)
         let isWellFormed = labels.allSatisfy { label in
             (1...63).contains(label.count) && label.first != "-" && label.last != "-"

@@ -38,7 +38,7 @@ package struct DatasetReference: Sendable, Codable, Equatable, CustomStringConve
     /// Parses `NAME` or `NAME@VERSION`, and returns nil for any other text.
     package init?(text: String) {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        guard isLabel(parts[0]) else { return nil }
+        guard isDNSLabel(parts[0]) else { return nil }
         name = DatasetID(rawValue: parts[0])
         guard parts.count == 2 else { return }
         guard let given = Int32(parts[1]), given > 0 else { return nil }

@@ -24,10 +24,10 @@ package struct DocumentNode: Sendable, Equatable {
     }
 
     package var content: Content
-    package var place: SourcePosition
-    package init(content: Content, place: SourcePosition) {
+    package var position: SourcePosition
+    package init(content: Content, position: SourcePosition) {
         self.content = content
-        self.place = place
+        self.position = position
     }
 }
 
@@ -35,10 +35,10 @@ package struct DocumentNode: Sendable, Equatable {
 package struct DocumentKey: Sendable, Equatable {
     /// As written, without quotes.
     package var text: String
-    package var place: SourcePosition
-    package init(text: String, place: SourcePosition) {
+    package var position: SourcePosition
+    package init(text: String, position: SourcePosition) {
         self.text = text
-        self.place = place
+        self.position = position
     }
 }
 
@@ -56,14 +56,14 @@ package struct SourcePosition: Sendable, Equatable {
 
 /// An error in a document, with its position and remedy.
 package struct DocumentProblem: Error, Sendable, Equatable, CustomStringConvertible {
-    package var place: SourcePosition
+    package var position: SourcePosition
     /// Dotted path of keys, for example `resources.memory`; empty for the whole document.
     package var path: String
     /// What is wrong and the remedy, one line without a full stop.
     package var message: String
 
-    package init(place: SourcePosition, path: String, message: String) {
-        self.place = place
+    package init(position: SourcePosition, path: String, message: String) {
+        self.position = position
         self.path = path
         self.message = message
     }
@@ -71,8 +71,8 @@ package struct DocumentProblem: Error, Sendable, Equatable, CustomStringConverti
     package var description: String {
         let path = path.isEmpty ? "" : "\(path): "
         // Line 0 means the whole file.
-        guard place.line > 0 else { return path + message }
-        return "line \(place.line), column \(place.column): \(path)\(message)"
+        guard position.line > 0 else { return path + message }
+        return "line \(position.line), column \(position.column): \(path)\(message)"
     }
 }
 

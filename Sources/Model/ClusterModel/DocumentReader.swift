@@ -9,7 +9,7 @@ package struct DocumentReader {
     private let keys: [String]
     private let synonyms: [String: String]
     private let aliases: [String: String]
-    private let companion: @Sendable (_ key: String, _ value: String) -> String?
+    private let companionKeyExample: @Sendable (_ key: String, _ value: String) -> String?
 
     /// Creates a reader for a schema.
     ///
@@ -23,17 +23,17 @@ package struct DocumentReader {
         keys: [String] = [],
         synonyms: [String: String] = [:],
         aliases: [String: String] = [:],
-        companion: @escaping @Sendable (_ key: String, _ value: String) -> String? = { _, _ in nil }
+        companionKeyExample: @escaping @Sendable (_ key: String, _ value: String) -> String? = { _, _ in nil }
     ) {
         self.keys = keys
         self.synonyms = synonyms
         self.aliases = aliases
-        self.companion = companion
+        self.companionKeyExample = companionKeyExample
     }
 
     /// Adds a problem.
     package mutating func report(_ place: SourcePosition, _ path: String, _ message: String) {
-        problems.append(DocumentProblem(place: place, path: path, message: message))
+        problems.append(DocumentProblem(position: place, path: path, message: message))
     }
 
     /// Reads a mapping, and reports duplicate keys and keys that the schema does not allow under `path`.
@@ -43,10 +43,10 @@ package struct DocumentReader {
         let known = Self.children(of: Self.schemaPath(path), among: keys)
         guard case .mapping(let pairs) = node.content else {
             let examples = known.prefix(3).joined(separator: ", ")
-            report(node.place, path, "expected a mapping with keys such as \(examples), found \(node.kindText)")
+            report(node.position, path, "expected a mapping with keys such as \(examples), found \(node.kindText)")
             return nil
         }
-        var mapping = DocumentMapping(place: node.place, path: path, keys: known, values: [:])
+        var mapping = DocumentMapping(position: node.position, path: path, keys: known, values: [:])
         for (key, value) in pairs {
             let keyPath = path.isEmpty ? key.text : "\(path).\(key.text)"
             let name = aliases[keyPath] ?? key.text
@@ -55,13 +55,13 @@ package struct DocumentReader {
                     problems.count < Self.suggestionLimit
                     ? unknownKeyMessage(of: key.text, value, under: path, known, pairs.map(\.key.text))
                     : "unknown key '\(key.text)'"
-                report(key.place, keyPath, message)
+                report(key.position, keyPath, message)
                 continue
             }
             guard mapping.values[name] == nil else {
                 let other = pairs.map(\.key.text).first { $0 != key.text && aliases[mapping.path($0)] ?? $0 == name }
                 let fault = other.map { "'\($0)' is another name for this key" } ?? "the key occurs twice"
-                report(key.place, keyPath, "\(fault); keep one of them")
+                report(key.position, keyPath, "\(fault); keep one of them")
                 continue
             }
             mapping.values[name] = value
@@ -96,7 +96,7 @@ package struct DocumentReader {
                 let place = parent.hasSuffix("[]") ? "to an entry of '\(parent.dropLast(2))'" : "under '\(parent)'"
                 return "'\(key)' belongs \(place); move it there"
             }
-            let companionText = companion(correctPath, text).map { ", \($0)" } ?? ""
+            let companionText = companionKeyExample(correctPath, text).map { ", \($0)" } ?? ""
             return "'\(key)' belongs under '\(parent)'; write \(parent): {\(key): "
                 + "\(yamlScalar(text, isQuoted: isQuoted))\(companionText)}"
         }
@@ -147,7 +147,7 @@ package struct DocumentReader {
     /// The text of a scalar; nil with a problem when it is a list or mapping.
     package mutating func text(_ node: DocumentNode, path: String, expected: String = "a text") -> String? {
         guard case .scalar(let text, _) = node.content else {
-            report(node.place, path, "expected \(expected), found \(node.kindText)")
+            report(node.position, path, "expected \(expected), found \(node.kindText)")
             return nil
         }
         return text
@@ -156,7 +156,7 @@ package struct DocumentReader {
     /// Reads `true` or `false`.
     package mutating func flag(_ node: DocumentNode, path: String) -> Bool? {
         guard case .scalar(let text, let isQuoted) = node.content else {
-            report(node.place, path, "expected true or false, found \(node.kindText)")
+            report(node.position, path, "expected true or false, found \(node.kindText)")
             return nil
         }
         switch (text, isQuoted) {
@@ -164,7 +164,11 @@ package struct DocumentReader {
         case ("true", false), ("True", false), ("TRUE", false): return true
         case ("false", false), ("False", false), ("FALSE", false): return false
         default:
-            report(node.place, path, "expected true or false, found '\(text)'\(isQuoted ? "; remove the quotes" : "")")
+            report(
+                node.position,
+                path,
+                "expected true or false, found '\(text)'\(isQuoted ? "; remove the quotes" : "")"
+            )
             return nil
         }
     }
@@ -173,15 +177,19 @@ package struct DocumentReader {
     package mutating func integer(_ node: DocumentNode, path: String, in range: ClosedRange<Int>) -> Int? {
         guard let text = text(node, path: path, expected: "a whole number") else { return nil }
         guard let number = decimalNumber(text) else {
-            report(node.place, path, "expected a whole number, found '\(text)'")
+            report(node.position, path, "expected a whole number, found '\(text)'")
             return nil
         }
         guard number == number.rounded() else {
-            report(node.place, path, "expected a whole number, found '\(text)'; write \(number.rounded().documentText)")
+            report(
+                node.position,
+                path,
+                "expected a whole number, found '\(text)'; write \(number.rounded().documentText)"
+            )
             return nil
         }
         guard number >= Double(range.lowerBound), number <= Double(range.upperBound) else {
-            report(node.place, path, "\(text) is not between \(range.lowerBound) and \(range.upperBound)")
+            report(node.position, path, "\(text) is not between \(range.lowerBound) and \(range.upperBound)")
             return nil
         }
         return Int(number)
@@ -192,12 +200,12 @@ package struct DocumentReader {
         guard let text = text(node, path: path, expected: "a number") else { return nil }
         guard let number = decimalNumber(text) else {
             let remedy = text.hasSuffix("%") ? "; write a fraction: 20% is 0.2" : ""
-            report(node.place, path, "expected a number, found '\(text)'\(remedy)")
+            report(node.position, path, "expected a number, found '\(text)'\(remedy)")
             return nil
         }
         guard range.contains(number) else {
             let bounds = "\(range.lowerBound.documentText) and \(range.upperBound.documentText)"
-            report(node.place, path, "\(text) is not between \(bounds)")
+            report(node.position, path, "\(text) is not between \(bounds)")
             return nil
         }
         return number
@@ -238,12 +246,12 @@ package struct DocumentReader {
             let value = try read(text)
             guard range.contains(value) else {
                 let bounds = "\(show(range.lowerBound)) and \(show(range.upperBound))"
-                report(node.place, path, "\(text) is not between \(bounds)")
+                report(node.position, path, "\(text) is not between \(bounds)")
                 return nil
             }
             return value
         } catch {
-            report(node.place, path, error.description)
+            report(node.position, path, error.description)
             return nil
         }
     }
@@ -259,14 +267,14 @@ package struct DocumentReader {
         guard let text = text(node, path: path, expected: "one of \(list)") else { return nil }
         if let value = Value(rawValue: text) { return value }
         let remedy = closestText(to: text, among: words).map { "did you mean '\($0)'?" } ?? "write one of \(list)"
-        report(node.place, path, "'\(text)' is not known here; \(remedy)")
+        report(node.position, path, "'\(text)' is not known here; \(remedy)")
         return nil
     }
 
     /// Reads a list.
     package mutating func list(_ node: DocumentNode, path: String, expected: String) -> [DocumentNode]? {
         guard case .sequence(let elements) = node.content else {
-            report(node.place, path, "expected \(expected), found \(node.kindText)")
+            report(node.position, path, "expected \(expected), found \(node.kindText)")
             return nil
         }
         return elements
@@ -275,7 +283,7 @@ package struct DocumentReader {
 
 /// A mapping whose keys have been checked against the schema.
 package struct DocumentMapping {
-    package var place: SourcePosition
+    package var position: SourcePosition
     /// Dotted path of the mapping.
     package var path: String
     fileprivate let keys: [String]

@@ -13,7 +13,7 @@ package struct GPURequest: Sendable, Hashable {
     /// Whether the driver must be able to checkpoint.
     package var needsCheckpoints = false
     /// The GPU models on which the job's checkpoint can be restored, or nil if it has no saved GPU state.
-    package var savedModels: [String]?
+    package var checkpointModels: [String]?
 
     package init(count: Int, kind: GPUKind = GPUKind(), share: ByteCount? = nil) {
         self.count = count
@@ -22,11 +22,11 @@ package struct GPURequest: Sendable, Hashable {
     }
 
     /// Whether a device meets the request, regardless of its health and load.
-    package func suits(_ device: GPUDevice) -> Bool {
+    package func isSatisfiedBy(_ device: GPUDevice) -> Bool {
         // A CUDA process can use only one MIG slice.
         guard count == 1 || device.parent == nil, device.memory >= share ?? .zero else { return false }
         if needsCheckpoints, !device.canCheckpoint { return false }
-        if savedModels?.contains(device.kind.model ?? "") == false { return false }
+        if checkpointModels?.contains(device.kind.model ?? "") == false { return false }
         return kind.model == nil ? device.memory >= kind.memory ?? .zero : kind.isMet(by: device.kind)
     }
 
@@ -46,8 +46,8 @@ package struct GPURequest: Sendable, Hashable {
         for device in devices where device.fault == nil {
             let load = load(device)
             let free = load.freeMemory(of: device)
-            guard share.map({ $0 <= free }) ?? (load.jobs == 0), suits(device) else { continue }
-            found.append((device, (load.jobs == 0 ? 1 : 0, free, device.index)))
+            guard share.map({ $0 <= free }) ?? (load.jobCount == 0), isSatisfiedBy(device) else { continue }
+            found.append((device, (load.jobCount == 0 ? 1 : 0, free, device.index)))
         }
         return found.sorted { $0.rank < $1.rank }.map(\.device)
     }
@@ -56,25 +56,25 @@ package struct GPURequest: Sendable, Hashable {
 /// The load that other jobs put on a device, including whether any of them belongs to another account.
 package struct GPULoad: Sendable {
     /// How many jobs use the device.
-    package private(set) var jobs = 0
+    package private(set) var jobCount = 0
     /// Whether any of those jobs belongs to a different account than the job being placed.
     private var hasOtherAccount = false
-    private var isWhole = false
+    private var isAllocatedWhole = false
     private var memory = ByteCount.zero
 
     package init() {}
 
     /// Adds a job to the load; a nil `share` means that the job uses the whole device.
     package mutating func add(share: ByteCount?, isOtherAccount: Bool) {
-        jobs += 1
+        jobCount += 1
         memory = memory + (share ?? .zero)
-        isWhole = isWhole || share == nil
+        isAllocatedWhole = isAllocatedWhole || share == nil
         hasOtherAccount = hasOtherAccount || isOtherAccount
     }
 
     /// The GPU memory that is still available to the job being placed.
     package func freeMemory(of device: GPUDevice) -> ByteCount {
-        if isWhole || jobs >= GPURequest.jobsPerDevice { return .zero }
+        if isAllocatedWhole || jobCount >= GPURequest.jobsPerDevice { return .zero }
         return hasOtherAccount && !device.sharesAcrossAccounts ? .zero : max(.zero, device.memory - memory)
     }
 }

@@ -145,7 +145,7 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
     }
 
     /// Whether a restored or migrated container can keep its address on this node.
-    package func keeps(_ address: IPv4Prefix) -> Bool {
+    package func canKeep(_ address: IPv4Prefix) -> Bool {
         isRouted == true ? address.isRouted : subnet == address.network && isAssignable(address.address)
     }
 

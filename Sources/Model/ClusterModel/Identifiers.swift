@@ -102,7 +102,7 @@ package enum NodeRole: String, Sendable, Codable, CaseIterable {
 }
 
 /// Whether a text can name a node, site, user or cluster: a DNS label of 1 to 63 characters (RFC 1123, section 2.1).
-package func isLabel(_ text: String) -> Bool {
+package func isDNSLabel(_ text: String) -> Bool {
     let bytes = Array(text.utf8)
     guard (1...63).contains(bytes.count), bytes.first != UInt8(ascii: "-"), bytes.last != UInt8(ascii: "-") else {
         return false

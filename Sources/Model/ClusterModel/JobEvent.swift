@@ -8,7 +8,7 @@ package struct JobEvent: Sendable, Equatable {
     /// The specific reason, or nil to use the cause of the state transition or the generic code for `kind`.
     package let reason: Reason?
     /// The message for people.
-    package let sentence: String
+    package let message: String
     /// The machine-readable values of the numbers in the message.
     package let numbers: [Decision.Number]
 
@@ -35,7 +35,7 @@ package struct JobEvent: Sendable, Equatable {
     package init(_ kind: Decision.Kind, reason: Reason?, _ sentence: String, numbers: [Decision.Number]) {
         self.kind = kind
         self.reason = reason
-        self.sentence = sentence
+        self.message = sentence
         self.numbers = numbers
     }
 
@@ -56,6 +56,6 @@ package struct JobEvent: Sendable, Equatable {
     ///
     /// `cause` is used if the event has no reason.
     package func decision(for job: JobID, at time: Timestamp, cause: Reason? = nil) -> Decision {
-        Decision(time: time, job: job, kind: kind, sentence: sentence, numbers: numbers, reason: reason ?? cause)
+        Decision(time: time, job: job, kind: kind, sentence: message, numbers: numbers, reason: reason ?? cause)
     }
 }

@@ -11,7 +11,7 @@ package struct Label: Sendable, Codable, Hashable {
 }
 
 /// The error for removing a key that does not exist.
-package struct MissingKey: Error, Sendable, CustomStringConvertible {
+package struct MissingKeyError: Error, Sendable, CustomStringConvertible {
     /// One line for people.
     package let description: String
 }
@@ -25,10 +25,10 @@ extension [Label] {
         _ new: [String: String],
         removing keys: [String],
         called noun: String
-    ) throws(MissingKey) -> Self {
+    ) throws(MissingKeyError) -> Self {
         var all = byKey
         for key in Set(keys).sorted() where all.removeValue(forKey: key) == nil {
-            throw MissingKey(description: "there is no \(noun) '\(key.prefix(70))' to remove")
+            throw MissingKeyError(description: "there is no \(noun) '\(key.prefix(70))' to remove")
         }
         return all.merging(new) { $1 }.sorted { $0.key < $1.key }.map { .init(key: $0, value: $1) }
     }

@@ -47,7 +47,7 @@ extension DocumentReader {
                 guard let name = allowsAll && word == "ALL" ? word : LinuxCapability.name(word) else {
                     let closest = closestText(to: String(word.trimmingPrefix("CAP_")), among: LinuxCapability.all)
                     let remedy = closest.map { "did you mean '\($0)'?" } ?? "name each as capabilities(7) does"
-                    report(element.place, path, "'\(word.prefix(40))' is not a Linux capability; \(remedy)")
+                    report(element.position, path, "'\(word.prefix(40))' is not a Linux capability; \(remedy)")
                     return []
                 }
                 names.insert(name)

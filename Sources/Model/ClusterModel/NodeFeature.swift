@@ -33,7 +33,7 @@ package enum NodeFeature: String, Sendable, CaseIterable {
     }
 
     /// The consequence of lacking this feature, for messages.
-    package var cost: String {
+    package var impactIfMissing: String {
         switch self {
         case .containers: "No container can run."
         case .cgroups:

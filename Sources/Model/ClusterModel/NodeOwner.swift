@@ -36,6 +36,6 @@ extension NodeID {
         guard let end = bytes.indices.dropLast().last(where: { bytes[$0] == hyphen && bytes[$0 + 1] == hyphen })
         else { return nil }
         let user = String(decoding: bytes[..<end], as: UTF8.self)
-        return isLabel(user) ? UserID(rawValue: user) : nil
+        return isDNSLabel(user) ? UserID(rawValue: user) : nil
     }
 }

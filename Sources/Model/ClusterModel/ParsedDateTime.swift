@@ -4,15 +4,15 @@
 /// precede the zone. The date must exist.
 package struct ParsedDateTime: Sendable, Equatable {
     /// The written date and time, read as UTC.
-    package let clock: Timestamp
+    package let localTime: Timestamp
     /// The offset from UTC in seconds; nil if the text has none.
     package let offset: Int64?
 
     /// The absolute time; nil if the text has no offset.
-    package var moment: Timestamp? { offset.map { clock - .seconds($0) } }
+    package var timestamp: Timestamp? { offset.map { localTime - .seconds($0) } }
 
     /// Date and time without a zone: `2027-12-19T18:00:00`.
-    package var text: String { String(clock.description.prefix(19)) }
+    package var text: String { String(localTime.description.prefix(19)) }
 
     /// Reads a moment of the years 1970 to 2200; nil for anything else.
     package init?(text: String) {
@@ -62,14 +62,14 @@ package struct ParsedDateTime: Sendable, Equatable {
         guard rest.isEmpty, text.last != " " else { return nil }
         let days = CivilDate.days(toYear: year, month: month) + day - 1
         let seconds = days * 86400 + hour * 3600 + minute * 60 + second
-        clock = Timestamp(rawValue: seconds * 1_000_000_000 + nanoseconds)
+        localTime = Timestamp(rawValue: seconds * 1_000_000_000 + nanoseconds)
     }
 }
 
 extension Timestamp {
     /// Parses a time in the syntax of `ParsedDateTime`, and returns nil if it is invalid or has no time zone.
     package init?(text: String) {
-        guard let moment = ParsedDateTime(text: text)?.moment else { return nil }
+        guard let moment = ParsedDateTime(text: text)?.timestamp else { return nil }
         self = moment
     }
 }

@@ -2,10 +2,10 @@ extension Problem {
     /// Creates a problem and generates its message from `reason`; `moment` formats a Unix time.
     package init(_ reason: Reason, moment: (Double) -> String = { "\(Timestamp(seconds: $0))" }) {
         self.init(reason, message: "")
-        message = rendered(moment)
+        message = renderMessage(moment)
     }
 
-    private func rendered(_ moment: (Double) -> String) -> String {
+    private func renderMessage(_ moment: (Double) -> String) -> String {
         let node = reason.node?.rawValue ?? ""
         let job = name("jobName")
         let detail = name("detail")
@@ -33,10 +33,12 @@ extension Problem {
                 + "\(durationText("leaderlessSeconds")): \(freezing), except those that set 'onPartition: continue'. "
                 + "Ask another agent with --agent, and check this one's network."
         case .votersUnreachable:
-            return "\(inflected("Voter", "Voters")) \(nodeList) \(inflected("does", "do")) not answer. \(tolerance) "
+            return
+                "\(inflected("Voter", "Voters")) \(nodeList) \(inflected("does", "do")) not answer. "
+                + "\(failureToleranceText) "
                 + "Start the \(inflected("agent", "agents")), or wait until the leader has chosen other voters."
         case .votersPending:
-            return "\(nodeList) \(inflected("does", "do")) not vote yet. \(tolerance) "
+            return "\(nodeList) \(inflected("does", "do")) not vote yet. \(failureToleranceText) "
                 + "A node becomes a voter once it has answered for a minute (cluster.voterAfter)."
         case .nodesRevoked:
             return
@@ -81,7 +83,7 @@ extension Problem {
         }
     }
 
-    private var tolerance: String {
+    private var failureToleranceText: String {
         switch count("spareVoters") {
         case 0: "If a voter fails now, the cluster loses its quorum."
         case 1: "The cluster tolerates the failure of 1 more voter."

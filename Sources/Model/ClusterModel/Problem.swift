@@ -62,7 +62,7 @@ package enum Health: String, Sendable {
     }
 
     /// The health as a Nagios plug-in exit code: 0 (OK), 1 (WARNING) or 2 (CRITICAL).
-    package var level: Int {
+    package var nagiosExitCode: Int {
         switch self {
         case .healthy: 0
         case .degraded: 1

@@ -29,13 +29,13 @@ extension Duration {
         let trimmed = text.trimmed
         let nanoseconds: Int128
         if trimmed.first == "P" || trimmed.first == "p" {
-            nanoseconds = try Self.iso8601(trimmed)
+            nanoseconds = try Self.parseISO8601(trimmed)
         } else if let plain = Self.scaledDecimal(trimmed[...], times: Self.second) {
             nanoseconds = plain
         } else if trimmed.contains(":") {
-            nanoseconds = try Self.clock(trimmed)
+            nanoseconds = try Self.parseClockFormat(trimmed)
         } else {
-            nanoseconds = try Self.units(trimmed)
+            nanoseconds = try Self.parseUnitFormat(trimmed)
         }
         guard nanoseconds >= 0 else { throw QuantityTextError("'\(text)' is negative; a duration is at least 0") }
         guard nanoseconds <= 100 * 365 * 86400 * Self.second else { throw .tooLong(text) }
@@ -66,7 +66,7 @@ extension Duration {
     /// Parses `[days-]hours:minutes:seconds`.
     ///
     /// A two-part value is refused, because it could mean H:M or M:S.
-    private static func clock(_ text: String) throws(QuantityTextError) -> Int128 {
+    private static func parseClockFormat(_ text: String) throws(QuantityTextError) -> Int128 {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         if parts.count == 2, let first = Int(parts[0]), let last = Int(parts[1]), first >= 0, last >= 0 {
             throw QuantityTextError(
@@ -91,7 +91,7 @@ extension Duration {
 
     private static let remedy = "write a duration such as 90s, 1h30m, 500ms or PT2M"
 
-    private static func units(_ text: String) throws(QuantityTextError) -> Int128 {
+    private static func parseUnitFormat(_ text: String) throws(QuantityTextError) -> Int128 {
         var rest = Substring(text)
         var total: Int128 = 0
         var smallest = Int128.max
@@ -130,7 +130,7 @@ extension Duration {
     }
 
     /// Reads `P[nW][nD][T[nH][nM][nS]]`; years and months have no fixed length and are refused.
-    private static func iso8601(_ text: String) throws(QuantityTextError) -> Int128 {
+    private static func parseISO8601(_ text: String) throws(QuantityTextError) -> Int128 {
         let syntaxError = QuantityTextError(
             "'\(text)' is not an ISO 8601 duration; write it like PT2M, PT1H30M or P1DT12H"
         )

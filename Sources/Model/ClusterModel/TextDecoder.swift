@@ -35,7 +35,7 @@ package enum TextDecoder {
         }
         guard bytes.count.isMultiple(of: 2), let text = String(validating: units, as: UTF16.self) else {
             throw DocumentProblem(
-                place: SourcePosition(line: 1, column: 1),
+                position: SourcePosition(line: 1, column: 1),
                 path: "",
                 message: "the file is not valid UTF-16; save it as UTF-8"
             )
@@ -47,10 +47,10 @@ package enum TextDecoder {
         guard let text = String(validating: bytes, as: UTF8.self) else {
             if bytes.contains(0) {
                 let nowhere = SourcePosition(line: 0, column: 0)
-                throw DocumentProblem(place: nowhere, path: "", message: "this is not a text file")
+                throw DocumentProblem(position: nowhere, path: "", message: "this is not a text file")
             }
             throw DocumentProblem(
-                place: place(ofByte: firstInvalid(bytes), in: bytes),
+                position: sourcePosition(ofByte: firstInvalidIndex(bytes), in: bytes),
                 path: "",
                 message: "the text is not UTF-8 here; save the file as UTF-8"
             )
@@ -61,7 +61,7 @@ package enum TextDecoder {
     private static func rejectingZeroBytes(_ text: String) throws(DocumentProblem) -> String {
         guard let zero = text.utf8.firstIndex(of: 0) else { return text }
         throw DocumentProblem(
-            place: place(ofByte: text.utf8.distance(from: text.startIndex, to: zero), in: Array(text.utf8)),
+            position: sourcePosition(ofByte: text.utf8.distance(from: text.startIndex, to: zero), in: Array(text.utf8)),
             path: "",
             message: "there is a zero byte here; is this a text file?"
         )
@@ -105,7 +105,7 @@ package enum TextDecoder {
         return String(result)
     }
 
-    private static func firstInvalid(_ bytes: [UInt8]) -> Int {
+    private static func firstInvalidIndex(_ bytes: [UInt8]) -> Int {
         // Find the longest valid prefix, allowing an incomplete character at its end.
         var length = bytes.indices.firstSortedIndex { last in
             !(0...3).contains { cut in
@@ -117,7 +117,7 @@ package enum TextDecoder {
     }
 
     /// Line and column of a byte.
-    package static func place(ofByte index: Int, in bytes: [UInt8]) -> SourcePosition {
+    package static func sourcePosition(ofByte index: Int, in bytes: [UInt8]) -> SourcePosition {
         let newline = UInt8(ascii: "\n")
         let before = bytes[..<min(index, bytes.count)]
         let line = before.count { $0 == newline } + 1

@@ -20,14 +20,14 @@ extension JobSpecificationParser {
     fileprivate mutating func datasetUse(_ node: DocumentNode, _ path: String) -> DatasetUse? {
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         guard let name = mapping["name"], let to = mapping["to"] else {
-            reader.report(node.place, path, "write `name` and `to`, as in {name: scans, to: /data}")
+            reader.report(node.position, path, "write `name` and `to`, as in {name: scans, to: /data}")
             return nil
         }
         guard let text = reader.text(name, path: "\(path).name"), let target = unmountedPath(to, "\(path).to") else {
             return nil
         }
         guard let reference = DatasetReference(text: text) else {
-            reader.report(name.place, "\(path).name", DatasetReference.syntax)
+            reader.report(name.position, "\(path).name", DatasetReference.syntax)
             return nil
         }
         return DatasetUse(reference, target: target)
@@ -37,18 +37,22 @@ extension JobSpecificationParser {
     mutating func datasetOutput(_ node: DocumentNode, in mapping: DocumentMapping) -> JobOutput? {
         for key in ["to", "login"] {
             guard let other = mapping[key] else { continue }
-            reader.report(other.place, "output.\(key)", "it cannot be combined with `dataset`; remove one of them")
+            reader.report(other.position, "output.\(key)", "it cannot be combined with `dataset`; remove one of them")
         }
         guard let name = reader.text(node, path: "output.dataset") else { return nil }
-        guard isLabel(name) else {
-            reader.report(node.place, "output.dataset", "write a name of 1 to 63 of a-z, 0-9 and -, without a version")
+        guard isDNSLabel(name) else {
+            reader.report(
+                node.position,
+                "output.dataset",
+                "write a name of 1 to 63 of a-z, 0-9 and -, without a version"
+            )
             return nil
         }
         return JobOutput(.dataset(DatasetID(rawValue: name)))
     }
 
     fileprivate mutating func checkDatasets(_ root: DocumentMapping) {
-        if job.outputDataset != nil, let place = root["output"]?.place {
+        if job.outputDataset != nil, let place = root["output"]?.position {
             // A data set version must come from a single container.
             for key in ["array", "service", "function", "batchScript"] where root[key] != nil {
                 let remedy =
@@ -56,7 +60,7 @@ extension JobSpecificationParser {
                 reader.report(place, "output.dataset", "it cannot be combined with `\(key)`; \(remedy)")
             }
         }
-        guard let folders = job.datasets?.map(\.target), let place = root["datasets"]?.place else { return }
+        guard let folders = job.datasets?.map(\.target), let place = root["datasets"]?.position else { return }
         let files = job.files
         var others: [String] = job.mounts.map(\.target) + files.outputPaths
         others += (files.inputs ?? []).map(\.target)

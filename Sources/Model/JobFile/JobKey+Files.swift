@@ -77,7 +77,7 @@ extension JobKey {
                 "the pull policy: `newer` checks the registry at the first start, and uses the node's copy if "
                     + "it is unreachable; `always` fails in that case; `missing` pulls only if the node has no copy"
             )
-            .field(\.files.pull, read: { $0.pull($1) }, write: { $0.map { .text($0.rawValue) } }),
+            .field(\.files.pull, read: { $0.pullPolicy($1) }, write: { $0.map { .text($0.rawValue) } }),
         JobKey("registryLogin", "a secret", default: "the node's login").since(9)
             .help("a secret with `USER:PASSWORD` for the image's registry")
             .optionalField(\.files.registryLogin, .text { $0.secretName($1, $2) }),
@@ -97,7 +97,7 @@ extension JobSpecificationParser {
     /// With `stdin.text` or `stdin.from`, an entry is added to `files` that creates the file at that path.
     fileprivate mutating func standardInput(_ node: DocumentNode, _ path: String) -> String? {
         if job.container.isAttended == true {
-            reader.report(node.place, path, "an interactive job reads from its client; remove `stdin` or `attended`")
+            reader.report(node.position, path, "an interactive job reads from its client; remove `stdin` or `attended`")
         }
         let example = "write a path in the container, {text: TEXT} or {from: ./FILE}"
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: path) else {
@@ -105,7 +105,7 @@ extension JobSpecificationParser {
                 return containerPath(node, path)
             }
             // The message does not quote the value, which may be private.
-            reader.report(node.place, path, "expected an absolute path; \(example)")
+            reader.report(node.position, path, "expected an absolute path; \(example)")
             return nil
         }
         var input: InputFile.Source?
@@ -113,24 +113,28 @@ extension JobSpecificationParser {
         case (let value?, nil):
             input = reader.text(value, path: "\(path).text").map { .text($0) }
             if case .text(let text) = input, text.utf8.count > InputFile.textLimit {
-                reader.report(value.place, "\(path).text", "it is longer than 64 KiB; name a file in `from`")
+                reader.report(value.position, "\(path).text", "it is longer than 64 KiB; name a file in `from`")
             }
         case (nil, let value?):
             input = source(value, "\(path).from")
             if case .storage = input {
                 reader.report(
-                    value.place,
+                    value.position,
                     "\(path).from",
                     "it cannot come from S3 directly; list the object in `files` and name its path"
                 )
             }
-        default: reader.report(node.place, path, "expected one of text and from; \(example)")
+        default: reader.report(node.position, path, "expected one of text and from; \(example)")
         }
         guard let input else { return nil }
         let target = "/.godwit-stdin"
         let others = (job.files.inputs ?? []).filter { $0.target != target }
         if others.count == JobFiles.fileLimit {
-            reader.report(node.place, path, "it exceeds the limit of \(JobFiles.fileLimit) `files`; remove one of them")
+            reader.report(
+                node.position,
+                path,
+                "it exceeds the limit of \(JobFiles.fileLimit) `files`; remove one of them"
+            )
         }
         job.files.inputs = others + [InputFile(input, target: target)]
         return target

@@ -8,7 +8,7 @@ extension JobKey {
             .help("the function's name, instead of `name`")
             .custom(read: { $0.function($1) }, write: { $0.function == nil ? nil : .text($0.name) }),
         JobKey("atOnce", "1 to 1000", default: "20").help("the most calls that run at once")
-            .setting(\.atOnce, .integer(FunctionSettings.atOnceRange)),
+            .setting(\.atOnce, .integer(FunctionSettings.concurrencyRange)),
         JobKey("batch.files", "1 to \(FunctionCall.inputLimit)", default: "1")
             .help("the most files in one call; with more than 1, `INPUT_FILE_PATH` names the folder that holds them")
             .setting(\.batchFiles, .integer(1...FunctionCall.inputLimit)),
@@ -97,7 +97,7 @@ extension JobKey {
                 guard let node = mapping[name] else { return }
                 guard parser.job.function == nil else { return read(&parser, node) }
                 let remedy = "remove it, or write `function` instead of `name`"
-                parser.reader.report(node.place, path, "only a function has this key; \(remedy)")
+                parser.reader.report(node.position, path, "only a function has this key; \(remedy)")
             },
             write: write
         )

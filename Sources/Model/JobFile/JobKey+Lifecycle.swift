@@ -5,7 +5,7 @@ extension JobSpecification {
 }
 
 extension JobKey {
-    static let failure: [JobKey] = [
+    static let failureHandling: [JobKey] = [
         JobKey.mapping("retries")
             .field(\.retries, writtenIf: { $0.function != nil }, read: { $0.retries($1) }, write: { $0.document }),
         JobKey("retries.limit", "0 to 100", default: "0").help("how often the job is retried after its command fails"),
@@ -116,7 +116,7 @@ extension JobKey {
             .help("the required outcome; cancellation counts as failure, and `ready` waits until a service is ready"),
         JobKey("ifNever", "`cancel` or `wait`", default: "`cancel`").since(9)
             .help("what the job does when a dependency ends with another outcome; `wait` waits for it to be restarted")
-            .field(\.ifNever, read: { $0.ifNever($1) }, write: { $0.map { .text($0.rawValue) } }),
+            .field(\.ifNever, read: { $0.unmetDependencyPolicy($1) }, write: { $0.map { .text($0.rawValue) } }),
         JobKey.check("checkAddress") { $0.checkAddress($1) },
         JobKey.check("checkReuse") { $0.checkReuse($1) },
     ]

@@ -30,13 +30,16 @@ extension JobSpecificationParser {
         "stdout": "use #SBATCH --output", "stderr": "use #SBATCH --error",
         "stop": "the batch system stops it",
         "onPartition": "it always keeps running",
-        "mounts": noContainer, "user": noContainer, "network": noContainer, "hostname": noContainer,
-        "attended": noContainer, "capabilities": noContainer, "ulimits": noContainer, "pull": noContainer,
-        "registryLogin": noContainer, "datasets": noContainer, "volumes": noContainer, "progress": noContainer,
-        "failOnOOM": noContainer,
+        "mounts": noContainerReason, "user": noContainerReason, "network": noContainerReason,
+        "hostname": noContainerReason,
+        "attended": noContainerReason, "capabilities": noContainerReason, "ulimits": noContainerReason,
+        "pull": noContainerReason,
+        "registryLogin": noContainerReason, "datasets": noContainerReason, "volumes": noContainerReason,
+        "progress": noContainerReason,
+        "failOnOOM": noContainerReason,
     ]
 
-    private static let noContainer = "it has no container"
+    private static let noContainerReason = "it has no container"
 
     /// Marks a job with `batchScript` as mirrored.
     ///
@@ -56,10 +59,10 @@ extension JobSpecificationParser {
         let target = JobSpecification.batchScriptPath
         guard let node = root[key] else { return }
         for (other, why) in Self.keysRefusedWhenMirrored where !invalidKeys.contains(other) {
-            guard let place = root[other]?.place else { continue }
+            guard let place = root[other]?.position else { continue }
             reader.report(place, other, "a job with `\(key)` cannot have this key: \(why); remove it")
         }
-        if job.scheduling.warning != nil, let place = root["timeLimit"]?.place {
+        if job.scheduling.warning != nil, let place = root["timeLimit"]?.position {
             reader.report(place, "timeLimit", "write only the time, and ask for a signal with #SBATCH --signal")
         }
         guard let text = reader.text(node, path: key, expected: "a path such as ./job.sh") else { return }
@@ -70,18 +73,22 @@ extension JobSpecificationParser {
         if text.hasPrefix("#!") {
             source = .text(text)
             if text.utf8.count > InputFile.textLimit {
-                reader.report(node.place, key, "it is longer than 64 KiB; put it into a file, and name that")
+                reader.report(node.position, key, "it is longer than 64 KiB; put it into a file, and name that")
             }
         } else if text.contains(where: \.isNewline) {
-            return reader.report(node.place, key, "a script begins with a line such as #!/bin/bash; add it")
+            return reader.report(node.position, key, "a script begins with a line such as #!/bin/bash; add it")
         } else {
             source = self.source(node, key)
         }
-        if case .storage = source { reader.report(node.place, key, "name a file, or an http or https URL") }
+        if case .storage = source { reader.report(node.position, key, "name a file, or an http or https URL") }
         guard let source else { return }
         let others = inputs.filter { $0.target != target }
         if others.count == JobFiles.fileLimit {
-            reader.report(node.place, key, "it exceeds the limit of \(JobFiles.fileLimit) `files`; remove one of them")
+            reader.report(
+                node.position,
+                key,
+                "it exceeds the limit of \(JobFiles.fileLimit) `files`; remove one of them"
+            )
         }
         job.files.inputs = others + [InputFile(source, target: target)]
     }

@@ -4,7 +4,7 @@ extension JobKey {
     static let program: [JobKey] = [
         JobKey("name", "1 to 63 of `a-z`, `0-9` and `-`")
             .help("the job's name, unique among your jobs that have not ended")
-            .custom(read: { $0.name($1) }, write: { $0.type.isApplied ? nil : .text($0.name) }),
+            .custom(read: { $0.name($1) }, write: { $0.type.isDeclarative ? nil : .text($0.name) }),
         JobKey("kind", "`batch` or `iterative`", default: "from the objective")
             .help(
                 "`batch` runs once; `iterative` runs its command `objective.iterations` times, each time in a new container"

@@ -21,7 +21,7 @@ extension JobSpecificationParser {
             return nil
         }
         do throws(PatternError) { _ = try ProgressFormat(pattern: text) } catch {
-            reader.report(node.place, path, error.description)
+            reader.report(node.position, path, error.description)
             return nil
         }
         return text
@@ -30,19 +30,19 @@ extension JobSpecificationParser {
     fileprivate mutating func progressTotal(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path, expected: "a number") else { return nil }
         if let total = Double(text), total > 0, total.isFinite { return text }
-        reader.report(node.place, path, "write a number above 0, such as 5000")
+        reader.report(node.position, path, "write a number above 0, such as 5000")
         return nil
     }
 
     fileprivate mutating func checkProgress(_ mapping: DocumentMapping) {
         if mapping["pattern"] == nil, mapping["file"] == nil {
-            reader.report(mapping.place, "progress", "add `pattern` or `file`, as in {pattern: tqdm}")
+            reader.report(mapping.position, "progress", "add `pattern` or `file`, as in {pattern: tqdm}")
         }
         if let total = mapping["total"], job.progressFormat?.takesTotal == false {
-            reader.report(total.place, "progress.total", "the pattern finds the total; remove this key")
+            reader.report(total.position, "progress.total", "the pattern finds the total; remove this key")
         }
         if job.kind == .iterative {
-            reader.report(mapping.place, "progress", "the iterations show the job's progress; remove this key")
+            reader.report(mapping.position, "progress", "the iterations show the job's progress; remove this key")
         }
     }
 }

@@ -125,7 +125,7 @@ extension JobKey {
             .optionalField(\.scheduling.reservation, .identifier),
         JobKey("priority", "-1000 to 1000", default: "0").since(9)
             .help("higher priorities start first; the account limits values above 0")
-            .field(\.scheduling.priority, .integer(SchedulingOptions.priorities)),
+            .field(\.scheduling.priority, .integer(SchedulingOptions.priorityRange)),
         JobKey("timeLimit", "duration, or the keys below", default: "the maximum that account and queue allow")
             .since(9)
             .help("the job is killed and fails after running this long; time spent waiting or paused does not count")
@@ -141,7 +141,7 @@ extension JobKey {
             .help("how long before the limit the signal is sent"),
     ]
 
-    static let place: [JobKey] = [
+    static let placement: [JobKey] = [
         JobKey("constraints.site", "a site or a list of at most 64", default: "any").help("the sites it may run on")
             .field(\.constraints.sites, .names(example: "north")),
         JobKey("constraints.role", "`worker`, `gateway`, or both", default: "any that takes jobs")

@@ -15,7 +15,7 @@ extension JobKey {
             ),
         JobKey("port", "1 to 65535", default: "none")
             .help("the port that the program listens on, on all addresses; it is passed in `PORT`")
-            .optionalSetting(\.port, .integer(Parser.ports)),
+            .optionalSetting(\.port, .integer(Parser.portRange)),
         JobKey("instances", "0 to 1000, `everyNode`, or the keys below", default: "1")
             .help("how many instances run; `everyNode` runs one on each node that meets the constraints")
             .setting(\.instances, ValueFormat(read: { $0.instances($1, $2) }, write: { $0.document })),
@@ -83,13 +83,13 @@ extension JobKey {
     private static let updates: [JobKey] = [
         JobKey("update.surge", "0 to 1000", default: "1")
             .help("how many instances may run beyond the desired number during an update")
-            .setting(\.update.surge, .integer(Parser.instanceCounts)),
+            .setting(\.update.surge, .integer(Parser.instanceCountRange)),
         JobKey("update.unavailable", "0 to 1000", default: "0")
             .help("how many instances may be missing from the desired number during an update")
-            .setting(\.update.unavailable, .integer(Parser.instanceCounts)),
+            .setting(\.update.unavailable, .integer(Parser.instanceCountRange)),
         JobKey("update.canaries", "0 to 1000", default: "0")
             .help("instances of the new version that serve beside the old ones until it is promoted")
-            .setting(\.update.canaries, .integer(Parser.instanceCounts)),
+            .setting(\.update.canaries, .integer(Parser.instanceCountRange)),
         JobKey("update.promoteAfter", "duration, at most `1d`", default: "only by `godwit service promote`")
             .help("promotes the canaries once they have been ready this long")
             .optionalSetting(\.update.promoteAfter, .duration(.zero ... .seconds(86400))),

@@ -29,7 +29,11 @@ extension JobKey {
 extension JobSpecificationParser {
     fileprivate mutating func outputStream(_ node: DocumentNode, _ path: String) -> String? {
         if job.container.isAttended == true {
-            reader.report(node.place, path, "an interactive job writes to its client; remove `\(path)` or `attended`")
+            reader.report(
+                node.position,
+                path,
+                "an interactive job writes to its client; remove `\(path)` or `attended`"
+            )
         }
         return containerPath(node, path)
     }
@@ -37,7 +41,7 @@ extension JobSpecificationParser {
     fileprivate mutating func stagedOutput(_ node: DocumentNode, _ path: String) -> StagedOutput? {
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         guard let from = mapping["from"], let to = mapping["to"] else {
-            reader.report(node.place, path, "write `from` and `to`, as in {from: /out/a.csv, to: /srv/a.csv}")
+            reader.report(node.position, path, "write `from` and `to`, as in {from: /out/a.csv, to: /srv/a.csv}")
             return nil
         }
         guard let source = unmountedPath(from, "\(path).from"), let destination = destination(to, "\(path).to") else {
@@ -46,19 +50,19 @@ extension JobSpecificationParser {
         var output = StagedOutput(source, to: destination)
         output.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
         switch (destination, mapping["login"]) {
-        case (.storage, nil): reader.report(node.place, "\(path).login", Self.storageNeedsLogin)
-        case (.node, let login?): reader.report(login.place, "\(path).login", "a path needs no login; remove it")
+        case (.storage, nil): reader.report(node.position, "\(path).login", Self.missingS3LoginMessage)
+        case (.node, let login?): reader.report(login.position, "\(path).login", "a path needs no login; remove it")
         default: break
         }
         output.prefix = mapping["prefix"].flatMap { reader.text($0, path: "\(path).prefix") }
         if let prefix = output.prefix, !source.utf8.starts(with: prefix.utf8) || JobOutput.isPattern(prefix) {
-            reader.report(node.place, "\(path).prefix", "write a prefix of \(source) that has no wildcard")
+            reader.report(node.position, "\(path).prefix", "write a prefix of \(source) that has no wildcard")
         } else if output.prefix == nil, source.contains(where: "*?".contains) {
-            reader.report(node.place, "\(path).prefix", "a path with wildcards needs it; name the folder above them")
+            reader.report(node.position, "\(path).prefix", "a path with wildcards needs it; name the folder above them")
         } else if output.patterns == nil {
             let message =
                 "its braces and `**` must give at most \(ExtendedGlob.limit) patterns, without . or .. in them"
-            reader.report(from.place, "\(path).from", message + "; write several entries")
+            reader.report(from.position, "\(path).from", message + "; write several entries")
         }
         return output
     }
@@ -82,7 +86,10 @@ extension JobSpecificationParser {
         }
         guard text.hasPrefix("file:///") else { return source(node, path) }
         // Drop `file://`.
-        let plain = DocumentNode(content: .scalar(text: String(text.dropFirst(7)), isQuoted: true), place: node.place)
+        let plain = DocumentNode(
+            content: .scalar(text: String(text.dropFirst(7)), isQuoted: true),
+            position: node.position
+        )
         return nodePath(plain, path).map { .node(path: $0) }
     }
 
@@ -92,7 +99,7 @@ extension JobSpecificationParser {
         // overwrite each other's files at the destination.
         for key in ["output", "array", "schedule", "nodes", "service", "function", "batchScript"] where root[key] != nil
         {
-            reader.report(node.place, "stageOut", "it cannot be combined with `\(key)`; use `output` instead")
+            reader.report(node.position, "stageOut", "it cannot be combined with `\(key)`; use `output` instead")
         }
     }
 }

@@ -26,14 +26,14 @@ extension JobKey {
 extension JobSpecificationParser {
     fileprivate mutating func startBound(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path), requireSingleRun(node, path) else { return nil }
-        if let moment = ParsedDateTime(text: text)?.moment { return moment.secondsText }
-        reader.report(node.place, path, "write a date and time with its offset, such as 2027-12-19 18:00 +01:00")
+        if let moment = ParsedDateTime(text: text)?.timestamp { return moment.secondsText }
+        reader.report(node.position, path, "write a date and time with its offset, such as 2027-12-19 18:00 +01:00")
         return nil
     }
 
     fileprivate mutating func requireSingleRun(_ node: DocumentNode, _ path: String) -> Bool {
-        if job.schedule == nil, !job.type.isApplied { return true }
-        reader.report(node.place, path, "a schedule, service or function cannot have this key; remove it")
+        if job.schedule == nil, !job.type.isDeclarative { return true }
+        reader.report(node.position, path, "a schedule, service or function cannot have this key; remove it")
         return false
     }
 }

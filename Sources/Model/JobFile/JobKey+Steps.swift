@@ -35,40 +35,46 @@ extension JobSpecificationParser {
     fileprivate mutating func steps(_ root: DocumentMapping) {
         guard let node = root["steps"] else { return }
         for key in Self.stepKeys {
-            if let value = root[key] { reader.report(value.place, key, "each step has its own; move it into `steps`") }
+            if let value = root[key] {
+                reader.report(value.position, key, "each step has its own; move it into `steps`")
+            }
         }
         var refused = Self.keysRefusedWithSteps.filter { root[$0] != nil }
         if job.kind == .iterative { refused.append("objective.iterations") }
         if job.container.stopsAtTimeLimit == true { refused.append("stop.atTimeLimit") }
         if job.scheduling.warning != nil { refused.append("timeLimit.signal") }
         for key in refused {
-            reader.report(node.place, "steps", "it cannot be combined with `\(key)`; remove that, or write a workflow")
+            reader.report(
+                node.position,
+                "steps",
+                "it cannot be combined with `\(key)`; remove that, or write a workflow"
+            )
         }
         let problemCount = reader.problems.count
         job.steps = entries(node, "steps", limit: JobStep.limit) { $0.step($1, $2) }
         if let first = job.steps?.first {
             job.select(first)
         } else if reader.problems.count == problemCount {
-            reader.report(node.place, "steps", "it is empty; add a step, as in {image: alpine, command: [date]}")
+            reader.report(node.position, "steps", "it is empty; add a step, as in {image: alpine, command: [date]}")
         }
     }
 
     private mutating func step(_ node: DocumentNode, _ path: String) -> JobStep? {
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         guard let imageNode = mapping["image"], case .scalar(let name, _) = imageNode.content else {
-            reader.report(node.place, "\(path).image", "write a name or a path, as in image: python:3.12-slim")
+            reader.report(node.position, "\(path).image", "write a name or a path, as in image: python:3.12-slim")
             return nil
         }
         // The readers of the job's own keys report top-level paths, so a copy collects their problems.
         var inner = self
-        var step = JobStep(image: inner.shorthand(name, at: imageNode.place) ?? job.image)
+        var step = JobStep(image: inner.shorthand(name, at: imageNode.position) ?? job.image)
         step.command = mapping["command"].flatMap { inner.command($0) } ?? []
         step.environment = mapping["env"].map { inner.environment($0) } ?? []
         step.workingDirectory = mapping["workingDirectory"].flatMap { inner.containerPath($0, "workingDirectory") }
         for key in JobStep.streamKeys { step.streams[key] = mapping[key].flatMap { inner.containerPath($0, key) } }
         step.ignoresError = mapping["ignoreError"].flatMap { inner.reader.flag($0, path: "ignoreError") } ?? false
         for problem in inner.reader.problems.dropFirst(reader.problems.count) {
-            reader.report(problem.place, "\(path).\(problem.path)", problem.message)
+            reader.report(problem.position, "\(path).\(problem.path)", problem.message)
         }
         return step
     }

@@ -37,7 +37,11 @@ extension JobSpecificationParser {
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: path),
             let nameNode = mapping["name"], let targetNode = mapping["to"]
         else {
-            reader.report(node.place, path, "write {name: VOLUME, to: /PATH}; a folder on the node belongs in `mounts`")
+            reader.report(
+                node.position,
+                path,
+                "write {name: VOLUME, to: /PATH}; a folder on the node belongs in `mounts`"
+            )
             return nil
         }
         let isReadOnly = mapping["readOnly"].flatMap { reader.flag($0, path: "\(path).readOnly") } ?? false
@@ -45,8 +49,8 @@ extension JobSpecificationParser {
         guard let name = reader.text(nameNode, path: "\(path).name"),
             let target = unmountedPath(targetNode, "\(path).to")
         else { return nil }
-        if !isLabel(name) {
-            reader.report(nameNode.place, "\(path).name", "a volume's name has 1 to 63 of a-z, 0-9 and -")
+        if !isDNSLabel(name) {
+            reader.report(nameNode.position, "\(path).name", "a volume's name has 1 to 63 of a-z, 0-9 and -")
         }
         var mount = VolumeMount(name: name, target: target, isReadOnly: isReadOnly)
         mount.isShared = isShared ? true : nil

@@ -28,9 +28,9 @@ package struct JobKey: Sendable {
             case .network: JobKey.network
             case .objective: JobKey.objective + JobKey.progress
             case .scheduling: JobKey.scheduling + JobKey.start
-            case .place: JobKey.place
+            case .place: JobKey.placement
             case .gang: JobKey.gang
-            case .failure: JobKey.failure
+            case .failure: JobKey.failureHandling
             case .flow: JobKey.flow + JobKey.steps
             case .notify: JobKey.notify
             case .service: JobKey.service
@@ -85,7 +85,7 @@ package struct JobKey: Sendable {
     package private(set) var helpText = ""
     /// Whether its value, or a part of it, is encrypted and hidden from other users.
     package private(set) var isPrivate = false
-    private var ownVersion = 1
+    private var declaredVersion = 1
     /// How the key is read and written; nil if its parent key's binding covers it.
     var binding: Binding?
 
@@ -101,7 +101,7 @@ package struct JobKey: Sendable {
     func help(_ helpText: String) -> JobKey { with { $0.helpText = helpText } }
 
     /// Sets the version of the cluster's state format that introduced this key and its child keys.
-    func since(_ version: Int) -> JobKey { with { $0.ownVersion = version } }
+    func since(_ version: Int) -> JobKey { with { $0.declaredVersion = version } }
 
     func `private`() -> JobKey { with { $0.isPrivate = true } }
 
@@ -114,11 +114,11 @@ package struct JobKey: Sendable {
     /// The state version that a job with this key needs.
     package var version: Int {
         let above = Self.declarations.filter { path.hasPrefix($0.path + ".") || path.hasPrefix($0.path + "[") }
-        return above.reduce(ownVersion) { max($0, $1.ownVersion) }
+        return above.reduce(declaredVersion) { max($0, $1.declaredVersion) }
     }
 
     /// The syntax of each kind of value, for the help.
-    package static let values = [
+    package static let valueSyntaxHelp = [
         (
             "duration",
             "`500ms`, `90s`, `1h30m`, `2d`, `48:00:00`, ISO 8601 `PT2M`, or a plain number of seconds; exact to the nanosecond"

@@ -148,25 +148,25 @@ extension JobSpecification.Retries {
 
 extension DocumentNode {
     /// The placeholder position of generated nodes, which are in no file.
-    private static let nowhere = SourcePosition(line: 1, column: 1)
+    private static let generatedPosition = SourcePosition(line: 1, column: 1)
 
     static func text(_ text: String) -> DocumentNode {
-        DocumentNode(content: .scalar(text: text, isQuoted: true), place: nowhere)
+        DocumentNode(content: .scalar(text: text, isQuoted: true), position: generatedPosition)
     }
     static func plain(_ text: String) -> DocumentNode {
-        DocumentNode(content: .scalar(text: text, isQuoted: false), place: nowhere)
+        DocumentNode(content: .scalar(text: text, isQuoted: false), position: generatedPosition)
     }
     static func flag(_ value: Bool) -> DocumentNode { plain(value ? "true" : "false") }
     static func duration(_ value: Duration) -> DocumentNode { plain(value.documentText) }
     static func list(_ elements: [DocumentNode]) -> DocumentNode {
-        DocumentNode(content: .sequence(elements), place: nowhere)
+        DocumentNode(content: .sequence(elements), position: generatedPosition)
     }
     static func texts(_ words: [String]) -> DocumentNode { list(words.map(text)) }
     static func oneOrSeveral(_ words: [String]) -> DocumentNode { words.count == 1 ? text(words[0]) : texts(words) }
     static func mapping(_ pairs: [(String, DocumentNode?)]) -> DocumentNode {
         let pairs = pairs.compactMap { key, value in
-            value.map { (key: DocumentKey(text: key, place: nowhere), value: $0) }
+            value.map { (key: DocumentKey(text: key, position: generatedPosition), value: $0) }
         }
-        return DocumentNode(content: .mapping(pairs), place: nowhere)
+        return DocumentNode(content: .mapping(pairs), position: generatedPosition)
     }
 }

@@ -22,9 +22,9 @@ extension JobSpecificationParser {
         var names: Set<String> = []
         for (element, path) in elements(node, path, limit: limit) {
             guard let text = reader.text(element, path: path, expected: "a name such as \(example)") else { continue }
-            guard isLabel(text) else {
+            guard isDNSLabel(text) else {
                 reader.report(
-                    element.place,
+                    element.position,
                     path,
                     "'\(text)' cannot be a name here: names have 1 to 63 of a-z, 0-9 and -, with no hyphen first or last"
                 )
@@ -44,7 +44,7 @@ extension JobSpecificationParser {
         guard case .sequence(let elements) = node.content else { return [(node, path)] }
         guard (1...limit).contains(elements.count) else {
             reader.report(
-                node.place,
+                node.position,
                 path,
                 elements.isEmpty
                     ? "the list is empty, so no node would match; name one, or leave the key out to allow all"

@@ -6,7 +6,7 @@ extension JobSpecificationParser {
         guard let text = reader.text(node, path: path) else { return nil }
         if !ContainerSetup.isHostname(text) {
             let remedy = "use 1 to 63 letters and digits, with -, _ or . between them"
-            reader.report(node.place, path, "'\(text.prefix(80))' cannot be a host name: \(remedy)")
+            reader.report(node.position, path, "'\(text.prefix(80))' cannot be a host name: \(remedy)")
         }
         return text
     }
@@ -19,7 +19,7 @@ extension JobSpecificationParser {
     mutating func logFile(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path) else { return nil }
         if !text.hasPrefix("/") || text.utf8.count > 4096 || text.unicodeScalars.contains(where: \.isControl) {
-            reader.report(node.place, path, "write an absolute path without control characters")
+            reader.report(node.position, path, "write an absolute path without control characters")
         }
         return text
     }
@@ -32,7 +32,7 @@ extension JobSpecificationParser {
     private mutating func ulimit(_ key: DocumentKey, _ node: DocumentNode) -> Ulimit? {
         let path = "ulimits.\(key.text)"
         let expected = "a whole number, unlimited, or \"SOFT:HARD\""
-        let word = DocumentNode(content: .scalar(text: key.text, isQuoted: false), place: key.place)
+        let word = DocumentNode(content: .scalar(text: key.text, isQuoted: false), position: key.position)
         guard let name: Ulimit.Name = reader.choice(word, path: path),
             let text = reader.text(node, path: path, expected: expected)
         else { return nil }
@@ -43,11 +43,15 @@ extension JobSpecificationParser {
             return value.flatMap { $0 < 0 ? nil : $0 }
         }
         guard values.count == parts.count, let soft = values.first, let hard = values.last else {
-            reader.report(node.place, path, "expected \(expected), found '\(text.prefix(80))'")
+            reader.report(node.position, path, "expected \(expected), found '\(text.prefix(80))'")
             return nil
         }
         if soft > hard {
-            reader.report(node.place, path, "the soft limit is above the hard one; write \"\(parts[1]):\(parts[0])\"")
+            reader.report(
+                node.position,
+                path,
+                "the soft limit is above the hard one; write \"\(parts[1]):\(parts[0])\""
+            )
         }
         return Ulimit(name, soft: soft, hard: hard)
     }

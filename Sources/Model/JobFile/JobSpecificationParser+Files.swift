@@ -12,7 +12,7 @@ extension JobSpecificationParser {
         entries(node, "envFile") { $0.nodePath($1, $2) }
     }
 
-    mutating func pull(_ node: DocumentNode) -> JobFiles.Pull? {
+    mutating func pullPolicy(_ node: DocumentNode) -> JobFiles.PullPolicy? {
         reader.choice(node, path: "pull").flatMap { $0 == .newer ? nil : $0 }
     }
 
@@ -24,7 +24,7 @@ extension JobSpecificationParser {
             job.files.imageDigest = digest(node.value, "image.sha256")
             switch job.image {
             case .ociArchive, .rootArchive: break
-            default: reader.report(node.key.place, "image.sha256", "only an archive has a digest; remove it")
+            default: reader.report(node.key.position, "image.sha256", "only an archive has a digest; remove it")
             }
         }
         let targets =
@@ -32,7 +32,7 @@ extension JobSpecificationParser {
         var seen: Set<String> = []
         if let duplicate = targets.first(where: { !seen.insert($0).inserted }) {
             reader.report(
-                (root["files"] ?? root["secrets"])?.place ?? root.place,
+                (root["files"] ?? root["secrets"])?.position ?? root.position,
                 "files",
                 "\(duplicate) is the destination of two entries; keep one"
             )
@@ -47,7 +47,11 @@ extension JobSpecificationParser {
             let remedy =
                 storedPaths.contains(path) && path != outer
                 ? "leave it out" : "a secret would be stored unencrypted; put it elsewhere"
-            reader.report(root["output"]?.place ?? root.place, "output.paths", "\(path) is part of \(outer); \(remedy)")
+            reader.report(
+                root["output"]?.position ?? root.position,
+                "output.paths",
+                "\(path) is part of \(outer); \(remedy)"
+            )
         }
     }
 
@@ -63,7 +67,7 @@ extension JobSpecificationParser {
         if case .sequence(let nodes) = node.content { elements = nodes }
         if elements.count > limit {
             let remedy = ["files", "output.paths"].contains(path) ? "name a folder in place of several" : "remove some"
-            reader.report(node.place, path, "there are more than \(limit); \(remedy)")
+            reader.report(node.position, path, "there are more than \(limit); \(remedy)")
         }
         let all = elements.prefix(limit).enumerated().compactMap { read(&self, $1, "\(path)[\($0)]") }
         return all.isEmpty ? nil : all
@@ -79,7 +83,7 @@ extension JobSpecificationParser {
             let place = mapping["to"]
         else {
             reader.report(
-                node.place,
+                node.position,
                 path,
                 "write `to` and one of from, text and folder, as in {from: ./a.csv, to: /in/a.csv}"
             )
@@ -90,7 +94,7 @@ extension JobSpecificationParser {
         if let node = mapping["text"] {
             let text = reader.text(node, path: "\(path).text") ?? ""
             if text.utf8.count > InputFile.inlineLimit {
-                reader.report(node.place, "\(path).text", "it is longer than 256 KiB; name a file in `from`")
+                reader.report(node.position, "\(path).text", "it is longer than 256 KiB; name a file in `from`")
             }
             source = .text(text)
         }
@@ -111,13 +115,13 @@ extension JobSpecificationParser {
         }
         for key in ineffectiveKeys {
             if let node = mapping[key] {
-                reader.report(node.place, "\(path).\(key)", "this key has no effect here; remove it")
+                reader.report(node.position, "\(path).\(key)", "this key has no effect here; remove it")
             }
         }
         return input
     }
 
-    static let storageNeedsLogin = "storage needs `login`, the name of a secret; see `godwit secret set --help`"
+    static let missingS3LoginMessage = "storage needs `login`, the name of a secret; see `godwit secret set --help`"
 
     mutating func source(_ node: DocumentNode, _ path: String) -> InputFile.Source? {
         guard let text = reader.text(node, path: path, expected: "a path or a URL") else { return nil }
@@ -125,14 +129,14 @@ extension JobSpecificationParser {
         if let place = S3Location(text: text), !place.key.isEmpty, !text.hasSuffix("/") { return .storage(place) }
         if let url = URLParts(http: text), !url.segments[0].contains("@"), text.utf8.count <= 4096 {
             if let port = url.authority.split(separator: ":").dropFirst().last.flatMap({ Int($0) }), port > 65535 {
-                reader.report(node.place, path, "the URL's port is \(port); write a port from 1 to 65535")
+                reader.report(node.position, path, "the URL's port is \(port); write a port from 1 to 65535")
                 return nil
             }
             return .url(text)
         }
         // The message does not quote the URL, which may hold a password.
         reader.report(
-            node.place,
+            node.position,
             path,
             "this URL is not supported: write s3://BUCKET/KEY or https://HOST/PATH, with a lower-case scheme, "
                 + "no spaces and a user only in `login`; `files` also takes s3://BUCKET/PREFIX/ and file:///PATH"
@@ -152,24 +156,24 @@ extension JobSpecificationParser {
             variable = mapping["env"].flatMap { reader.text($0, path: "\(path).env") }
             if let variable, variable.isEmpty || variable.contains("=") || variable.utf8.contains(0) {
                 reader.report(
-                    node.place,
+                    node.position,
                     "\(path).env",
                     "an environment variable's name must not be empty or contain ="
                 )
             }
             if name == nil {
-                reader.report(node.place, "\(path).name", "name the secret, as in {name: db, env: PGPASSWORD}")
+                reader.report(node.position, "\(path).name", "name the secret, as in {name: db, env: PGPASSWORD}")
             }
         }
         guard let text = name.flatMap({ secretName($0, path) }) else { return nil }
         let defaultTarget = DocumentNode(
             content: .scalar(text: "/run/secrets/\(text)", isQuoted: true),
-            place: node.place
+            position: node.position
         )
         let target = (place ?? (variable == nil ? defaultTarget : nil)).flatMap { unmountedPath($0, "\(path).to") }
         var use = SecretUse(text, variable: variable, target: target)
         if let mode, variable != nil, place == nil {
-            reader.report(mode.place, "\(path).mode", "only a file has a mode; remove it, or add `to`")
+            reader.report(mode.position, "\(path).mode", "only a file has a mode; remove it, or add `to`")
         }
         use.mode = mode.flatMap { fileMode($0, "\(path).mode") }
         return use
@@ -180,7 +184,7 @@ extension JobSpecificationParser {
         // Require the leading zero: tools that rewrite YAML turn 0400 into decimal 256, which would be misread as
         // octal.
         if text.hasPrefix("0"), let mode = UInt32(text.trimmingPrefix("0o"), radix: 8), mode <= 0o777 { return mode }
-        reader.report(node.place, path, "write octal digits with a leading zero, as in \"0444\"")
+        reader.report(node.position, path, "write octal digits with a leading zero, as in \"0444\"")
         return nil
     }
 
@@ -196,20 +200,20 @@ extension JobSpecificationParser {
                 guard let output = datasetOutput(name, in: mapping) else { return nil }
                 return adding(paths, to: output, at: node)
             }
-            if place == nil { reader.report(node.place, "output.to", "say where it goes, as in {to: ./results}") }
+            if place == nil { reader.report(node.position, "output.to", "say where it goes, as in {to: ./results}") }
         }
         guard let place, let text = reader.text(place, path: "output.to", expected: "a folder") else { return nil }
         var output: JobOutput
         if let storage = S3Location(text: text) {
             output = JobOutput(.storage(storage))
-            if login == nil { reader.report(place.place, "output.login", Self.storageNeedsLogin) }
+            if login == nil { reader.report(place.position, "output.login", Self.missingS3LoginMessage) }
         } else if text.contains("://") {
-            reader.report(place.place, "output.to", "write a folder, or s3://BUCKET/PREFIX")
+            reader.report(place.position, "output.to", "write a folder, or s3://BUCKET/PREFIX")
             return nil
         } else {
             guard let folder = nodePath(place, "output.to") else { return nil }
             output = JobOutput(.folder(path: folder))
-            if let login { reader.report(login.place, "output.login", "a folder needs no login; remove it") }
+            if let login { reader.report(login.position, "output.login", "a folder needs no login; remove it") }
         }
         output.login = login.flatMap { secretName($0, "output.login") }
         return adding(paths, to: output, at: node)
@@ -224,7 +228,7 @@ extension JobSpecificationParser {
         let plain = output.paths.filter { !JobOutput.isPattern($0) }
         for case let name? in plain.map({ $0.split(separator: "/").last }) where !names.insert(name).inserted {
             reader.report(
-                paths?.place ?? node.place,
+                paths?.position ?? node.position,
                 "output.paths",
                 "two paths would be stored as '\(name)'; name the folder above one"
             )
@@ -237,7 +241,11 @@ extension JobSpecificationParser {
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         let isRequired = mapping["required"].flatMap { reader.flag($0, path: "\(path).required") } ?? false
         guard let place = mapping["path"] else {
-            reader.report(node.place, "\(path).path", "name the path, as in {path: /results/model.pt, required: true}")
+            reader.report(
+                node.position,
+                "\(path).path",
+                "name the path, as in {path: /results/model.pt, required: true}"
+            )
             return nil
         }
         return unmountedPath(place, "\(path).path").map { ($0, isRequired) }
@@ -253,23 +261,23 @@ extension JobSpecificationParser {
         if job.execution.hasRootFolder, let mount = mountPoints.first(where: { text == $0 || text.hasPrefix($0 + "/") })
         {
             reader.report(
-                node.place,
+                node.position,
                 path,
                 "\(mount) is mounted over the container's own files; choose a path outside of it"
             )
         } else if text == "/" {
             let whole = job.execution.hasRootFolder ? "container" : "working folder"
-            reader.report(node.place, path, "it cannot be the whole \(whole); name a folder in it")
+            reader.report(node.position, path, "it cannot be the whole \(whole); name a folder in it")
         }
         return text
     }
 
     mutating func secretName(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path, expected: "the name of a secret") else { return nil }
-        if SecretUse.isName(text) { return text }
+        if SecretUse.isValidName(text) { return text }
         // The message does not quote the value, which may be the secret itself.
         reader.report(
-            node.place,
+            node.position,
             path,
             "write the name of a secret, of letters, digits and -_.; `godwit secret set NAME` stores one"
         )
@@ -280,7 +288,7 @@ extension JobSpecificationParser {
         guard let text = reader.text(node, path: path)?.lowercased() else { return nil }
         let digest = String(text.trimmingPrefix("sha256:"))
         if JobFiles.isDigest(digest) { return digest }
-        reader.report(node.place, path, "write the 64 digits that `sha256sum` prints")
+        reader.report(node.position, path, "write the 64 digits that `sha256sum` prints")
         return nil
     }
 }

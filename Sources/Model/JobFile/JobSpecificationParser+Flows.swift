@@ -4,14 +4,14 @@ import JobModel
 extension JobSpecificationParser {
     private static let dependencyLimit = 1000
 
-    mutating func ifNever(_ node: DocumentNode) -> JobSpecification.IfNever? {
-        let choice = reader.choice(node, path: "ifNever", of: JobSpecification.IfNever.self)
+    mutating func unmetDependencyPolicy(_ node: DocumentNode) -> JobSpecification.UnmetDependencyPolicy? {
+        let choice = reader.choice(node, path: "ifNever", of: JobSpecification.UnmetDependencyPolicy.self)
         return job.after == nil ? nil : choice
     }
 
     mutating func checkAddress(_ root: DocumentMapping) {
         if let node = root["network"], job.network?.address != nil, job.array != nil || job.schedule != nil {
-            reader.report(node.place, "network.address", "tasks and runs cannot share an address; write automatic")
+            reader.report(node.position, "network.address", "tasks and runs cannot share an address; write automatic")
         }
     }
 
@@ -29,7 +29,7 @@ extension JobSpecificationParser {
         for (key, isGiven) in conflicts where isGiven {
             let remedy = key == "output.paths" ? ", and write results to standard output or a folder in mounts" : ""
             reader.report(
-                node.place,
+                node.position,
                 "array.reuse",
                 "tasks that share a container cannot have \(key); remove one of the two\(remedy)"
             )
@@ -42,13 +42,13 @@ extension JobSpecificationParser {
         of node: DocumentNode,
         _ path: String
     ) -> (text: String, place: SourcePosition, rest: DocumentMapping?)? {
-        if case .scalar(let text, _) = node.content { return (text, node.place, nil) }
+        if case .scalar(let text, _) = node.content { return (text, node.position, nil) }
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         guard let value = mapping[key] else {
-            reader.report(node.place, path, "'\(key)' is missing; add it")
+            reader.report(node.position, path, "'\(key)' is missing; add it")
             return nil
         }
-        return reader.text(value, path: "\(path).\(key)").map { ($0, value.place, mapping) }
+        return reader.text(value, path: "\(path).\(key)").map { ($0, value.position, mapping) }
     }
 
     mutating func array(_ node: DocumentNode) -> JobSpecification.TaskArray? {
@@ -66,7 +66,7 @@ extension JobSpecificationParser {
         }
         let parts = text.split(separator: "%", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         let suffix = parts.dropFirst().first.map {
-            DocumentNode(content: .scalar(text: $0, isQuoted: false), place: place)
+            DocumentNode(content: .scalar(text: $0, isQuoted: false), position: place)
         }
         let atOnce = (rest?["atOnce"] ?? suffix).flatMap { reader.integer($0, path: "array.atOnce", in: counts) }
         do { return .init(indices: try TaskIndices(text: parts[0]), atOnce: atOnce) } catch {
@@ -107,7 +107,7 @@ extension JobSpecificationParser {
         }
         if result.count > Self.dependencyLimit {
             reader.report(
-                node.place,
+                node.position,
                 "after",
                 "a job waits for at most \(Self.dependencyLimit) other jobs; combine them into an array"
             )

@@ -23,7 +23,9 @@ extension JobSpecificationParser {
         job.retries.limit = 2
         guard let node = root["service"] else { return }
         let name = reader.text(node, path: "service", expected: "the name of a service")
-        if let name, !isLabel(name) { reader.report(node.place, "service", "write the name of one of your services") }
+        if let name, !isDNSLabel(name) {
+            reader.report(node.position, "service", "write the name of one of your services")
+        }
         job.function?.service = name ?? ""
         // Every job needs an image. This placeholder is never pulled, and refers to no path on a node.
         job.image = .registry(reference: "service:\(name ?? "")")
@@ -32,7 +34,7 @@ extension JobSpecificationParser {
     mutating func shortText(_ node: DocumentNode, _ path: String, limit: Int) -> String? {
         guard let text = reader.text(node, path: path) else { return nil }
         if text.utf8.count <= limit { return text }
-        reader.report(node.place, path, "it has \(text.utf8.count) bytes; shorten it to \(limit)")
+        reader.report(node.position, path, "it has \(text.utf8.count) bytes; shorten it to \(limit)")
         return nil
     }
 
@@ -58,14 +60,14 @@ extension JobSpecificationParser {
                 keys: ["settle", "marker"],
                 "belongs to a folder; an object appears only when it is complete"
             )
-            if mapping["login"] == nil { reader.report(node.place, "trigger.login", Self.storageNeedsLogin) }
+            if mapping["login"] == nil { reader.report(node.position, "trigger.login", Self.missingS3LoginMessage) }
         case .dicom: refuse(mapping, keys: ["settle", "marker", "suffix"], "does not apply to studies")
         case .dicomWeb: refuse(mapping, keys: ["marker", "suffix"], "does not apply to studies")
         }
         trigger.login = mapping["login"].flatMap { secretName($0, "trigger.login") }
         trigger.suffixes = entries(mapping["suffix"], "trigger.suffix") { $0.shortText($1, $2, limit: 255) } ?? []
         if let node = mapping["suffix"], trigger.suffixes.contains(where: { $0.hasPrefix("*") }) {
-            reader.report(node.place, "trigger.suffix", "a suffix is not a pattern; write it without the *")
+            reader.report(node.position, "trigger.suffix", "a suffix is not a pattern; write it without the *")
         }
         trigger.existing = mapping["existing"].flatMap { reader.choice($0, path: "trigger.existing") } ?? .process
         func duration(_ key: String, from lowerBound: Duration) -> Duration? {
@@ -74,8 +76,8 @@ extension JobSpecificationParser {
         trigger.interval = duration("interval", from: .milliseconds(100)) ?? trigger.interval
         trigger.settleTime = duration("settle", from: .zero) ?? trigger.settleTime
         if let node = mapping["marker"], let name = reader.text(node, path: "trigger.marker") {
-            if !FunctionCall.Input.isName(name) || name.contains("/") {
-                reader.report(node.place, "trigger.marker", "write a file name without a folder, such as DONE")
+            if !FunctionCall.Input.isValidName(name) || name.contains("/") {
+                reader.report(node.position, "trigger.marker", "write a file name without a folder, such as DONE")
             }
             trigger.marker = name
         }
@@ -88,20 +90,24 @@ extension JobSpecificationParser {
         case (nil, let node?, nil, nil):
             guard let text = reader.text(node, path: "trigger.s3") else { return nil }
             if let place = S3Location(text: text.contains("://") ? text : "s3://\(text)") { return .storage(place) }
-            reader.report(node.place, "trigger.s3", "write s3://BUCKET/PREFIX; the server's URL belongs in the `login`")
+            reader.report(
+                node.position,
+                "trigger.s3",
+                "write s3://BUCKET/PREFIX; the server's URL belongs in the `login`"
+            )
         case (nil, nil, let node?, nil):
             guard let text = reader.text(node, path: "trigger.dicom") else { return nil }
             if let url = Self.serverURL(text) { return .dicom(url: url) }
             // The message does not quote the URL, which may hold a password.
             reader.report(
-                node.place,
+                node.position,
                 "trigger.dicom",
                 "write the URL of Orthanc's REST API, such as http://pacs:8042, with a user only in `login`"
             )
         case (nil, nil, nil, let node?): return dicomWebSource(node)
         default:
             reader.report(
-                mapping.place,
+                mapping.position,
                 "trigger",
                 "write exactly one of folder, s3, dicom and dicomweb, as in {folder: /inbox}"
             )
@@ -122,7 +128,7 @@ extension JobSpecificationParser {
             return .dicomWeb(url: url, filter: String(filter))
         }
         reader.report(
-            node.place,
+            node.position,
             "trigger.dicomweb",
             "write the service's URL, such as https://pacs/dicom-web, with a user only in `login`; "
                 + "its query may have only StudyDate and ModalitiesInStudy, as in ?StudyDate=20270101-"
@@ -148,7 +154,7 @@ extension JobSpecificationParser {
             guard let parameter = parser.parameter(node, path) else { return nil }
             if !taken.insert(parameter.name).inserted || parameter.name.hasPrefix("GODWIT_") {
                 let message = "the environment variable \(parameter.name) is set already; choose another name"
-                parser.reader.report(node.place, "\(path).name", message)
+                parser.reader.report(node.position, "\(path).name", message)
             }
             return parameter
         }
@@ -161,7 +167,7 @@ extension JobSpecificationParser {
             name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") })
         else {
             reader.report(
-                node.place,
+                node.position,
                 mapping.path("name"),
                 "write the name of an environment variable, as in THRESHOLD"
             )
@@ -183,11 +189,11 @@ extension JobSpecificationParser {
             refuse(mapping, keys: ["min", "max"], "needs the type integer or number")
         }
         if (parameter.kind == .choice) == parameter.choices.isEmpty {
-            reader.report(node.place, mapping.path("choices"), "write both `type: choice` and `choices`, or neither")
+            reader.report(node.position, mapping.path("choices"), "write both `type: choice` and `choices`, or neither")
         } else if let node = mapping["default"], let value = reader.text(node, path: mapping.path("default")) {
             parameter.defaultValue = value
             if let expected = parameter.expectation(unmetBy: value) {
-                reader.report(node.place, mapping.path("default"), "write \(expected)")
+                reader.report(node.position, mapping.path("default"), "write \(expected)")
             }
         }
         return parameter
@@ -198,8 +204,8 @@ extension JobSpecificationParser {
         return entries(node, "samples") { parser, node, path in
             guard let file = parser.nodePath(node, path) else { return nil }
             let name = String(file.split(separator: "/").last ?? "")
-            if !FunctionCall.Input.isName(name) || !names.insert(name).inserted {
-                parser.reader.report(node.place, path, "each sample needs a file name of its own; rename the file")
+            if !FunctionCall.Input.isValidName(name) || !names.insert(name).inserted {
+                parser.reader.report(node.position, path, "each sample needs a file name of its own; rename the file")
             }
             return InputFile(.upload(path: file), target: name)
         }
@@ -211,7 +217,7 @@ extension JobSpecificationParser {
         guard let function = job.function else { return }
         func report(_ key: String, if isWrong: Bool = true, _ message: String) {
             guard isWrong, let node = root[key], !invalidKeys.contains(key) else { return }
-            reader.report(node.place, key, message)
+            reader.report(node.position, key, message)
         }
         for (key, why) in Self.jobOnlyKeys { report(key, "a function cannot have this key: \(why); remove it") }
         report("network", if: job.network?.address != nil, "calls cannot share an address; remove `address`")

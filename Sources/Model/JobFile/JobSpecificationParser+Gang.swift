@@ -4,10 +4,10 @@ import JobModel
 extension JobSpecificationParser {
     mutating func gang(_ node: DocumentNode) -> GangSettings? {
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: "nodes") else {
-            return GangSettings(count: reader.integer(node, path: "nodes", in: GangSettings.counts) ?? 1)
+            return GangSettings(count: reader.integer(node, path: "nodes", in: GangSettings.memberCountRange) ?? 1)
         }
         let count = required(mapping, "count", "how many members the job has", "2") {
-            $0.reader.integer($1, path: "nodes.count", in: GangSettings.counts)
+            $0.reader.integer($1, path: "nodes.count", in: GangSettings.memberCountRange)
         }
         var gang = GangSettings(count: count ?? 1)
         gang.ranks = mapping["ranks"].flatMap { reader.integer($0, path: "nodes.ranks", in: 1...4096) }
@@ -21,17 +21,18 @@ extension JobSpecificationParser {
     }
 
     mutating func launch(in root: DocumentMapping) {
-        guard let node = root["launch"], let launch: GangSettings.Launch = reader.choice(node, path: "launch") else {
+        guard let node = root["launch"], let launch: GangSettings.LaunchMode = reader.choice(node, path: "launch")
+        else {
             return
         }
-        if job.gang == nil { reader.report(node.place, "launch", "say how many members the job has; add nodes: 2") }
+        if job.gang == nil { reader.report(node.position, "launch", "say how many members the job has; add nodes: 2") }
         job.gang?.launch = launch
     }
 
     mutating func devices(_ node: DocumentNode) -> [String]? {
         let example = "example.com/infiniband=all"
         let entries = reader.list(node, path: "devices", expected: "a list such as [\(example)]") ?? []
-        if entries.count > 64 { reader.report(node.place, "devices", "name at most 64 devices") }
+        if entries.count > 64 { reader.report(node.position, "devices", "name at most 64 devices") }
         var names = Set<String>()
         for entry in entries.prefix(64) {
             guard let name = reader.text(entry, path: "devices") else { continue }
@@ -39,7 +40,7 @@ extension JobSpecificationParser {
                 name.filter { !($0.isASCII && ($0.isLetter || $0.isNumber || "-_.:".contains($0))) }
             )
             if separators != "/=" || name.split(whereSeparator: { "/=".contains($0) }).count != 3 || name.count > 255 {
-                reader.report(entry.place, "devices", "'\(name)' is not a CDI name; write one like \(example)")
+                reader.report(entry.position, "devices", "'\(name)' is not a CDI name; write one like \(example)")
             }
             names.insert(name)
         }
@@ -62,7 +63,7 @@ extension JobSpecificationParser {
         guard let runTime, let frame else { return }
         guard runTime <= frame else {
             let problem = "impossible: it runs for \(runTime.text), and its deadline is in \(frame.text)"
-            return reader.report(mapping.place, "objective.deadline", "\(problem); choose a later deadline")
+            return reader.report(mapping.position, "objective.deadline", "\(problem); choose a later deadline")
         }
         let vcpus = min(job.resources.cpus, job.resources.cpuLimit ?? job.resources.cpus)
         if job.gang == nil { job.resources.gpuOptions.runTime = runTime } else { job.gang?.runTime = runTime }
@@ -84,7 +85,7 @@ extension JobSpecificationParser {
             }
             if job.checkpoint.recovery == .restore { job.checkpoint.recovery = .restart }
         }
-        guard !job.type.isApplied else {
+        guard !job.type.isDeclarative else {
             return refuse(
                 root,
                 keys: ["nodes", "exclusive", "hostNetwork", "nestedContainers"],

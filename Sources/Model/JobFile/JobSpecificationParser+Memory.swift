@@ -3,7 +3,7 @@ import JobModel
 extension JobSpecificationParser {
     /// Validates `resources.maxMemory`, and chooses the initial memory limit if the file does not set one.
     mutating func checkMaxMemory(_ root: DocumentMapping) {
-        guard let maximum = job.resources.maxMemory, let place = root["resources"]?.place else { return }
+        guard let maximum = job.resources.maxMemory, let place = root["resources"]?.position else { return }
         let path = "resources.maxMemory"
         let memory = job.resources.memory ?? min(maximum, .mebibytes(256))
         job.resources.memory = memory

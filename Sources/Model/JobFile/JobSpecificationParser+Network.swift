@@ -7,7 +7,7 @@ extension JobSpecificationParser {
         var result = JobSpecification.Network()
         guard let node = mapping["address"] else {
             reader.report(
-                mapping.place,
+                mapping.position,
                 "network.address",
                 "the address is missing; write address: automatic, or one such as 10.42.0.7, or leave network out to use the node's"
             )
@@ -19,14 +19,14 @@ extension JobSpecificationParser {
         }
         let prefix = IPv4Prefix(text)
         guard let address = prefix?.address ?? IPv4Address(text) else {
-            reader.report(node.place, "network.address", "'\(text)' is not an address; write \(expected)")
+            reader.report(node.position, "network.address", "'\(text)' is not an address; write \(expected)")
             return result
         }
         guard address.isUnicastHost, prefix.map({ $0.isAssignable(address) && $0.length >= 8 }) ?? true else {
             let what =
                 address.isUnicastHost ? "the address of a whole network, or of its broadcast" : "not for containers"
             reader.report(
-                node.place,
+                node.position,
                 "network.address",
                 "'\(text)' is \(what); choose a host address in a node's network.subnet"
             )

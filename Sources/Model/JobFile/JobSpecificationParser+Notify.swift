@@ -8,23 +8,23 @@ extension JobSpecificationParser {
             notify.url = text
             if !NotifyRules.isURL(text) {
                 // The message does not quote the URL, which may hold a token.
-                reader.report(node.place, "notify.url", "write https://HOST/PATH, without a user, spaces, # or ..")
+                reader.report(node.position, "notify.url", "write https://HOST/PATH, without a user, spaces, # or ..")
             }
         }
         if let node = mapping["mail"], let text = reader.text(node, path: "notify.mail") {
             notify.mail = text
             if !NotifyRules.isAddress(text) {
-                reader.report(node.place, "notify.mail", "write one address such as ada@example.org")
+                reader.report(node.position, "notify.mail", "write one address such as ada@example.org")
             }
         }
         if let node = mapping["on"] {
             notify.on = reader.choice(node, path: "notify.on") ?? .end
             if [.ready, .start].contains(notify.on) {
-                reader.report(node.place, "notify.on", "write end, success or failure")
+                reader.report(node.position, "notify.on", "write end, success or failure")
             }
         }
         if mapping["url"] == nil, mapping["mail"] == nil {
-            reader.report(node.place, "notify", "give a destination with `url` or `mail`")
+            reader.report(node.position, "notify", "give a destination with `url` or `mail`")
         }
         return notify
     }

@@ -37,13 +37,13 @@ extension JobSpecificationParser {
             return iterationObjective(iterations, mapping)
         case (.some, .some):
             reader.report(
-                node.place,
+                node.position,
                 "objective",
                 "cpuTime and iterations are two kinds of objective; keep one of them"
             )
         case (nil, nil):
             reader.report(
-                node.place,
+                node.position,
                 "objective",
                 "write \(job.resources.gpus > 0 ? "runTime" : "cpuTime") and deadline, or iterations, iterationTime and deadline; "
                     + "a deadline alone is enough too"
@@ -53,7 +53,7 @@ extension JobSpecificationParser {
     }
 
     /// For error messages, example values of the keys that must accompany a key of `objective`; nil for other keys.
-    static func companion(of path: String, _ value: String) -> String? {
+    static func companionKeyExample(of path: String, _ value: String) -> String? {
         let length = try? Duration(text: value)
         switch path {
         case "objective.cpuTime": return "deadline: \(exampleDeadline(for: length ?? .seconds(60), on: 1))"
@@ -75,7 +75,7 @@ extension JobSpecificationParser {
 
     mutating func refuse(_ mapping: DocumentMapping, keys: [String], _ why: String) {
         for key in keys {
-            if let node = mapping[key] { reader.report(node.place, mapping.path(key), "\(key) \(why); remove it") }
+            if let node = mapping[key] { reader.report(node.position, mapping.path(key), "\(key) \(why); remove it") }
         }
     }
 
@@ -106,7 +106,7 @@ extension JobSpecificationParser {
             guard neededCPUs <= usableCPUs.rawValue * (1 + 1e-9) else {
                 let key = limit < resources.cpus ? "resources.cpuLimit" : "resources.cpus"
                 reader.report(
-                    node.place,
+                    node.position,
                     "objective.cpuTime",
                     "impossible: \(amount.text) of CPU time within \(frame.text) needs \(VCPUCount(neededCPUs)) vCPUs, and the job can use "
                         + "at most \(usableCPUs); raise \(key) or the deadline, or lower cpuTime"
@@ -142,7 +142,7 @@ extension JobSpecificationParser {
         _ read: (inout Self, DocumentNode) -> Value?
     ) -> Value? {
         if let node = mapping[key] { return read(&self, node) }
-        reader.report(mapping.place, mapping.path(key), "\(key) is missing: \(meaning); add \(key): \(example)")
+        reader.report(mapping.position, mapping.path(key), "\(key) is missing: \(meaning); add \(key): \(example)")
         return nil
     }
 
@@ -164,20 +164,20 @@ extension JobSpecificationParser {
     mutating func deadline(_ node: DocumentNode) -> Duration? {
         let path = "objective.deadline"
         if case .scalar(let text, _) = node.content, let time = TimeOfDay(text: text) {
-            return deadline(at: time, place: node.place)
+            return deadline(at: time, position: node.position)
         }
         guard case .scalar(let text, _) = node.content, let written = ParsedDateTime(text: text) else {
             if case .scalar(let text, _) = node.content, text.contains(where: { "-/.:".contains($0) }),
                 (try? Duration(text: text)) == nil
             {
-                reader.report(node.place, path, Self.errorMessage(forDateTime: text))
+                reader.report(node.position, path, Self.errorMessage(forDateTime: text))
                 return nil
             }
             return reader.duration(node, path: path, in: Self.deadlineRange)
         }
-        guard let moment = written.moment else {
+        guard let moment = written.timestamp else {
             reader.report(
-                node.place,
+                node.position,
                 path,
                 "'\(text)' has no time zone; write \(written.text)Z for UTC, or \(written.text)+01:00 for one "
                     + "hour east of it"
@@ -186,12 +186,12 @@ extension JobSpecificationParser {
         }
         let timeLeft = moment - now
         guard timeLeft <= Self.deadlineRange.upperBound else {
-            reader.report(node.place, path, "\(text) is more than 10 years ahead; choose an earlier time")
+            reader.report(node.position, path, "\(text) is more than 10 years ahead; choose an earlier time")
             return nil
         }
         guard timeLeft >= .seconds(1) else {
             reader.report(
-                node.place,
+                node.position,
                 path,
                 "\(text) was \((.zero - timeLeft).text) ago; choose a later time or write a duration"
             )

@@ -4,8 +4,8 @@ import JobModel
 extension JobSpecificationParser {
     mutating func identifier<Name: Identifier>(_ node: DocumentNode, _ path: String) -> Name? {
         guard let text = reader.text(node, path: path, expected: "a name") else { return nil }
-        if !isLabel(text) {
-            reader.report(node.place, path, "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -")
+        if !isDNSLabel(text) {
+            reader.report(node.position, path, "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -")
         }
         return Name(rawValue: text)
     }
@@ -18,13 +18,13 @@ extension JobSpecificationParser {
 
     private mutating func timeLimit(_ node: DocumentNode, into options: inout SchedulingOptions) {
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: "timeLimit") else {
-            options.timeLimit = reader.duration(node, path: "timeLimit", in: SchedulingOptions.timeLimits)
+            options.timeLimit = reader.duration(node, path: "timeLimit", in: SchedulingOptions.timeLimitRange)
             return
         }
         guard let given = mapping["time"] else {
-            return reader.report(node.place, "timeLimit.time", "say how long the job may run; add time: 2h")
+            return reader.report(node.position, "timeLimit.time", "say how long the job may run; add time: 2h")
         }
-        options.timeLimit = reader.duration(given, path: "timeLimit.time", in: SchedulingOptions.timeLimits)
+        options.timeLimit = reader.duration(given, path: "timeLimit.time", in: SchedulingOptions.timeLimitRange)
         guard let time = options.timeLimit, (mapping["signal"] ?? mapping["grace"]) != nil else { return }
         var warning = SchedulingOptions.Warning(
             signal: SignalName.terminate,
@@ -40,7 +40,7 @@ extension JobSpecificationParser {
             warning.grace = grace
             if grace >= time {
                 let remedy = "write less than \(time.documentText)"
-                reader.report(node.place, "timeLimit.grace", "the grace period is part of the time limit; \(remedy)")
+                reader.report(node.position, "timeLimit.grace", "the grace period is part of the time limit; \(remedy)")
             }
         }
         options.warning = warning
@@ -51,7 +51,7 @@ extension JobSpecificationParser {
         guard let text = reader.text(node, path: path) else { return nil }
         if let number = SignalName.number(text), names?.contains(SignalName.text(number)) ?? true { return number }
         let remedy = names.map { "one of " + $0.joined(separator: ", ") } ?? "a name such as INT, or 1 to 64"
-        reader.report(node.place, path, "'\(text)' is not known here; write \(remedy)")
+        reader.report(node.position, path, "'\(text)' is not known here; write \(remedy)")
         return nil
     }
 
@@ -67,7 +67,7 @@ extension JobSpecificationParser {
         if let node = mapping["model"], let model = reader.text(node, path: "\(path).model") {
             kind.model = model
             if kind.words.isEmpty || model.utf8.count > 100 {
-                reader.report(node.place, "\(path).model", "write a part of the name that `godwit node show` lists")
+                reader.report(node.position, "\(path).model", "write a part of the name that `godwit node show` lists")
             }
         }
         let sizes = ByteCount.mebibytes(1)...ByteCount.bytes(1 << 50)
@@ -79,7 +79,7 @@ extension JobSpecificationParser {
         if let node = mapping["shared"], reader.flag(node, path: "\(path).shared") == true {
             resources.gpuOptions.isShared = true
             if mapping["memory"] == nil {
-                reader.report(node.place, "\(path).memory", "say how large the share is; add memory: 8GiB")
+                reader.report(node.position, "\(path).memory", "say how large the share is; add memory: 8GiB")
             }
             if resources.gpus > 1 { refuse(mapping, keys: ["count"], "cannot exceed 1 for a share") }
         }

@@ -2,8 +2,8 @@ import JobModel
 
 // The keys of a service.
 extension JobSpecificationParser {
-    static let ports = 1...65535
-    static let instanceCounts = 0...1000
+    static let portRange = 1...65535
+    static let instanceCountRange = 0...1000
 
     /// Keys of a job that a service cannot have, with what to do instead.
     private static let jobOnlyKeys: KeyValuePairs = [
@@ -32,7 +32,7 @@ extension JobSpecificationParser {
     mutating func requireService(_ node: DocumentNode, _ path: String) -> Bool {
         if job.service == nil {
             reader.report(
-                node.place,
+                node.position,
                 path,
                 "only a service has this key; remove it, or write `service` instead of `name`"
             )
@@ -45,17 +45,20 @@ extension JobSpecificationParser {
             if text == "everyNode" { return .everyNode }
             guard decimalNumber(text) != nil else {
                 reader.report(
-                    node.place,
+                    node.position,
                     path,
                     "expected a number, everyNode or {min: 1, max: 4}, found '\(text.prefix(80))'"
                 )
                 return nil
             }
-            return reader.integer(node, path: path, in: Self.instanceCounts).map { .range(minimum: $0, maximum: $0) }
+            return reader.integer(node, path: path, in: Self.instanceCountRange).map {
+                .range(minimum: $0, maximum: $0)
+            }
         }
         guard let mapping = reader.mapping(node, path: path) else { return nil }
-        let minimum = mapping["min"].flatMap { reader.integer($0, path: "\(path).min", in: Self.instanceCounts) } ?? 1
-        let counts = max(1, minimum)...Self.instanceCounts.upperBound
+        let minimum =
+            mapping["min"].flatMap { reader.integer($0, path: "\(path).min", in: Self.instanceCountRange) } ?? 1
+        let counts = max(1, minimum)...Self.instanceCountRange.upperBound
         let maximum = mapping["max"].flatMap { reader.integer($0, path: "\(path).max", in: counts) }
         return .range(minimum: minimum, maximum: maximum ?? counts.lowerBound)
     }
@@ -74,26 +77,26 @@ extension JobSpecificationParser {
         if let node = mapping["failures"] {
             check.failures = reader.integer(node, path: mapping.path("failures"), in: 1...100) ?? check.failures
         }
-        check.port = mapping["port"].flatMap { reader.integer($0, path: mapping.path("port"), in: Self.ports) }
+        check.port = mapping["port"].flatMap { reader.integer($0, path: mapping.path("port"), in: Self.portRange) }
         check.headers = mapping["headers"].flatMap { headers($0, mapping.path("headers"), of: probe) }
         if case .command = probe {
             if let port = mapping["port"] {
-                reader.report(port.place, mapping.path("port"), "a command has no port; remove it")
+                reader.report(port.position, mapping.path("port"), "a command has no port; remove it")
             }
         } else if mapping["port"] == nil, job.service?.port == nil, !invalidKeys.contains("port") {
-            reader.report(node.place, path, "there is no port to check; add for example port: 8080")
+            reader.report(node.position, path, "there is no port to check; add for example port: 8080")
         }
         return check
     }
 
     private mutating func headers(_ node: DocumentNode, _ path: String, of probe: HealthCheck.Probe) -> [Label]? {
         guard case .http = probe else {
-            reader.report(node.place, path, "only an http check has headers; remove them")
+            reader.report(node.position, path, "only an http check has headers; remove them")
             return nil
         }
         let headers = labels(node, path, example: "headers: {Host: shop.example.org}")
         if headers.count > 16 || !headers.allSatisfy(HealthCheck.isHeader) {
-            reader.report(node.place, path, "write at most 16 names such as X-Probe, each with one line of ASCII")
+            reader.report(node.position, path, "write at most 16 names such as X-Probe, each with one line of ASCII")
         }
         return headers.isEmpty ? nil : headers
     }
@@ -104,15 +107,15 @@ extension JobSpecificationParser {
             return requestPath(node, mapping.path("http")).map { .http(path: $0) }
         case (nil, let node?, nil):
             if case .scalar(let text, _) = node.content, text.lowercased() == "true" { return .tcp }
-            reader.report(node.place, mapping.path("tcp"), "write tcp: true; `port` beside it names another port")
+            reader.report(node.position, mapping.path("tcp"), "write tcp: true; `port` beside it names another port")
         case (nil, nil, let node?):
             let path = mapping.path("command")
             guard let words = words(node, path, expected: "[pg_isready, -q]") else { return nil }
             if words.first?.isEmpty == false { return .command(words) }
-            reader.report(node.place, path, "name a program, as in [pg_isready, -q]")
+            reader.report(node.position, path, "name a program, as in [pg_isready, -q]")
         default:
             reader.report(
-                mapping.place,
+                mapping.position,
                 mapping.path,
                 "write exactly one of http, tcp and command, as in {http: /healthz}"
             )
@@ -126,7 +129,7 @@ extension JobSpecificationParser {
         if text.hasPrefix("/"), text.utf8.count <= 1024, text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) {
             return text
         }
-        reader.report(node.place, path, "write a path such as /healthz, in ASCII and without spaces")
+        reader.report(node.position, path, "write a path such as /healthz, in ASCII and without spaces")
         return nil
     }
 
@@ -134,7 +137,7 @@ extension JobSpecificationParser {
 
     mutating func routes(_ node: DocumentNode, _ path: String) -> [ServiceRoute]? {
         guard node.oneOrSeveral.count <= ServiceRoute.countLimit else {
-            reader.report(node.place, path, "a service has at most \(ServiceRoute.countLimit) routes; remove some")
+            reader.report(node.position, path, "a service has at most \(ServiceRoute.countLimit) routes; remove some")
             return nil
         }
         var routes = [ServiceRoute]()
@@ -149,7 +152,7 @@ extension JobSpecificationParser {
                 case .tcp(let port, _): "port \(port)"
                 }
             if !claims.insert(claim).inserted {
-                reader.report(element.place, mapping.path, "there are two routes for \(claim); keep one of them")
+                reader.report(element.position, mapping.path, "there are two routes for \(claim); keep one of them")
             }
             routes.append(route)
         }
@@ -165,7 +168,7 @@ extension JobSpecificationParser {
             }
             if !ServiceRoute.isHost(host) {
                 let remedy = "write one such as shop.example.org, without a scheme, port, path or wildcard"
-                reader.report(node.place, mapping.path("host"), "this is not a host name; \(remedy)")
+                reader.report(node.position, mapping.path("host"), "this is not a host name; \(remedy)")
             }
             let path = mapping["path"].flatMap { routePath($0, mapping.path("path")) } ?? "/"
             return .http(
@@ -176,11 +179,11 @@ extension JobSpecificationParser {
         case (nil, let node?):
             refuse(mapping, keys: ["path", "tls"], "belongs to a route with a host")
             let flag = mapping["proxyProtocol"].flatMap { reader.flag($0, path: mapping.path("proxyProtocol")) }
-            let port = reader.integer(node, path: mapping.path("tcp"), in: Self.ports)
+            let port = reader.integer(node, path: mapping.path("tcp"), in: Self.portRange)
             return port.map { .tcp(port: $0, sendsProxyProtocol: flag ?? false) }
         default:
             let examples = "{host: shop.example.org} or {tcp: 5432}"
-            reader.report(mapping.place, mapping.path, "write exactly one of host and tcp, as in \(examples)")
+            reader.report(mapping.position, mapping.path, "write exactly one of host and tcp, as in \(examples)")
             return nil
         }
     }
@@ -189,7 +192,7 @@ extension JobSpecificationParser {
         guard let text = reader.text(node, path: path, expected: "a path") else { return nil }
         let trimmed = text.count > 1 && text.hasSuffix("/") ? String(text.dropLast()) : text
         if ServiceRoute.isPath(trimmed) { return trimmed }
-        reader.report(node.place, path, "write a path such as /api/v1, of at most 200 letters, digits and /._~-")
+        reader.report(node.position, path, "write a path such as /api/v1, of at most 200 letters, digits and /._~-")
         return nil
     }
 
@@ -198,7 +201,7 @@ extension JobSpecificationParser {
         if case .mapping = node.content, let secret = reader.mapping(node, path: path)?["secret"] {
             return secretName(secret, "\(path).secret").map(ServiceRoute.Certificate.secret)
         }
-        reader.report(node.place, path, "write tls: cluster, or tls: {secret: NAME} for a certificate of your own")
+        reader.report(node.position, path, "write tls: cluster, or tls: {secret: NAME} for a certificate of your own")
         return nil
     }
 
@@ -227,7 +230,7 @@ extension JobSpecificationParser {
         default:
             guard deadlineKeys.allSatisfy({ mapping[$0] == nil }) else { return nil }
             reader.report(
-                mapping.place,
+                mapping.position,
                 "objective",
                 "write exactly one of latency, cpu and requests, as in {latency: 200ms}"
             )
@@ -241,7 +244,7 @@ extension JobSpecificationParser {
         guard let service = job.service else { return }
         func report(_ key: String, _ path: String? = nil, if isWrong: Bool, _ message: String) {
             guard isWrong, let node = root[key], !invalidKeys.contains(key) else { return }
-            reader.report(node.place, path ?? key, message)
+            reader.report(node.position, path ?? key, message)
         }
         for (key, why) in Self.jobOnlyKeys {
             report(key, if: true, "a service cannot have this key: \(why); remove it")

@@ -8,7 +8,7 @@ package struct JobSpecificationParser {
         keys: JobKey.all.map(\.path),
         synonyms: JobKey.synonyms,
         aliases: JobKey.aliases,
-        companion: companion
+        companionKeyExample: companionKeyExample
     )
     private let folder: String
     let now: Timestamp
@@ -62,15 +62,15 @@ extension JobSpecificationParser {
     mutating func name(_ root: DocumentMapping) {
         let key = job.type.nameKey
         guard let node = root[key] else {
-            return reader.report(root.place, "name", "the job has no name; add name: my-job")
+            return reader.report(root.position, "name", "the job has no name; add name: my-job")
         }
         guard let text = reader.text(node, path: key) else { return }
-        guard !isLabel(text) else { return job.name = text }
-        let repaired = String(text.lowercased().map { isLabel(String($0)) ? $0 : "-" }.prefix(63))
+        guard !isDNSLabel(text) else { return job.name = text }
+        let repaired = String(text.lowercased().map { isDNSLabel(String($0)) ? $0 : "-" }.prefix(63))
         let trimmed = String(repaired.drop { $0 == "-" }.reversed().drop { $0 == "-" }.reversed())
-        let remedy = isLabel(trimmed) ? "; for example \(trimmed)" : ""
+        let remedy = isDNSLabel(trimmed) ? "; for example \(trimmed)" : ""
         reader.report(
-            node.place,
+            node.position,
             key,
             "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -, with no hyphen first or last\(remedy)"
         )
@@ -84,13 +84,13 @@ extension JobSpecificationParser {
         switch (kind, implied) {
         case (.iterative, .batch) where job.objective != nil || root["objective"] == nil:
             reader.report(
-                node.place,
+                node.position,
                 "kind",
                 "an iterative job needs objective.iterations, objective.iterationTime and objective.deadline"
             )
         case (.batch, .iterative):
             reader.report(
-                node.place,
+                node.position,
                 "kind",
                 "objective.iterations is for kind: iterative; write that, or leave kind out"
             )
@@ -109,19 +109,19 @@ extension JobSpecificationParser {
     private mutating func imageSource(_ root: DocumentMapping) -> JobSpecification.ImageSource? {
         guard let node = root["image"] else {
             reader.report(
-                root.place,
+                root.position,
                 "image",
                 "the job has no image; add for example image: python:3.12-slim, or image: ./folder-of-an-oci-layout"
             )
             return nil
         }
-        if case .scalar(let text, _) = node.content { return shorthand(text, at: node.place) }
+        if case .scalar(let text, _) = node.content { return shorthand(text, at: node.position) }
         guard let mapping = reader.mapping(node, path: "image") else { return nil }
         let given = Self.imageKinds.filter { mapping[$0] != nil }
         guard let kind = given.first, given.count == 1, let value = mapping[kind] else {
             let found = given.isEmpty ? "none is there" : "found \(given.joined(separator: " and "))"
             reader.report(
-                node.place,
+                node.position,
                 "image",
                 "write exactly one of \(Self.imageKinds.joined(separator: ", ")); \(found)"
             )
@@ -129,11 +129,11 @@ extension JobSpecificationParser {
         }
         let reference = mapping["reference"].flatMap { reader.text($0, path: "image.reference") }
         if let node = mapping["reference"], kind != "ociLayout", kind != "ociArchive" {
-            reader.report(node.place, "image.reference", "only ociLayout and ociArchive have a reference; remove it")
+            reader.report(node.position, "image.reference", "only ociLayout and ociArchive have a reference; remove it")
         }
         if kind == "registry" {
             guard let text = reader.text(value, path: "image.registry") else { return nil }
-            return .registry(reference: RegistryReference.complete(text) ?? "docker://\(text)")
+            return .registry(reference: RegistryReference.skopeoReference(text) ?? "docker://\(text)")
         }
         guard let path = nodePath(value, "image.\(kind)") else { return nil }
         switch kind {
@@ -154,9 +154,9 @@ extension JobSpecificationParser {
             text.hasPrefix("/") || text.hasPrefix("./") || text.hasPrefix("../") || text.hasPrefix("~/") || text == "."
             || (!text.contains("://") && JobSpecification.ImageSource.rootArchive(path: text).isSIF)
         guard isPath else {
-            if let reference = RegistryReference.complete(text) { return .registry(reference: reference) }
+            if let reference = RegistryReference.skopeoReference(text) { return .registry(reference: reference) }
             let name = text.lowercased()
-            let remedy = RegistryReference.complete(name) == nil ? "" : "\(name) for a registry or "
+            let remedy = RegistryReference.skopeoReference(name) == nil ? "" : "\(name) for a registry or "
             reader.report(
                 place,
                 "image",
@@ -188,14 +188,14 @@ extension JobSpecificationParser {
             let escaped =
                 "\"\(text.flatMap { $0 == "\"" || $0 == "\\" ? ["\\", $0] : [$0] }.map(String.init).joined())\""
             reader.report(
-                node.place,
+                node.position,
                 "command",
                 "the command must be a list of program and arguments; write [sh, -c, \(escaped)] to let a shell split it"
             )
             return nil
         }
         guard let words = words(node, "command", expected: "[echo, hello]") else { return nil }
-        if words.first?.isEmpty == true { reader.report(node.place, "command", "the program's name is empty") }
+        if words.first?.isEmpty == true { reader.report(node.position, "command", "the program's name is empty") }
         return words
     }
 
@@ -214,7 +214,7 @@ extension JobSpecificationParser {
         var words: [String] = []
         for (index, element) in elements.enumerated() {
             let path = "\(path)[\(index)]"
-            if let word = reader.text(element, path: path), hasNoZeroByte(word, at: element.place, path) {
+            if let word = reader.text(element, path: path), hasNoZeroByte(word, at: element.position, path) {
                 // Convert Windows line endings in a `sh -c` script. They survive in JSON strings, and the shell would
                 // treat the CR as part of a command.
                 let isScript = (words.last ?? before).map(Self.isScriptOption) ?? false
@@ -233,11 +233,11 @@ extension JobSpecificationParser {
         var result: [JobSpecification.EnvironmentVariable] = []
         for (key, value) in pairs(node, "env", example: "env: {THREADS: 4}") {
             let path = "env.\(key.text)"
-            guard !key.text.isEmpty, !key.text.contains("="), hasNoZeroByte(key.text, at: key.place, path) else {
-                reader.report(key.place, path, "an environment variable's name must not be empty or contain =")
+            guard !key.text.isEmpty, !key.text.contains("="), hasNoZeroByte(key.text, at: key.position, path) else {
+                reader.report(key.position, path, "an environment variable's name must not be empty or contain =")
                 continue
             }
-            guard let text = reader.text(value, path: path), hasNoZeroByte(text, at: value.place, path) else {
+            guard let text = reader.text(value, path: path), hasNoZeroByte(text, at: value.position, path) else {
                 continue
             }
             result.append(JobSpecification.EnvironmentVariable(name: key.text, value: value.isNull ? "" : text))
@@ -250,12 +250,12 @@ extension JobSpecificationParser {
         for (key, value) in pairs(node, path, example: example) {
             let path = "\(path).\(key.text)"
             guard (1...63).contains(key.text.utf8.count) else {
-                reader.report(key.place, path, "a label's key has 1 to 63 characters")
+                reader.report(key.position, path, "a label's key has 1 to 63 characters")
                 continue
             }
             guard let text = reader.text(value, path: path) else { continue }
             guard text.utf8.count <= 1024 else {
-                reader.report(value.place, path, "a label's value has at most 1024 characters")
+                reader.report(value.position, path, "a label's value has at most 1024 characters")
                 continue
             }
             result.append(Label(key: key.text, value: value.isNull ? "" : text))
@@ -270,13 +270,13 @@ extension JobSpecificationParser {
         example: String
     ) -> [(key: DocumentKey, value: DocumentNode)] {
         guard case .mapping(let pairs) = node.content else {
-            reader.report(node.place, path, "expected a mapping, found \(node.kindText); write it like \(example)")
+            reader.report(node.position, path, "expected a mapping, found \(node.kindText); write it like \(example)")
             return []
         }
         var seen: Set<String> = []
         return pairs.filter { key, _ in
             if seen.insert(key.text).inserted { return true }
-            reader.report(key.place, "\(path).\(key.text)", "'\(key.text)' occurs twice; keep one of them")
+            reader.report(key.position, "\(path).\(key.text)", "'\(key.text)' occurs twice; keep one of them")
             return false
         }
     }
@@ -287,14 +287,18 @@ extension JobSpecificationParser {
         let allowed = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-:".contains($0)) }
         guard allowed, (1...2).contains(parts.count), parts.allSatisfy({ !$0.isEmpty && $0.utf8.count <= 32 }) else {
             reader.report(
-                node.place,
+                node.position,
                 path,
                 "'\(text)' is not a user; write a uid, uid:gid, or a name that the image knows"
             )
             return nil
         }
         for part in parts where part.allSatisfy(\.isNumber) && UInt32(part) == nil {
-            reader.report(node.place, path, "\(part) is too large for a uid or gid; the largest is \(UInt32.max - 1)")
+            reader.report(
+                node.position,
+                path,
+                "\(part) is too large for a uid or gid; the largest is \(UInt32.max - 1)"
+            )
             return nil
         }
         return text
@@ -312,7 +316,7 @@ extension JobSpecificationParser {
             let path = "mounts[\(index)]"
             guard let mapping = reader.mapping(element, path: path) else { continue }
             for key in ["source", "target"] where mapping[key] == nil {
-                reader.report(element.place, "\(path).\(key)", "the mount has no \(key); \(example)")
+                reader.report(element.position, "\(path).\(key)", "the mount has no \(key); \(example)")
             }
             let source = mapping["source"].flatMap { nodePath($0, "\(path).source") }
             let target = mapping["target"].flatMap { containerPath($0, "\(path).target") }
@@ -320,12 +324,12 @@ extension JobSpecificationParser {
             guard let source, let target else { continue }
             if target == "/" {
                 reader.report(
-                    element.place,
+                    element.position,
                     "\(path).target",
                     "a mount cannot cover the whole container; use `image: {rootfs: FOLDER}` for that"
                 )
             } else if result.contains(where: { $0.target == target }) {
-                reader.report(element.place, "\(path).target", "\(target) is mounted twice; keep one of them")
+                reader.report(element.position, "\(path).target", "\(target) is mounted twice; keep one of them")
             } else {
                 result.append(JobSpecification.Mount(source: source, target: target, isReadOnly: isReadOnly))
             }
@@ -335,16 +339,16 @@ extension JobSpecificationParser {
 
     /// An absolute path inside the container, without `.` and `..`.
     mutating func containerPath(_ node: DocumentNode, _ path: String) -> String? {
-        guard let text = reader.text(node, path: path, expected: "a path"), hasNoZeroByte(text, at: node.place, path)
+        guard let text = reader.text(node, path: path, expected: "a path"), hasNoZeroByte(text, at: node.position, path)
         else {
             return nil
         }
         guard text.hasPrefix("/") || !job.execution.hasRootFolder else {
-            reader.report(node.place, path, "'\(text)' must be absolute inside the container; write /\(text)")
+            reader.report(node.position, path, "'\(text)' must be absolute inside the container; write /\(text)")
             return nil
         }
         guard !text.split(separator: "/").contains("..") else {
-            reader.report(node.place, path, "'\(text)' has a .. in it; write the path without it")
+            reader.report(node.position, path, "'\(text)' has a .. in it; write the path without it")
             return nil
         }
         return absolute(text, from: "/")
@@ -352,7 +356,7 @@ extension JobSpecificationParser {
 
     mutating func nodePath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path, expected: "a path") else { return nil }
-        return resolve(text, at: node.place, path)
+        return resolve(text, at: node.position, path)
     }
 
     private mutating func resolve(_ text: String, at place: SourcePosition, _ path: String) -> String? {
@@ -391,7 +395,7 @@ extension JobSpecificationParser {
         if case .scalar(let text, _) = node.content, let number = decimalNumber(text), (1..<1_048_576).contains(number)
         {
             reader.report(
-                node.place,
+                node.position,
                 path,
                 "\(text) without a unit means bytes, too few for any program; write \(text)MiB or \(text)GiB"
             )
@@ -414,7 +418,7 @@ extension JobSpecificationParser {
         {
             if maximum < result.backoff {
                 reader.report(
-                    node.place,
+                    node.position,
                     "retries.maximumBackoff",
                     "\(maximum.documentText) is shorter than retries.backoff (\(result.backoff.documentText)); raise it"
                 )
@@ -428,7 +432,7 @@ extension JobSpecificationParser {
         let otherSite = reader.flag(node, path: "checkpoint.otherSite")
         if otherSite == true, job.checkpoint.replicas == 0 {
             let message = "a copy at another site needs `checkpoint.replicas` of at least 1; raise it"
-            reader.report(node.place, "checkpoint.otherSite", message)
+            reader.report(node.position, "checkpoint.otherSite", message)
         }
         return otherSite
     }

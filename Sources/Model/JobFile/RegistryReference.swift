@@ -11,7 +11,7 @@ enum RegistryReference {
     private static let nameTransports = ["containers-storage", "docker-daemon"]
 
     /// The reference in skopeo's syntax; nil if `text` is invalid, or looks like a file name.
-    static func complete(_ text: String) -> String? {
+    static func skopeoReference(_ text: String) -> String? {
         let hasTransport =
             text.contains("://") || fileTransports.contains { text.hasPrefix("\($0):/") }
             || nameTransports.contains { text.hasPrefix("\($0):") }
@@ -82,6 +82,6 @@ extension JobSpecification.ImageSource {
     /// Whether an image reference is independent of the working directory: a registry reference or an absolute path.
     package static func isAbsolute(_ text: String) -> Bool {
         text.utf8.count <= 1024 && !text.unicodeScalars.contains(where: \.isControl)
-            && (text.hasPrefix("/") || RegistryReference.complete(text) != nil)
+            && (text.hasPrefix("/") || RegistryReference.skopeoReference(text) != nil)
     }
 }

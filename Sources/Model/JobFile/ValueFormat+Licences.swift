@@ -12,14 +12,14 @@ extension JobSpecificationParser {
         var licences: [LicenceCount] = []
         for (key, value) in pairs(node, path, example: "licences: {solver: 1}") {
             let path = "\(path).\(key.text)"
-            if !LicenceCount.isName(key.text) {
-                reader.report(key.place, path, "write the name of a licence with \(LicenceCount.nameRule)")
+            if !LicenceCount.isValidName(key.text) {
+                reader.report(key.position, path, "write the name of a licence with \(LicenceCount.nameRule)")
             } else if let count = reader.integer(value, path: path, in: 1...LicenceCount.countLimit) {
                 licences.append(LicenceCount(name: key.text, count: count))
             }
         }
         if licences.count > LicenceCount.namesPerJob {
-            reader.report(node.place, path, "name at most \(LicenceCount.namesPerJob) licences")
+            reader.report(node.position, path, "name at most \(LicenceCount.namesPerJob) licences")
         }
         return licences.isEmpty ? nil : licences.sorted { $0.name < $1.name }
     }

@@ -26,13 +26,17 @@ package struct Workflow: Sendable, Equatable {
         )
         let root = reader.mapping(document, path: "")
         name = root?["workflow"].flatMap { reader.text($0, path: "workflow") } ?? ""
-        if !isLabel(name) {
-            let place = root?["workflow"]?.place ?? document.place
+        if !isDNSLabel(name) {
+            let place = root?["workflow"]?.position ?? document.position
             reader.report(place, "workflow", "give it a name of 1 to 63 of a-z, 0-9 and -, as in workflow: my-flow")
         }
         let nodes = root?["jobs"].flatMap { reader.list($0, path: "jobs", expected: "a list of jobs") } ?? []
         if !(1...Self.jobLimit).contains(nodes.count), reader.problems.isEmpty {
-            reader.report(document.place, "jobs", "list 1 to \(Self.jobLimit) jobs; for many similar jobs use an array")
+            reader.report(
+                document.position,
+                "jobs",
+                "list 1 to \(Self.jobLimit) jobs; for many similar jobs use an array"
+            )
         }
         var parser = JobSpecificationParser(folder: folder, now: now)
         if let node = root?["schedule"] {
@@ -43,10 +47,10 @@ package struct Workflow: Sendable, Equatable {
             if let node = objective["deadline"] {
                 deadline = parser.deadline(ofWorkflow: node)
             } else {
-                reader.report(objective.place, "objective.deadline", "deadline is missing; add deadline: 6h")
+                reader.report(objective.position, "objective.deadline", "deadline is missing; add deadline: 6h")
             }
         }
-        for problem in parser.reader.problems { reader.report(problem.place, problem.path, problem.message) }
+        for problem in parser.reader.problems { reader.report(problem.position, problem.path, problem.message) }
         // Stop if the workflow's deadline is invalid. Otherwise every job with an `objective` would also get an error
         // for a missing deadline.
         if root?["objective"] != nil, deadline == nil { throw DocumentProblems(reader.problems) }
@@ -56,37 +60,37 @@ package struct Workflow: Sendable, Equatable {
             let path = "jobs[\(position)]"
             if deadline != nil, let jobValue = node.value(at: "objective")?.value(at: "deadline") {
                 let message = "the workflow has a deadline already; remove one of the two"
-                reader.report(jobValue.place, "\(path).objective.deadline", message)
+                reader.report(jobValue.position, "\(path).objective.deadline", message)
             }
             if schedule != nil, let jobValue = node.value(at: "objective")?.value(at: "deadline"),
                 case .scalar(let text, _) = jobValue.content, TimeOfDay(text: text) != nil
             {
                 let message = "with a schedule, only the whole workflow can have a time of day; write a duration here"
-                reader.report(jobValue.place, "\(path).objective.deadline", message)
+                reader.report(jobValue.position, "\(path).objective.deadline", message)
             }
             if deadline != nil, let jobValue = node.value(at: "schedule") {
                 let message = "a job cannot repeat within its workflow's deadline; move schedule to the top level"
-                reader.report(jobValue.place, "\(path).schedule", message)
+                reader.report(jobValue.position, "\(path).schedule", message)
             }
-            let step = deadline.map { node.settingDeadline(to: $0.frame.documentText) } ?? node
+            let step = deadline.map { node.settingDeadline(to: $0.timeToDeadline.documentText) } ?? node
             do {
                 let job = try JobSpecificationParser.parse(step, folder: folder, now: now)
                 if positions.updateValue(position, forKey: "\(name).\(job.name)") != nil {
-                    reader.report(node.place, "\(path).name", "two jobs are called '\(job.name)'; rename one")
+                    reader.report(node.position, "\(path).name", "two jobs are called '\(job.name)'; rename one")
                 }
                 if job.service != nil {
                     let remedy = "apply it with `godwit service apply`, and wait for it with `after`"
-                    reader.report(node.place, "\(path).service", "a workflow cannot contain a service; \(remedy)")
+                    reader.report(node.position, "\(path).service", "a workflow cannot contain a service; \(remedy)")
                 }
                 if job.function != nil {
                     let remedy = "apply it with `godwit function apply`"
-                    reader.report(node.place, "\(path).function", "a workflow cannot contain a function; \(remedy)")
+                    reader.report(node.position, "\(path).function", "a workflow cannot contain a function; \(remedy)")
                 }
                 jobs.append(job)
             } catch {
                 for problem in error.problems {
                     reader.report(
-                        problem.place,
+                        problem.position,
                         problem.path.isEmpty ? path : "\(path).\(problem.path)",
                         problem.message
                     )
@@ -95,16 +99,21 @@ package struct Workflow: Sendable, Equatable {
         }
         guard reader.problems.isEmpty else { throw DocumentProblems(reader.problems) }
         jobs = jobs.map { qualified($0, among: positions) }
-        if schedule != nil { try requireRepeatable(positions, places: nodes.map(\.place)) }
-        try sort(positions, places: nodes.map(\.place))
+        if schedule != nil { try requireRepeatable(positions, sourcePositions: nodes.map(\.position)) }
+        try sort(positions, sourcePositions: nodes.map(\.position))
     }
 
     /// Refuses the keys that the jobs of a scheduled workflow cannot have.
-    private func requireRepeatable(_ positions: [String: Int], places: [SourcePosition]) throws(DocumentProblems) {
+    private func requireRepeatable(
+        _ positions: [String: Int],
+        sourcePositions: [SourcePosition]
+    ) throws(DocumentProblems) {
         var problems: [DocumentProblem] = []
         for (position, job) in jobs.enumerated() {
             func report(_ key: String, _ message: String) {
-                problems.append(.init(place: places[position], path: "jobs[\(position)].\(key)", message: message))
+                problems.append(
+                    .init(position: sourcePositions[position], path: "jobs[\(position)].\(key)", message: message)
+                )
             }
             if job.schedule != nil { report("schedule", "the workflow has a schedule already; remove one of the two") }
             if job.network?.address != nil {
@@ -127,7 +136,7 @@ package struct Workflow: Sendable, Equatable {
     }
 
     /// Sorts the jobs topologically with a depth-first search, and refuses a cycle.
-    private mutating func sort(_ positions: [String: Int], places: [SourcePosition]) throws(DocumentProblems) {
+    private mutating func sort(_ positions: [String: Int], sourcePositions: [SourcePosition]) throws(DocumentProblems) {
         var order = [Int]()
         var isSorted = jobs.map { _ in false }
         // A job that depends on its own workflow depends on itself.
@@ -145,7 +154,9 @@ package struct Workflow: Sendable, Equatable {
                 if let cycleStart = path.firstIndex(of: next) {
                     let cycle = (path[cycleStart...] + [next]).map { jobs[$0].name }.joined(separator: " after ")
                     let message = "this is a cycle: \(cycle); remove one of these dependencies"
-                    throw DocumentProblems([.init(place: places[last], path: "jobs[\(last)].after", message: message)])
+                    throw DocumentProblems([
+                        .init(position: sourcePositions[last], path: "jobs[\(last)].after", message: message)
+                    ])
                 }
                 path.append(next)
             }

@@ -30,11 +30,11 @@ package struct WorkspaceFile: Sendable {
         var parser = JobSpecificationParser(folder: "/", now: .epoch)
         service = document
         for (key, example) in [("workspace", "workspace: jupyter"), ("port", "port: 8888")] where document[key] == nil {
-            parser.reader.report(document.place, key, "a template needs this key; add for example \(example)")
+            parser.reader.report(document.position, key, "a template needs this key; add for example \(example)")
         }
         for (key, node) in document.pairs { read(key, node, &parser) }
         if let clones = document["sleep"]?["clones"] {
-            parser.reader.report(clones.place, "sleep.clones", "a work space has one instance; remove this key")
+            parser.reader.report(clones.position, "sleep.clones", "a work space has one instance; remove this key")
         }
         guard parser.reader.problems.isEmpty else { throw DocumentProblems(parser.reader.problems) }
         for key in Self.templateKeys { service[key] = nil }
@@ -44,11 +44,11 @@ package struct WorkspaceFile: Sendable {
         let path = key.text
         func text(or remedy: String, if isValid: (String) -> Bool) -> String? {
             guard let text = parser.reader.text(node, path: path) else { return nil }
-            if !isValid(text) { parser.reader.report(node.place, path, remedy) }
+            if !isValid(text) { parser.reader.report(node.position, path, remedy) }
             return text
         }
         switch path {
-        case "workspace": settings.template = text(or: "write 1 to 63 of a-z, 0-9 and -", if: isLabel) ?? ""
+        case "workspace": settings.template = text(or: "write 1 to 63 of a-z, 0-9 and -", if: isDNSLabel) ?? ""
         case "description": summary = text(or: "write at most 200 characters") { $0.count <= 200 } ?? ""
         case "home":
             home = text(or: "write an absolute path, such as /home/user") { $0.hasPrefix("/") && $0.count > 1 }
@@ -56,11 +56,11 @@ package struct WorkspaceFile: Sendable {
         case "busy":
             settings.busyCommand = parser.words(node, path, expected: "[pgrep, make]")
             if settings.busyCommand == [] {
-                parser.reader.report(node.place, path, "name a program, or remove this key")
+                parser.reader.report(node.position, path, "name a program, or remove this key")
             }
         default:
             guard let why = Self.refusedKeys[path] else { return }
-            parser.reader.report(key.place, path, "a template cannot have this key: \(why); remove it")
+            parser.reader.report(key.position, path, "a template cannot have this key: \(why); remove it")
         }
     }
 
@@ -109,7 +109,7 @@ extension DocumentNode {
         get { pairs.first { $0.key.text == key }?.value }
         set {
             var kept = pairs.filter { $0.key.text != key }
-            if let newValue { kept.append((DocumentKey(text: key, place: newValue.place), newValue)) }
+            if let newValue { kept.append((DocumentKey(text: key, position: newValue.position), newValue)) }
             content = .mapping(kept)
         }
     }

@@ -90,7 +90,7 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package static func isHostname(_ text: String) -> Bool {
         text.utf8.count <= 63 && text.allSatisfy(\.isASCII)
             && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy {
-                isLabel(String($0.lowercased().map { $0 == "_" ? "-" : $0 }))
+                isDNSLabel(String($0.lowercased().map { $0 == "_" ? "-" : $0 }))
             }
     }
 }
@@ -146,7 +146,7 @@ extension JobSpecification {
 
     /// Whether the job is isolated and has no IP address of its own, so that it has only a loopback interface.
     package var hasOnlyLoopback: Bool {
-        isIsolated && network == nil && hasContainer && !asksForOwnedNode && !usesHostNetwork
+        isIsolated && network == nil && hasContainer && !requiresOwnedNode && !usesHostNetwork
     }
 
     /// The vCPUs that its node must have; nil when any node will do.
@@ -155,7 +155,7 @@ extension JobSpecification {
     }
 
     /// The grace period after the job's time limit, or nil if the limit kills the job immediately.
-    package var overtime: Duration? {
+    package var timeLimitGrace: Duration? {
         container.stopsAtTimeLimit == true ? min(stopGrace, ContainerSetup.maximumTimeLimitGrace) : nil
     }
 

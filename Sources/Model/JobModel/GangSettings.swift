@@ -3,7 +3,7 @@
 /// Each member is a container with the job's resources.
 package struct GangSettings: Sendable, Codable, Equatable {
     /// Which members run the job's command.
-    package enum Launch: String, Sendable, Codable, CaseIterable {
+    package enum LaunchMode: String, Sendable, Codable, CaseIterable {
         /// Every member runs the command, and the job completes when all members have completed.
         case all
         /// Only member 0 runs the command, which starts processes on the other members; its exit ends the job.
@@ -11,13 +11,13 @@ package struct GangSettings: Sendable, Codable, Equatable {
     }
 
     /// How many members a gang may have.
-    package static let counts = 1...1024
+    package static let memberCountRange = 1...1024
 
     /// The number of members.
     package var count: Int
     /// The number of processes per member, or nil to derive it from the member's GPUs or vCPUs.
     package var ranks: Int?
-    package var launch = Launch.all
+    package var launch = LaunchMode.all
     /// Whether members may run in different sites.
     package var spansSites = false
     /// How long the members may take from their placement until all are ready.

@@ -5,7 +5,7 @@ extension JobSpecification {
     /// Whether the job runs only on nodes that belong to one user.
     ///
     /// That user's jobs are not isolated there.
-    var asksForOwnedNode: Bool { constraints.labels.contains { $0.key == NodeOwner.labelKey } }
+    var requiresOwnedNode: Bool { constraints.labels.contains { $0.key == NodeOwner.labelKey } }
 
     /// Whether the job fails if any of its processes was killed for lack of memory (OOM), whatever its exit code.
     package var failsOnOOM: Bool { extraKeys["failOnOOM"] != nil }
@@ -25,7 +25,7 @@ extension JobSpecification {
         // A job needs extra user IDs only to run as a non-root user in its container. A job on the host's root file
         // system is exempt, because its `user` is the submitter, who also runs that node's agent.
         case .userIDs: !runsOnNodeFiles && !isPortable && !["0", "root"].contains(user?.prefix { $0 != ":" } ?? "0")
-        case .isolation: isIsolated && !asksForOwnedNode
+        case .isolation: isIsolated && !requiresOwnedNode
         case .checkpoints: !isPortable && checkpoint.interval != nil
         case .portableCheckpoints: isPortable
         }

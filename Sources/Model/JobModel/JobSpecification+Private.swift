@@ -69,13 +69,13 @@ extension JobSpecification {
     }
 
     /// Sets the container's environment, and expands its variables in the command if the job asks for that.
-    package mutating func start(with variables: [EnvironmentVariable]) throws(TemplateError) {
+    package mutating func applyEnvironment(with variables: [EnvironmentVariable]) throws(TemplateError) {
         environment = variables
         guard files.expandsCommand == true else { return }
         let values = Dictionary(variables.map { ($0.name, $0.value) }) { $1 }
         var byteCount = 0
         func expanded(_ word: String) throws(TemplateError) -> String {
-            let bytes = try InputFile.filled(Array(word.utf8), with: values)
+            let bytes = try InputFile.expandTemplate(Array(word.utf8), with: values)
             byteCount += bytes.count
             // An error without a name means that the expanded command exceeds 16 MiB.
             guard byteCount <= 16 << 20 else { throw TemplateError(name: nil) }

@@ -54,7 +54,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     /// The job's dependencies; nil rather than empty.
     package var after: [Dependency]?
     /// What happens if a dependency can no longer be met; nil cancels the job.
-    package var ifNever: IfNever?
+    package var ifNever: UnmetDependencyPolicy?
     // In these fields nil stands for the default, so that older specifications are read and written unchanged.
     // A `given` field stores the value behind the computed property of the same name.
     var partitionRule: PartitionRule?
@@ -250,7 +250,7 @@ extension JobSpecification {
         }
 
         /// What a job does when files outside its container have changed since its checkpoint and cannot be put back.
-        package enum OnConflict: String, Sendable, Codable, CaseIterable {
+        package enum ConflictPolicy: String, Sendable, Codable, CaseIterable {
             /// It starts from the beginning, with a warning.
             case restart
             /// It is restored onto the files as they are, with a warning.
@@ -276,7 +276,7 @@ extension JobSpecification {
         ///
         /// If nil, the job restarts from the beginning when its own writes to those files cannot be rolled back, and is
         /// restored otherwise. Stored since state format 11.
-        package var onConflict: OnConflict?
+        package var onConflict: ConflictPolicy?
         package init() {}
 
         /// The maximum of ``replicas``.

@@ -23,7 +23,7 @@ package enum JobType: Sendable {
     }
 
     /// Whether users create and update the workload by name, as with `kubectl apply`, instead of submitting it.
-    package var isApplied: Bool {
+    package var isDeclarative: Bool {
         switch self {
         case .service, .workspace, .function: true
         case .batch, .gang: false

@@ -18,7 +18,7 @@ package struct LicenceCount: Sendable, Codable, Hashable {
     }
 
     /// Whether a text can be the name of a licence.
-    package static func isName(_ text: String) -> Bool {
+    package static func isValidName(_ text: String) -> Bool {
         (1...63).contains(text.utf8.count)
             && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_-.@".contains($0)) }
     }

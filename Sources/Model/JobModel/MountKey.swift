@@ -20,7 +20,7 @@ package struct MountKey: Sendable, Hashable {
     package static func volume(_ name: String, of user: UserID) -> Self { Self(hashing: "volume \(user)/\(name)") }
 
     /// The key for the host folders that are mounted automatically for a user's scripts.
-    package static func openFolders(of user: UserID) -> Self { Self(hashing: "folders \(user)") }
+    package static func automaticMounts(of user: UserID) -> Self { Self(hashing: "folders \(user)") }
 
     /// The key for the file systems below a mount source that a user's jobs need.
     package static func submounts(of source: String, for user: UserID) -> Self {
@@ -74,7 +74,7 @@ extension JobSpecification {
         if let user {
             needed += volumes.map { (.volume($0.name, of: user), "volume '\($0.name)'") }
             needed += mounts.map { (.submounts(of: $0.source, for: user), "a file system below \($0.source)") }
-            if runsOnNodeFiles { needed.append((.openFolders(of: user), "a folder that is open to \(user)")) }
+            if runsOnNodeFiles { needed.append((.automaticMounts(of: user), "a folder that is open to \(user)")) }
         }
         return needed.filter { keys.contains($0.key) }
     }

@@ -20,9 +20,9 @@ package struct SchedulingOptions: Sendable, Codable, Hashable {
     }
 
     /// The range of the priorities of jobs and queues.
-    package static let priorities = -1000...1000
+    package static let priorityRange = -1000...1000
     /// The range of a time limit.
-    package static let timeLimits = Duration.seconds(1) ... .seconds(3650 * 86400)
+    package static let timeLimitRange = Duration.seconds(1) ... .seconds(3650 * 86400)
 
     /// The account that the job is charged to; nil is the account with the owner's name.
     package var account: AccountID?

@@ -11,7 +11,7 @@ extension WorkEstimate {
         + "share wait."
 
     /// A sentence with the estimate, its range and its source.
-    package func sentence(about job: JobSpecification) -> String {
+    package func message(about job: JobSpecification) -> String {
         let unit = job.array != nil ? " per task" : job.function != nil ? " per call" : ""
         if job.hasFixedCPUs, let runTime { return "Estimated run time\(unit): \(runTime.text), from \(sourceText)." }
         return "Estimated CPU time\(unit): \(cpuTime.text)\(idleText), from \(sourceText)."
@@ -44,7 +44,7 @@ extension WorkEstimate {
         if let limit = job.scheduling.timeLimit, limit < runTime.expected {
             warn("timeLimit", limit, runTime, "raise it, or the job may be killed before its end")
         }
-        if let frame = job.objective?.frame, frame < runTime.expected {
+        if let frame = job.objective?.timeToDeadline, frame < runTime.expected {
             warn("objective.deadline", frame, runTime, "the job will be late unless more CPU makes it faster")
         }
         return warnings

@@ -68,7 +68,7 @@ package struct WorkEstimate: Sendable, Codable, Equatable {
 
 extension JobSpecification.Objective {
     /// The time from the submission to the deadline.
-    package var frame: Duration {
+    package var timeToDeadline: Duration {
         switch self {
         case .cpuTime(_, let frame), .iterations(_, _, _, let frame), .deadline(let frame): frame
         }

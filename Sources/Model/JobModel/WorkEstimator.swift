@@ -17,7 +17,7 @@ package struct RunSample: Sendable, Codable, Equatable {
 /// Estimates a job's work from the best evidence: its progress, its siblings, its earlier runs, or its file.
 package struct WorkEstimator: Sendable {
     /// A reported fraction of the work, with the job's usage at the time of the report.
-    package struct Mark: Sendable, Equatable {
+    package struct ProgressPoint: Sendable, Equatable {
         /// The completed part of the work, from 0 to 1.
         package var fraction: Double
         package var used: RunSample
@@ -29,23 +29,23 @@ package struct WorkEstimator: Sendable {
     }
 
     /// The latest report of progress.
-    package var progress: Mark?
+    package var progress: ProgressPoint?
     /// The report from which the speed is measured, so that the time for starting up is not extrapolated.
-    package var firstProgress = Mark()
+    package var firstProgress = ProgressPoint()
     /// The completed tasks of the job's array, or calls of its function.
     package var siblings: [RunSample] = []
     package var earlierRuns: [RunSample] = []
     /// The CPU time in the job file.
-    package var declared: Duration?
+    package var declaredCPUTime: Duration?
     /// The job's usage so far, which is a lower bound for estimates from progress or completed runs.
     package var used = RunSample()
 
     package init() {}
 
     /// Uses a job's progress reports as evidence; at least two reports are needed to measure its speed.
-    package mutating func use(_ reported: ReportedProgress) {
-        func mark(_ point: ReportedProgress.Point) -> Mark {
-            Mark(fraction: point.fraction, used: RunSample(cpuTime: point.cpuTime, runTime: point.runTime))
+    package mutating func setProgress(_ reported: ReportedProgress) {
+        func mark(_ point: ReportedProgress.Point) -> ProgressPoint {
+            ProgressPoint(fraction: point.fraction, used: RunSample(cpuTime: point.cpuTime, runTime: point.runTime))
         }
         progress = mark(reported.latest)
         firstProgress = mark(reported.first)
@@ -69,7 +69,7 @@ package struct WorkEstimator: Sendable {
     }
 
     private var fromFile: WorkEstimate? {
-        declared.map { WorkEstimate(source: .file, cpuTime: .init(low: $0, expected: $0, high: $0)) }
+        declaredCPUTime.map { WorkEstimate(source: .file, cpuTime: .init(low: $0, expected: $0, high: $0)) }
     }
 
     private func fromProgress(after minimum: Double) -> WorkEstimate? {

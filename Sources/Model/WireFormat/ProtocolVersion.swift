@@ -6,9 +6,9 @@ package struct ProtocolVersion: RawRepresentable, Hashable, Comparable, Sendable
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
     /// The versions that this program supports.
-    package static let supported = ProtocolVersion(rawValue: 1)...bothWays
+    package static let supported = ProtocolVersion(rawValue: 1)...bidirectionalStreams
     /// The first version in which a caller may send messages after its request.
-    package static let bothWays = ProtocolVersion(rawValue: 2)
+    package static let bidirectionalStreams = ProtocolVersion(rawValue: 2)
 
     package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     package var description: String { String(rawValue) }

@@ -37,7 +37,7 @@ struct ByteWriter {
         append(part.extent.length)
         append(UInt8(clamping: part.extent.contentLength / UInt32(ImageIndex.pageBytes)))
         append(part.extent.checksum)
-        append(part.taken)
+        append(part.extentPages)
         append(part.pages)
     }
 }

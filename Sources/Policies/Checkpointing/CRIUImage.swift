@@ -1,16 +1,16 @@
 /// An error in the format of a CRIU image or message.
 package struct CRIUImageError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The file, and the entry in it.
-    package var place: String
+    package var location: String
     /// A short description of the defect.
     package var problem: String
 
-    package init(place: String, problem: String) {
-        self.place = place
+    package init(location: String, problem: String) {
+        self.location = location
         self.problem = problem
     }
 
-    package var description: String { "\(place): \(problem)" }
+    package var description: String { "\(location): \(problem)" }
 }
 
 /// The encoding of a protobuf field, from the low three bits of its tag.
@@ -54,15 +54,15 @@ struct CRIUImage: Sendable {
         self.name = name
         self.bytes = bytes
         guard bytes.count <= Self.byteLimit else {
-            throw CRIUImageError(place: name, problem: "\(bytes.count) bytes exceed the size limit")
+            throw CRIUImageError(location: name, problem: "\(bytes.count) bytes exceed the size limit")
         }
         let magics = magic == Self.inventoryMagic ? [magic] : [Self.commonMagic, magic]
         position = magics.count * 4
         guard bytes.count >= position else {
-            throw CRIUImageError(place: name, problem: "the header is truncated")
+            throw CRIUImageError(location: name, problem: "the header is truncated")
         }
         for (index, magic) in magics.enumerated() where Self.word(bytes, at: 4 * index) != magic {
-            throw CRIUImageError(place: name, problem: "wrong magic number")
+            throw CRIUImageError(location: name, problem: "wrong magic number")
         }
     }
 
@@ -71,7 +71,7 @@ struct CRIUImage: Sendable {
     }
 
     func error(_ problem: String) -> CRIUImageError {
-        CRIUImageError(place: "\(name), entry \(entryNumber)", problem: problem)
+        CRIUImageError(location: "\(name), entry \(entryNumber)", problem: problem)
     }
 
     /// The next entry; nil at the end of the file.

@@ -175,20 +175,20 @@ package struct CheckpointOperation: Sendable {
     package let request: CheckpointRequest
     /// When `tick` must be called next, or nil once the operation has finished.
     package private(set) var deadline: ContinuousClock.Instant?
-    private let limits: CheckpointTimeouts
+    private let timeouts: CheckpointTimeouts
     private let requestedAt: ContinuousClock.Instant
     private var state = State.requested
     private var effects: [CheckpointEffect] = [.prepare]
 
     package init(
         _ request: CheckpointRequest,
-        limits: CheckpointTimeouts = CheckpointTimeouts(),
+        timeouts: CheckpointTimeouts = CheckpointTimeouts(),
         now: ContinuousClock.Instant
     ) {
         self.request = request
-        self.limits = limits
+        self.timeouts = timeouts
         requestedAt = now
-        deadline = now + limits.prepare
+        deadline = now + timeouts.prepare
     }
 
     /// The current phase.
@@ -220,18 +220,18 @@ package struct CheckpointOperation: Sendable {
     package mutating func receive(_ event: CheckpointEvent, now: ContinuousClock.Instant) {
         switch (state, event) {
         case (.requested, .prepared):
-            enter(.freezing, timeout: limits.freeze, now: now, effects: [.freeze])
+            enter(.freezing, timeout: timeouts.freeze, now: now, effects: [.freeze])
         case (.freezing, .frozen):
             enter(.dumping(frozenAt: now), timeout: dumpTimeout, now: now, effects: [.liftQuota, .dump])
         case (.dumping(let frozenAt), .dumped):
             let next = State.capturingLayer(frozenAt: frozenAt)
-            enter(next, timeout: limits.captureLayer, now: now, effects: [.captureLayer])
+            enter(next, timeout: timeouts.captureLayer, now: now, effects: [.captureLayer])
         case (.capturingLayer(let frozenAt), .layerCaptured):
             if request.stopsContainer {
                 compress(frozen: frozenAt.duration(to: now), container: .frozen, now: now)
             } else {
                 let next = State.thawing(frozenAt: frozenAt, attempts: 1)
-                enter(next, timeout: limits.thawAttempt, now: now, effects: [.restoreQuota, .thaw])
+                enter(next, timeout: timeouts.thawAttempt, now: now, effects: [.restoreQuota, .thaw])
             }
         case (.thawing(let frozenAt, _), .thawed):
             compress(frozen: frozenAt.duration(to: now), container: .running, now: now)
@@ -243,7 +243,7 @@ package struct CheckpointOperation: Sendable {
         case (.compressing(let container), .stored(let record)):
             effects += [.removeWorkFiles, .record(record)]
             if container == .frozen {
-                enter(.stopping(record, attempts: 1), timeout: limits.thawAttempt, now: now, effects: [.stop])
+                enter(.stopping(record, attempts: 1), timeout: timeouts.thawAttempt, now: now, effects: [.stop])
             } else {
                 finish(record)
             }
@@ -321,7 +321,7 @@ package struct CheckpointOperation: Sendable {
     private mutating func undo(_ failure: CheckpointFailure, now: ContinuousClock.Instant) {
         let cleanup = effects.firstIndex(of: .removeWorkFiles) ?? effects.endIndex
         effects.insert(contentsOf: [.restoreQuota, .thaw], at: cleanup)
-        enter(.undoing(failure, attempts: 1), timeout: limits.thawAttempt, now: now, effects: [])
+        enter(.undoing(failure, attempts: 1), timeout: timeouts.thawAttempt, now: now, effects: [])
     }
 
     private mutating func retry(now: ContinuousClock.Instant) {
@@ -352,7 +352,7 @@ package struct CheckpointOperation: Sendable {
                 )
             )
         }
-        deadline = now + limits.thawAttempt
+        deadline = now + timeouts.thawAttempt
     }
 
     private mutating func compress(frozen: Duration, container: ContainerState, now: ContinuousClock.Instant) {
@@ -384,21 +384,21 @@ package struct CheckpointOperation: Sendable {
     }
 
     private func retryDelay(after attempts: Int) -> Duration {
-        Backoff(first: .milliseconds(100), maximum: limits.thawBackoff).delay(attempt: attempts + 1)
+        Backoff(first: .milliseconds(100), maximum: timeouts.thawBackoff).delay(attempt: attempts + 1)
     }
 
     private var gibibytes: Int64 { (max(0, request.expectedBytes.rawValue) + (1 << 30) - 1) >> 30 }
-    private var dumpTimeout: Duration { limits.dump + limits.dumpPerGibibyte * Int(gibibytes) }
-    private var compressTimeout: Duration { limits.compress + limits.compressPerGibibyte * Int(gibibytes) }
+    private var dumpTimeout: Duration { timeouts.dump + timeouts.dumpPerGibibyte * Int(gibibytes) }
+    private var compressTimeout: Duration { timeouts.compress + timeouts.compressPerGibibyte * Int(gibibytes) }
 
     private var currentTimeout: Duration {
         switch state {
-        case .requested: limits.prepare
-        case .freezing: limits.freeze
+        case .requested: timeouts.prepare
+        case .freezing: timeouts.freeze
         case .dumping: dumpTimeout
-        case .capturingLayer: limits.captureLayer
+        case .capturingLayer: timeouts.captureLayer
         case .compressing: compressTimeout
-        case .thawing, .stopping, .undoing, .recorded, .failed: limits.thawAttempt
+        case .thawing, .stopping, .undoing, .recorded, .failed: timeouts.thawAttempt
         }
     }
 }

@@ -33,7 +33,7 @@ package struct CheckpointRecord: Sendable, Codable, Equatable {
     /// Whether `damage` describes a read error rather than corruption, in which case the checkpoint may be intact.
     package var isUnread = false
     /// The encryption parameters, or nil if the files are unencrypted and must stay on their node.
-    package var seal: ImageSeal?
+    package var seal: ImageEncryptionInfo?
 
     package init(
         job: JobID,
@@ -46,7 +46,7 @@ package struct CheckpointRecord: Sendable, Codable, Equatable {
         storedBytes: ByteCount,
         ledger: Duration,
         damage: String? = nil,
-        seal: ImageSeal? = nil
+        seal: ImageEncryptionInfo? = nil
     ) {
         self.job = job
         self.incarnation = incarnation

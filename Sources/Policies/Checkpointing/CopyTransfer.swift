@@ -3,13 +3,13 @@ package import ClusterModel
 /// The timeouts and retries of a checkpoint copy.
 package struct CopyTransferLimits: Sendable, Equatable {
     /// An attempt fails if the source sends nothing for this long.
-    package var stall: Duration = .seconds(30)
+    package var stallTimeout: Duration = .seconds(30)
     /// The timeout for verifying every region and flushing the copy.
-    package var store: Duration = .seconds(600)
+    package var storeTimeout: Duration = .seconds(600)
     /// The number of failures after which a source is no longer tried.
     package var attemptsPerSource = 3
     /// The delay before a source is retried.
-    package var pause: Duration = .seconds(1)
+    package var retryDelay: Duration = .seconds(1)
     package init() {}
 }
 
@@ -95,7 +95,7 @@ package struct CopyTransfer: Sendable {
     private enum State: Sendable, Equatable {
         case requesting(source: Int)
         case receiving(source: Int, length: UInt64)
-        case pausing
+        case waitingToRetry
         case storing
         case finished
     }
@@ -104,7 +104,7 @@ package struct CopyTransfer: Sendable {
     package private(set) var deadline: ContinuousClock.Instant?
     private let sources: [NodeID]
     private let limits: CopyTransferLimits
-    private var state = State.pausing
+    private var state = State.waitingToRetry
     private var failures: [Int]
     private var isExcluded: [Bool]
     private var offset: UInt64 = 0
@@ -116,7 +116,7 @@ package struct CopyTransfer: Sendable {
     private var usesSingleSource = false
     private var nextSource = 0
     /// The sequence number of the current request.
-    private var number = 0
+    private var requestNumber = 0
     private var lastCorruption: String?
     private var lastError = "no active node has it"
     private var effects: [CopyTransferEffect] = []
@@ -158,31 +158,32 @@ package struct CopyTransfer: Sendable {
         switch (state, event) {
         case (_, .cancelled): finish(.failed(.cancelled))
         case (_, .noSpace(let reason)): finish(.failed(.declined(reason: reason)))
-        case (.requesting(let source), .begun(let length, self.number)):
+        case (.requesting(let source), .begun(let length, self.requestNumber)):
             state = .receiving(source: source, length: length)
-            deadline = now + limits.stall
+            deadline = now + limits.stallTimeout
             if offset == length { storeAll(now: now) }
-        case (.receiving(let source, let length), .received(let count, self.number)):
+        case (.receiving(let source, let length), .received(let count, self.requestNumber)):
             if !contributors.contains(source) { contributors.append(source) }
             offset += UInt64(count)
-            deadline = now + limits.stall
+            deadline = now + limits.stallTimeout
             if offset >= length { storeAll(now: now) }
-        case (.receiving(let source, _), .ended(self.number)):
+        case (.receiving(let source, _), .ended(self.requestNumber)):
             // The source's data file is shorter than the index says.
             sourceIsCorrupt(source, "it ends at byte \(offset) of its data", now: now)
-        case (.requesting(let source), .ended(self.number)): sourceIsCorrupt(source, "it sent no index", now: now)
-        case (.requesting(let source), .failed(let reason, self.number)),
-            (.receiving(let source, _), .failed(let reason, self.number)):
+        case (.requesting(let source), .ended(self.requestNumber)):
+            sourceIsCorrupt(source, "it sent no index", now: now)
+        case (.requesting(let source), .failed(let reason, self.requestNumber)),
+            (.receiving(let source, _), .failed(let reason, self.requestNumber)):
             sourceFailed(source, reason, now: now)
-        case (.requesting(let source), .corrupt(let reason, self.number)),
-            (.receiving(let source, _), .corrupt(let reason, self.number)):
+        case (.requesting(let source), .corrupt(let reason, self.requestNumber)),
+            (.receiving(let source, _), .corrupt(let reason, self.requestNumber)):
             sourceIsCorrupt(source, reason, now: now)
         case (.storing, .stored): finish(.held(from: contributors.map { sources[$0] }))
-        case (.storing, .rejected(let reason)): rejected(reason, now: now)
+        case (.storing, .rejected(let reason)): handleRejection(reason, now: now)
         case (.storing, .reusedDataCorrupt):
             discardReceivedData()
             request(now: now)
-        case (.requesting, .prefixUnusable(self.number)):
+        case (.requesting, .prefixUnusable(self.requestNumber)):
             effects.append(.cancelRequest)
             discardReceivedData()
             request(now: now)
@@ -196,20 +197,21 @@ package struct CopyTransfer: Sendable {
         switch state {
         case .requesting(let source), .receiving(let source, _):
             effects.append(.cancelRequest)
-            sourceFailed(source, "node \(sources[source]) sent nothing for \(limits.stall.text)", now: now)
-        case .pausing: request(now: now)
-        case .storing: finish(.failed(.declined(reason: "writing the copy took longer than \(limits.store.text)")))
+            sourceFailed(source, "node \(sources[source]) sent nothing for \(limits.stallTimeout.text)", now: now)
+        case .waitingToRetry: request(now: now)
+        case .storing:
+            finish(.failed(.declined(reason: "writing the copy took longer than \(limits.storeTimeout.text)")))
         case .finished: self.deadline = nil
         }
     }
 
     private mutating func storeAll(now: ContinuousClock.Instant) {
         state = .storing
-        deadline = now + limits.store
+        deadline = now + limits.storeTimeout
         effects += [.cancelRequest, .store]
     }
 
-    private mutating func rejected(_ reason: String, now: ContinuousClock.Instant) {
+    private mutating func handleRejection(_ reason: String, now: ContinuousClock.Instant) {
         // A streamed prefix may differ from the source's final data, so refetch all data before blaming the source.
         if !hasStreamedPrefix, contributors.count == 1, let only = contributors.first {
             return sourceIsCorrupt(only, reason, now: now)
@@ -246,8 +248,8 @@ package struct CopyTransfer: Sendable {
     private mutating func retry(now: ContinuousClock.Instant) {
         // Try a source that has not failed yet at once, but wait before retrying a source that has failed.
         if let source = candidate(), failures[source] == 0 { return request(now: now) }
-        state = .pausing
-        deadline = now + limits.pause
+        state = .waitingToRetry
+        deadline = now + limits.retryDelay
     }
 
     /// The usable source with the fewest failures, in round-robin order.
@@ -264,10 +266,10 @@ package struct CopyTransfer: Sendable {
                 .failed(areAllCorrupt ? .damaged(reason: lastCorruption ?? lastError) : .unreachable(reason: lastError))
             )
         }
-        number += 1
+        requestNumber += 1
         state = .requesting(source: source)
-        deadline = now + limits.stall
-        effects.append(.request(sources[source], offset: offset, number: number))
+        deadline = now + limits.stallTimeout
+        effects.append(.request(sources[source], offset: offset, number: requestNumber))
     }
 
     private mutating func finish(_ outcome: CopyTransferOutcome) {

@@ -16,23 +16,23 @@ package struct DataFileHeader: Sendable, Equatable {
     package var job: JobID
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
-    package var taken: Timestamp
+    package var takenAt: Timestamp
 
-    package init(job: JobID, incarnation: Incarnation, generation: CheckpointGeneration, taken: Timestamp) {
+    package init(job: JobID, incarnation: Incarnation, generation: CheckpointGeneration, takenAt: Timestamp) {
         self.job = job
         self.incarnation = incarnation
         self.generation = generation
-        self.taken = taken
+        self.takenAt = takenAt
     }
 
     /// The header that the data file of this index must begin with.
     package init(of index: ImageIndex) {
-        self.init(job: index.job, incarnation: index.incarnation, generation: index.generation, taken: index.taken)
+        self.init(job: index.job, incarnation: index.incarnation, generation: index.generation, takenAt: index.takenAt)
     }
 
     /// The header that the data file of an earlier generation must begin with.
     package init(of source: DataSource, job: JobID) {
-        self.init(job: job, incarnation: source.incarnation, generation: source.generation, taken: source.taken)
+        self.init(job: job, incarnation: source.incarnation, generation: source.generation, takenAt: source.takenAt)
     }
 
     /// Encodes the header; the job ID must have 1 to `jobByteLimit` bytes.
@@ -46,7 +46,7 @@ package struct DataFileHeader: Sendable, Equatable {
         writer.append(incarnation.rawValue)
         writer.append(generation.rawValue)
         writer.append(UInt32(0))
-        writer.append(UInt64(bitPattern: taken.rawValue))
+        writer.append(UInt64(bitPattern: takenAt.rawValue))
         writer.append(identity)
         writer.append([UInt8](repeating: 0, count: Self.jobByteLimit - identity.count))
         writer.append(XXHash64.hash(writer.bytes.span))
@@ -75,7 +75,7 @@ package struct DataFileHeader: Sendable, Equatable {
             job: JobID(rawValue: job),
             incarnation: Incarnation(rawValue: incarnation),
             generation: CheckpointGeneration(rawValue: generation),
-            taken: Timestamp(rawValue: Int64(bitPattern: taken))
+            takenAt: Timestamp(rawValue: Int64(bitPattern: taken))
         )
     }
 }

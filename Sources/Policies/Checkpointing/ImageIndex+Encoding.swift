@@ -48,7 +48,7 @@ package enum ImageIndexError: Error, Sendable, Equatable, CustomStringConvertibl
 extension ImageIndex {
     private static let magic = Array("GODWITIX".utf8)
     private static let hashesFlag: UInt16 = 1
-    private static let sealedFlag: UInt16 = 2
+    private static let encryptedFlag: UInt16 = 2
     private static let sourcesFlag: UInt16 = 4
     private static let minimumFileEntryBytes = 18
     private static let regionBytesEncoded = 45
@@ -74,16 +74,17 @@ extension ImageIndex {
         let hasSources = !sources.isEmpty
         writer.append(UInt16(needsVersion3 ? 3 : hasSources ? 2 : 1))
         writer.append(
-            (hasHashes ? Self.hashesFlag : 0) | (isSealed ? Self.sealedFlag : 0) | (hasSources ? Self.sourcesFlag : 0)
+            (hasHashes ? Self.hashesFlag : 0) | (isEncrypted ? Self.encryptedFlag : 0)
+                | (hasSources ? Self.sourcesFlag : 0)
         )
         writer.append(UInt32(Self.regionBytes))
         writer.append(UInt32(Self.pageBytes))
         writer.append(incarnation.rawValue)
         writer.append(generation.rawValue)
-        writer.append(UInt64(bitPattern: taken.rawValue))
-        writer.append(UInt64(bitPattern: ledger.nanoseconds))
-        writer.append(UInt64(bitPattern: frozen.nanoseconds))
-        writer.append(UInt64(bitPattern: total.nanoseconds))
+        writer.append(UInt64(bitPattern: takenAt.rawValue))
+        writer.append(UInt64(bitPattern: cpuTime.nanoseconds))
+        writer.append(UInt64(bitPattern: frozenDuration.nanoseconds))
+        writer.append(UInt64(bitPattern: totalDuration.nanoseconds))
         writer.append(dataLength)
         writer.append(text: job.rawValue)
         if hasSources {
@@ -91,9 +92,9 @@ extension ImageIndex {
             for source in sources {
                 writer.append(source.generation.rawValue)
                 writer.append(source.incarnation.rawValue)
-                writer.append(UInt64(bitPattern: source.taken.rawValue))
+                writer.append(UInt64(bitPattern: source.takenAt.rawValue))
                 writer.append(source.dataLength)
-                writer.append(source.key)
+                writer.append(source.keyID)
                 writer.append(source.salt)
             }
         }
@@ -157,7 +158,8 @@ extension ImageIndex {
     private static func decodeBody(_ reader: inout ByteReader, version: UInt16) throws(ImageIndexError) -> ImageIndex {
         let flags: UInt16 = try reader.integer()
         let hasSources = flags & sourcesFlag != 0
-        guard flags & ~(hashesFlag | sealedFlag | sourcesFlag) == 0, hasSources == (version == 2) || version > 2 else {
+        guard flags & ~(hashesFlag | encryptedFlag | sourcesFlag) == 0, hasSources == (version == 2) || version > 2
+        else {
             throw .invalid(place: "index", problem: "unknown flags \(flags)")
         }
         let hasHashes = flags & hashesFlag != 0
@@ -180,13 +182,13 @@ extension ImageIndex {
             job: JobID(rawValue: job),
             incarnation: Incarnation(rawValue: incarnation),
             generation: CheckpointGeneration(rawValue: generation),
-            taken: Timestamp(rawValue: Int64(bitPattern: taken)),
-            ledger: .nanoseconds(Int64(bitPattern: ledger)),
-            frozen: .nanoseconds(Int64(bitPattern: frozen)),
-            total: .nanoseconds(Int64(bitPattern: total)),
+            takenAt: Timestamp(rawValue: Int64(bitPattern: taken)),
+            cpuTime: .nanoseconds(Int64(bitPattern: ledger)),
+            frozenDuration: .nanoseconds(Int64(bitPattern: frozen)),
+            totalDuration: .nanoseconds(Int64(bitPattern: total)),
             dataLength: dataLength,
             files: [],
-            isSealed: flags & sealedFlag != 0
+            isEncrypted: flags & encryptedFlag != 0
         )
         index.sources = sources
         // Check the count against the remaining input, so that a forged count cannot cause a huge allocation.
@@ -212,9 +214,9 @@ extension ImageIndex {
                 DataSource(
                     generation: CheckpointGeneration(rawValue: generation),
                     incarnation: Incarnation(rawValue: incarnation),
-                    taken: Timestamp(rawValue: Int64(bitPattern: taken)),
+                    takenAt: Timestamp(rawValue: Int64(bitPattern: taken)),
                     dataLength: try reader.integer(),
-                    key: try reader.integer(),
+                    keyID: try reader.integer(),
                     salt: try reader.bytes(DataSource.saltByteCount)
                 )
             )
@@ -289,7 +291,7 @@ extension ImageIndex {
                 contentLength: UInt32(pageCount) * UInt32(pageBytes),
                 checksum: try reader.integer()
             )
-            parts.append(RegionPart(extent: extent, taken: try reader.integer(), pages: try reader.integer()))
+            parts.append(RegionPart(extent: extent, extentPages: try reader.integer(), pages: try reader.integer()))
         }
         return parts
     }
@@ -301,10 +303,10 @@ extension ImageIndex {
         guard (1...DataFileHeader.jobByteLimit).contains(job.rawValue.utf8.count) else {
             return .invalid(place: "index", problem: "invalid job ID length \(job.rawValue.utf8.count)")
         }
-        guard [ledger, frozen, total].allSatisfy({ $0 >= .zero && $0 <= Self.durationLimit }) else {
+        guard [cpuTime, frozenDuration, totalDuration].allSatisfy({ $0 >= .zero && $0 <= Self.durationLimit }) else {
             return .invalid(place: "index", problem: "a duration is out of range")
         }
-        guard taken.rawValue.magnitude <= 1 << 62 else {
+        guard takenAt.rawValue.magnitude <= 1 << 62 else {
             return .invalid(place: "index", problem: "the timestamp is out of range")
         }
         var folders: Set<String> = []
@@ -315,7 +317,9 @@ extension ImageIndex {
             guard bytes <= Self.byteLimit else {
                 return .invalid(place: file.name, problem: "the total size exceeds the limit")
             }
-            if let problem = file.problem(after: previous, folders: folders, isSealed: isSealed) { return problem }
+            if let problem = file.problem(after: previous, folders: folders, isEncrypted: isEncrypted) {
+                return problem
+            }
             if file.kind == .folder { folders.insert(file.name) }
             previous = file.name
         }
@@ -339,7 +343,7 @@ extension ImageIndex {
                     "source generation \(source.generation) is out of order, or not older than this checkpoint"
                 )
             }
-            guard source.salt.count == DataSource.saltByteCount, (source.key != 0) == isSealed,
+            guard source.salt.count == DataSource.saltByteCount, (source.keyID != 0) == isEncrypted,
                 (UInt64(DataFileHeader.length)...Self.byteLimit).contains(source.dataLength)
             else { return invalid("the data of generation \(source.generation) has an invalid length, key or salt") }
             previous = source.generation
@@ -384,7 +388,7 @@ extension ImageIndex {
 }
 
 extension ImageFile {
-    fileprivate func problem(after previous: String?, folders: Set<String>, isSealed: Bool) -> ImageIndexError? {
+    fileprivate func problem(after previous: String?, folders: Set<String>, isEncrypted: Bool) -> ImageIndexError? {
         guard Self.isValidName(name) else {
             return .invalid(place: "index", problem: "a file name escapes its folder or has an invalid length")
         }
@@ -406,7 +410,7 @@ extension ImageFile {
             else {
                 return .invalid(place: "\(name), region \(number)", problem: "regions leave a gap or overlap")
             }
-            if let problem = region.problem(isSealed: isSealed) {
+            if let problem = region.problem(isEncrypted: isEncrypted) {
                 return .invalid(place: "\(name), region \(number)", problem: problem)
             }
             expectedOffset += region.rawLength
@@ -417,7 +421,7 @@ extension ImageFile {
 }
 
 extension ImageRegion {
-    fileprivate func problem(isSealed: Bool) -> String? {
+    fileprivate func problem(isEncrypted: Bool) -> String? {
         guard rawOffset % UInt64(ImageIndex.regionBytes) == 0 else { return "its offset is not aligned" }
         guard parts.isEmpty || encoding == .composed else { return "it has parts but is not composed" }
         let storesNothing = storedLength == 0 && storedOffset == 0 && checksum == 0 && source == 0
@@ -427,16 +431,16 @@ extension ImageRegion {
         guard rawLength <= UInt64(ImageIndex.regionBytes) else { return "invalid region length \(rawLength)" }
         let pageCount = (rawLength + UInt64(ImageIndex.pageBytes) - 1) / UInt64(ImageIndex.pageBytes)
         guard pages != 0, pageCount == 64 || pages >> pageCount == 0 else { return "invalid page bitmap" }
-        guard encoding == .composed else { return extent?.problem(isSealed: isSealed) }
+        guard encoding == .composed else { return extent?.problem(isEncrypted: isEncrypted) }
         guard storesNothing, rawLength % UInt64(ImageIndex.pageBytes) == 0, (1...RegionPart.limit).contains(parts.count)
         else {
             return "a composed region has its own data, a partial page or an invalid part count (\(parts.count))"
         }
         var covered: UInt64 = 0
         for part in parts {
-            if let problem = part.extent.problem(isSealed: isSealed) { return problem }
-            guard part.pages != 0, part.pages & covered == 0, part.taken & ~part.extent.allPages == 0,
-                part.taken.nonzeroBitCount == part.pages.nonzeroBitCount
+            if let problem = part.extent.problem(isEncrypted: isEncrypted) { return problem }
+            guard part.pages != 0, part.pages & covered == 0, part.extentPages & ~part.extent.allPages == 0,
+                part.extentPages.nonzeroBitCount == part.pages.nonzeroBitCount
             else { return "its parts overlap or have invalid page bitmaps" }
             covered |= part.pages
         }
@@ -445,8 +449,8 @@ extension ImageRegion {
 }
 
 extension StoredExtent {
-    fileprivate func problem(isSealed: Bool) -> String? {
-        let content = Int64(length) - Int64(isSealed ? ImageIndex.sealBytes : 0)
+    fileprivate func problem(isEncrypted: Bool) -> String? {
+        let content = Int64(length) - Int64(isEncrypted ? ImageIndex.authTagBytes : 0)
         guard contentLength > 0, Int(contentLength) <= ImageIndex.regionBytes else {
             return "invalid extent length \(contentLength)"
         }

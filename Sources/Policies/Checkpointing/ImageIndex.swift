@@ -23,19 +23,19 @@ package struct ImageIndex: Sendable, Equatable {
     /// The longest accepted duration, about 73 years; timestamps may be twice as far from the epoch.
     static let durationLimit = Duration.nanoseconds(1 << 61)
     /// The size of the authentication tag that encryption adds to a region.
-    package static let sealBytes = 16
+    package static let authTagBytes = 16
 
     package var job: JobID
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
     /// When the container was frozen.
-    package var taken: Timestamp
+    package var takenAt: Timestamp
     /// The CPU time that the job had consumed over all incarnations; never negative.
-    package var ledger: Duration
+    package var cpuTime: Duration
     /// How long the container was frozen.
-    package var frozen: Duration
+    package var frozenDuration: Duration
     /// The time from the request until the data was durable.
-    package var total: Duration
+    package var totalDuration: Duration
     /// The exact length of the data file, its header included.
     package var dataLength: UInt64
     /// The job's earlier generations whose data files this index refers to, oldest first; at most `sourceLimit`.
@@ -43,30 +43,30 @@ package struct ImageIndex: Sendable, Equatable {
     /// Sorted by the bytes of their names.
     package var files: [ImageFile]
     /// Whether the regions are encrypted, which adds `authTagBytes` to each.
-    package var isSealed: Bool
+    package var isEncrypted: Bool
 
     package init(
         job: JobID,
         incarnation: Incarnation,
         generation: CheckpointGeneration,
-        taken: Timestamp,
-        ledger: Duration,
-        frozen: Duration,
-        total: Duration,
+        takenAt: Timestamp,
+        cpuTime: Duration,
+        frozenDuration: Duration,
+        totalDuration: Duration,
         dataLength: UInt64,
         files: [ImageFile],
-        isSealed: Bool = false
+        isEncrypted: Bool = false
     ) {
         self.job = job
         self.incarnation = incarnation
         self.generation = generation
-        self.taken = taken
-        self.ledger = ledger
-        self.frozen = frozen
-        self.total = total
+        self.takenAt = takenAt
+        self.cpuTime = cpuTime
+        self.frozenDuration = frozenDuration
+        self.totalDuration = totalDuration
         self.dataLength = dataLength
         self.files = files
-        self.isSealed = isSealed
+        self.isEncrypted = isEncrypted
     }
 
     /// The total size of the earlier generations' data files that this checkpoint keeps alive.
@@ -86,27 +86,27 @@ package struct DataSource: Sendable, Equatable {
     package var generation: CheckpointGeneration
     package var incarnation: Incarnation
     /// When the container was frozen.
-    package var taken: Timestamp
+    package var takenAt: Timestamp
     /// The exact length of its data file.
     package var dataLength: UInt64
     /// The ID of the cluster key that encrypts the file, or 0 if it is unencrypted.
-    package var key: UInt64
+    package var keyID: UInt64
     /// The salt for deriving the image's key, or zeros if it is unencrypted.
     package var salt: [UInt8]
 
     package init(
         generation: CheckpointGeneration,
         incarnation: Incarnation,
-        taken: Timestamp,
+        takenAt: Timestamp,
         dataLength: UInt64,
-        key: UInt64,
+        keyID: UInt64,
         salt: [UInt8]
     ) {
         self.generation = generation
         self.incarnation = incarnation
-        self.taken = taken
+        self.takenAt = takenAt
         self.dataLength = dataLength
-        self.key = key
+        self.keyID = keyID
         self.salt = salt
     }
 }
@@ -270,13 +270,13 @@ package struct RegionPart: Sendable, Equatable {
 
     package var extent: StoredExtent
     /// A bitmap of the extent's pages that are used.
-    package var taken: UInt64
+    package var extentPages: UInt64
     /// A bitmap of the region's pages that are filled from the extent.
     package var pages: UInt64
 
-    package init(extent: StoredExtent, taken: UInt64, pages: UInt64) {
+    package init(extent: StoredExtent, extentPages: UInt64, pages: UInt64) {
         self.extent = extent
-        self.taken = taken
+        self.extentPages = extentPages
         self.pages = pages
     }
 }

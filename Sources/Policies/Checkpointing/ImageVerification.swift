@@ -20,17 +20,17 @@ package struct DamagedRegion: Sendable, Equatable {
 /// The result of verifying every byte of a checkpoint.
 package struct ImageVerification: Sendable, Equatable {
     /// The first damaged regions, by file and number; at most `listedRegionLimit`.
-    package var damaged: [DamagedRegion]
+    package var damagedRegions: [DamagedRegion]
     /// The total number of damaged regions.
     package var damagedCount: Int
     /// A description of the corruption, or nil if the checkpoint is intact.
     package var problem: String?
 
     /// The most regions listed in `damagedRegions`.
-    package static let listed = 64
+    package static let listedRegionLimit = 64
 
-    package init(damaged: [DamagedRegion] = [], damagedCount: Int = 0, problem: String? = nil) {
-        self.damaged = damaged
+    package init(damagedRegions: [DamagedRegion] = [], damagedCount: Int = 0, problem: String? = nil) {
+        self.damagedRegions = damagedRegions
         self.damagedCount = damagedCount
         self.problem = problem
     }
@@ -39,11 +39,11 @@ package struct ImageVerification: Sendable, Equatable {
 /// The progress of verifying a checkpoint.
 package struct VerificationProgress: Sendable, Equatable {
     /// The stored bytes verified so far.
-    package var checked: UInt64
+    package var checkedBytes: UInt64
     /// The stored bytes in total.
-    package var total: UInt64
-    package init(checked: UInt64, total: UInt64) {
-        self.checked = checked
-        self.total = total
+    package var totalBytes: UInt64
+    package init(checkedBytes: UInt64, totalBytes: UInt64) {
+        self.checkedBytes = checkedBytes
+        self.totalBytes = totalBytes
     }
 }

@@ -5,7 +5,7 @@ package struct MigrationDestinationTimeouts: Sendable, Equatable {
     /// How long the source may send nothing once the job is handed over.
     package var stall: Duration = .seconds(20)
     /// The delay before an unreachable source is retried.
-    package var fetchPause: Duration = .milliseconds(200)
+    package var fetchRetryDelay: Duration = .milliseconds(200)
     /// The fixed part of the timeout for CRIU's restore.
     package var restore: Duration = .seconds(30)
     /// Added to `restore` for each GiB; default 20 s.
@@ -124,9 +124,9 @@ package struct MigrationDestinationOperation: Sendable {
     package private(set) var deadline: ContinuousClock.Instant?
     /// The size of the fetched files.
     package private(set) var bytes: ByteCount = .zero
-    private var isLazy: Bool
+    private var usesPostCopy: Bool
     private let hasAddress: Bool
-    private let limits: MigrationDestinationTimeouts
+    private let timeouts: MigrationDestinationTimeouts
     private var isHandedOver: Bool
     private var isFetchPaused = false
     /// The number of attempts to connect.
@@ -141,18 +141,18 @@ package struct MigrationDestinationOperation: Sendable {
     /// post-copy. `hasAddress` means that the container has its own IP address, whose connections migrate with it.
     package init(
         isHandedOver: Bool,
-        isLazy: Bool = false,
+        usesPostCopy: Bool = false,
         hasAddress: Bool = false,
-        limits: MigrationDestinationTimeouts = MigrationDestinationTimeouts(),
+        timeouts: MigrationDestinationTimeouts = MigrationDestinationTimeouts(),
         now: ContinuousClock.Instant
     ) {
         self.isHandedOver = isHandedOver
-        self.isLazy = isLazy
+        self.usesPostCopy = usesPostCopy
         self.hasAddress = hasAddress
-        self.limits = limits
+        self.timeouts = timeouts
         phase = .fetching
         lastProgress = now
-        deadline = isHandedOver ? now + limits.stall : nil
+        deadline = isHandedOver ? now + timeouts.stall : nil
     }
 
     /// Whether the operation has reached a final state.
@@ -169,24 +169,24 @@ package struct MigrationDestinationOperation: Sendable {
         switch (phase, event) {
         case (.fetching, .progressed):
             lastProgress = now
-            if isHandedOver { deadline = now + limits.stall }
+            if isHandedOver { deadline = now + timeouts.stall }
         case (.fetching, .fetched(let count)):
             bytes = count
             isFetchPaused = false
             if isHandedOver { restore(now: now) } else { enter(.awaiting, until: nil, []) }
         case (.fetching, .handedOver(let isPostCopy)) where !isHandedOver:
             isHandedOver = true
-            isLazy = isPostCopy
+            usesPostCopy = isPostCopy
             lastProgress = now
-            if !isFetchPaused { deadline = now + limits.stall }
+            if !isFetchPaused { deadline = now + timeouts.stall }
         case (.awaiting, .handedOver(let isPostCopy)):
             isHandedOver = true
-            isLazy = isPostCopy
+            usesPostCopy = isPostCopy
             restore(now: now)
         case (.restoring, .restored):
             effects.append(.restoreQuota)
             if hasAddress {
-                enter(.connecting, until: now + limits.fetchPackets, [.fetchPackets])
+                enter(.connecting, until: now + timeouts.fetchPackets, [.fetchPackets])
             } else {
                 enter(.announcing, until: nil, [.announce])
             }
@@ -194,9 +194,9 @@ package struct MigrationDestinationOperation: Sendable {
         case (.connecting, .connected) where attempts > 0: enter(.announcing, until: nil, [.announce])
         case (.announcing, .accepted):
             effects.append(.removeWorkFiles)
-            if isLazy { finish(.running) } else { enter(.concluding, until: nil, [.conclude]) }
+            if usesPostCopy { finish(.running) } else { enter(.concluding, until: nil, [.conclude]) }
         case (.announcing, .refused):
-            enter(.stopping, until: now + limits.cleanupAttempt, [.stop])
+            enter(.stopping, until: now + timeouts.cleanupAttempt, [.stop])
         case (.concluding, .accepted), (.concluding, .refused):
             finish(.running)
         case (.cleaningUp, .cleanedUp):
@@ -224,34 +224,34 @@ package struct MigrationDestinationOperation: Sendable {
         guard let deadline, now >= deadline else { return }
         switch phase {
         case .fetching:
-            if isHandedOver, now >= lastProgress + limits.stall {
-                abort("nothing came from the source for \(limits.stall.text)", now: now)
+            if isHandedOver, now >= lastProgress + timeouts.stall {
+                abort("nothing came from the source for \(timeouts.stall.text)", now: now)
             } else if isFetchPaused {
                 isFetchPaused = false
-                self.deadline = isHandedOver ? lastProgress + limits.stall : nil
+                self.deadline = isHandedOver ? lastProgress + timeouts.stall : nil
                 effects.append(.fetch)
             } else {
-                self.deadline = isHandedOver ? lastProgress + limits.stall : nil
+                self.deadline = isHandedOver ? lastProgress + timeouts.stall : nil
             }
         case .restoring: abort("CRIU timed out", now: now)
         case .connecting:
-            if attempts == 0 { skipBufferedPackets("the source did not answer within \(limits.fetchPackets.text)") }
+            if attempts == 0 { skipBufferedPackets("the source did not answer within \(timeouts.fetchPackets.text)") }
             connect(now: now)
         case .cleaningUp:
             effects.append(.cleanUp)
-            self.deadline = now + limits.cleanupAttempt
+            self.deadline = now + timeouts.cleanupAttempt
         case .stopping:
             effects.append(.stop)
-            self.deadline = now + limits.cleanupAttempt
+            self.deadline = now + timeouts.cleanupAttempt
         case .awaiting, .announcing, .concluding, .failing, .finished: self.deadline = nil
         }
     }
 
     private mutating func stepFailed(_ cause: String, isFinal: Bool, now: ContinuousClock.Instant) {
         switch phase {
-        case .fetching where !isFinal && (!isHandedOver || now < lastProgress + limits.stall):
+        case .fetching where !isFinal && (!isHandedOver || now < lastProgress + timeouts.stall):
             isFetchPaused = true
-            deadline = now + limits.fetchPause
+            deadline = now + timeouts.fetchRetryDelay
         case .fetching, .restoring: abort(cause, now: now)
         case .connecting where attempts == 0:
             skipBufferedPackets(cause)
@@ -264,7 +264,7 @@ package struct MigrationDestinationOperation: Sendable {
 
     private mutating func restore(now: ContinuousClock.Instant) {
         let gibibytes = (max(0, bytes.rawValue) + (1 << 30) - 1) >> 30
-        enter(.restoring, until: now + limits.restore + limits.restorePerGibibyte * Int(gibibytes), [.restore])
+        enter(.restoring, until: now + timeouts.restore + timeouts.restorePerGibibyte * Int(gibibytes), [.restore])
     }
 
     /// Continues without the source's buffered packets, which the peers will retransmit.
@@ -282,13 +282,13 @@ package struct MigrationDestinationOperation: Sendable {
             effects.append(.warn("The container's address is unreachable; check the bridge (`godwitd doctor`)."))
             return enter(.announcing, until: nil, [.announce])
         }
-        deadline = now + limits.connectAttempt
+        deadline = now + timeouts.connectAttempt
         effects.append(.connect)
     }
 
     private mutating func abort(_ cause: String, now: ContinuousClock.Instant) {
         reason = cause
-        enter(.cleaningUp, until: now + limits.cleanupAttempt, [.cancelFetch, .cleanUp])
+        enter(.cleaningUp, until: now + timeouts.cleanupAttempt, [.cancelFetch, .cleanUp])
     }
 
     private mutating func enter(

@@ -7,7 +7,7 @@ package struct MigrationSourceRequest: Sendable, Equatable {
     package var number: UInt64
     package var incarnation: Incarnation
     /// Whether to use post-copy, which leaves memory in the frozen container until the destination requests it.
-    package var isLazy: Bool
+    package var usesPostCopy: Bool
     /// Whether the container has its own IP address, whose connections migrate with it.
     package var hasAddress: Bool
     /// The expected size of the container's memory, which scales the dump timeout.
@@ -17,14 +17,14 @@ package struct MigrationSourceRequest: Sendable, Equatable {
         job: JobID,
         number: UInt64,
         incarnation: Incarnation,
-        isLazy: Bool = false,
+        usesPostCopy: Bool = false,
         hasAddress: Bool = false,
         expectedBytes: ByteCount = .zero
     ) {
         self.job = job
         self.number = number
         self.incarnation = incarnation
-        self.isLazy = isLazy
+        self.usesPostCopy = usesPostCopy
         self.hasAddress = hasAddress
         self.expectedBytes = expectedBytes
     }
@@ -118,13 +118,13 @@ package enum MigrationSourceEvent: Sendable, Equatable {
     case frozenWithLocks
     case dumped
     case layerCaptured
-    case marked
+    case markerWritten
     /// The replicated state says that only the destination may run the job.
     case handedOver
     /// The replicated state says that the destination's container runs.
     case destinationRuns
     /// The replicated state says that this node owns the job, and can no longer accept this migration's hand-over.
-    case isOurs(reason: String)
+    case ownershipRetained(reason: String)
     /// The replicated state says that this container is no longer needed.
     case released
     case thawed
@@ -149,14 +149,14 @@ package struct MigrationSourceOperation: Sendable {
     package private(set) var phase: MigrationSourcePhase
     /// When `tick` must be called next, or nil if the current phase has no timeout.
     package private(set) var deadline: ContinuousClock.Instant?
-    private let limits: CheckpointTimeouts
+    private let timeouts: CheckpointTimeouts
     private var frozenAt: ContinuousClock.Instant?
     /// Whether the container is known to have ended.
     private var hasContainerEnded = false
     /// Whether the abort still has to be proposed.
     private var mustProposeAbort = false
     /// Whether the destination's container runs, which may become known before the hand-over is answered.
-    private var destinationRuns = false
+    private var isDestinationRunning = false
     /// Whether the thaw is followed by another dump, this time with the memory.
     private var retriesWithFullDump = false
     private var reason = ""
@@ -165,24 +165,24 @@ package struct MigrationSourceOperation: Sendable {
 
     package init(
         _ request: MigrationSourceRequest,
-        limits: CheckpointTimeouts = CheckpointTimeouts(),
+        timeouts: CheckpointTimeouts = CheckpointTimeouts(),
         now: ContinuousClock.Instant
     ) {
         self.request = request
-        self.limits = limits
+        self.timeouts = timeouts
         phase = .preparing
-        deadline = now + limits.prepare
+        deadline = now + timeouts.prepare
         effects = [.prepare]
     }
 
     /// Recovers a container that was frozen and marked before the agent restarted, by asking who owns the job.
     package init(
         resuming request: MigrationSourceRequest,
-        limits: CheckpointTimeouts = CheckpointTimeouts(),
+        timeouts: CheckpointTimeouts = CheckpointTimeouts(),
         now: ContinuousClock.Instant
     ) {
         self.request = request
-        self.limits = limits
+        self.timeouts = timeouts
         phase = .handingOver
         deadline = now + Self.handOverTimeout
         effects = [.resolveOwner]
@@ -212,43 +212,43 @@ package struct MigrationSourceOperation: Sendable {
     package mutating func receive(_ event: MigrationSourceEvent, now: ContinuousClock.Instant) {
         switch (phase, event) {
         case (.preparing, .prepared):
-            enter(.freezing, until: now + limits.freeze, [.freeze])
-        case (.freezing, .frozenWithLocks) where request.isLazy:
-            request.isLazy = false
+            enter(.freezing, until: now + timeouts.freeze, [.freeze])
+        case (.freezing, .frozenWithLocks) where request.usesPostCopy:
+            request.usesPostCopy = false
             retriesWithFullDump = true
             cancelDump(now: now)
         case (.freezing, .frozen), (.freezing, .frozenWithLocks):
             frozenAt = now
             enter(.dumping, until: now + dumpTimeout, [.liftQuota, .dump])
         case (.dumping, .dumped):
-            enter(.capturingLayer, until: now + limits.captureLayer, [.captureLayer])
+            enter(.capturingLayer, until: now + timeouts.captureLayer, [.captureLayer])
         case (.capturingLayer, .layerCaptured):
             effects.append(.mark)
-        case (.capturingLayer, .marked):
+        case (.capturingLayer, .markerWritten):
             let downtime = frozenAt?.duration(to: now) ?? .zero
             enter(.handingOver, until: now + Self.handOverTimeout, [.serve, .handOver(downtime: downtime)])
         case (.handingOver, .handedOver):
             // Repeat `serve`, because a restarted agent is not serving the files yet. The effect is idempotent.
             enter(.holding, until: nil, request.hasAddress ? [.serve, .offerNetwork] : [.serve])
-            if destinationRuns { leaveNetwork() }
-        case (.handingOver, .destinationRuns): destinationRuns = true
+            if isDestinationRunning { leaveNetwork() }
+        case (.handingOver, .destinationRuns): isDestinationRunning = true
         case (.holding, .destinationRuns): leaveNetwork()
-        case (.handingOver, .isOurs(let cause)), (.holding, .isOurs(let cause)):
+        case (.handingOver, .ownershipRetained(let cause)), (.holding, .ownershipRetained(let cause)):
             resumeLocally(because: cause, now: now)
         case (.handingOver, .released), (.holding, .released):
             release(now: now)
         case (.thawing, .thawed) where retriesWithFullDump && !mustProposeAbort:
             retriesWithFullDump = false
-            enter(.preparing, until: now + limits.prepare, [.prepare])
+            enter(.preparing, until: now + timeouts.prepare, [.prepare])
         case (.thawing, .thawed):
-            thawed()
-        case (.givingUp, .isOurs):
+            handleThawed()
+        case (.givingUp, .ownershipRetained):
             finish(hasContainerEnded ? .containerEnded : .keptRunning(reason: reason))
         case (.releasing, .stopped), (.releasing, .containerEnded):
             effects.append(.removeWorkFiles)
             finish(.released)
         case (_, .containerEnded):
-            containerEnded()
+            handleContainerEnded()
         case (_, .failed(let failed, let cause)) where failed == phase:
             stepFailed(cause, now: now)
         case (_, .cancelled(let cause)):
@@ -300,7 +300,7 @@ package struct MigrationSourceOperation: Sendable {
         mustProposeAbort = true
         if phase == .preparing {
             effects.append(.removeWorkFiles)
-            return giveUp()
+            return proposeAbort()
         }
         cancelDump(now: now)
     }
@@ -308,7 +308,7 @@ package struct MigrationSourceOperation: Sendable {
     private mutating func cancelDump(now: ContinuousClock.Instant) {
         effects += [.cancelDump, .restoreQuota, .thaw, .removeWorkFiles]
         attempts = 1
-        enter(.thawing, until: now + limits.thawAttempt, [])
+        enter(.thawing, until: now + timeouts.thawAttempt, [])
     }
 
     /// Resumes the container, after the replicated state has confirmed that this node owns the job.
@@ -321,22 +321,22 @@ package struct MigrationSourceOperation: Sendable {
         }
         // Delete the work files only after the thaw: a restarted agent needs their marker until the container runs.
         attempts = 1
-        enter(.thawing, until: now + limits.thawAttempt, [.restoreQuota, .thaw])
+        enter(.thawing, until: now + timeouts.thawAttempt, [.restoreQuota, .thaw])
     }
 
     private mutating func leaveNetwork() {
         if request.hasAddress { effects.append(.leaveNetwork) }
     }
 
-    private mutating func thawed() {
-        if mustProposeAbort { return giveUp() }
+    private mutating func handleThawed() {
+        if mustProposeAbort { return proposeAbort() }
         // Announce the IP address again, because the destination may have claimed it in the meantime.
         if request.hasAddress { effects.append(.takeNetworkBack) }
         effects.append(.removeWorkFiles)
         finish(.keptRunning(reason: reason))
     }
 
-    private mutating func giveUp() { enter(.givingUp, until: nil, [.giveUp(reason: reason)]) }
+    private mutating func proposeAbort() { enter(.givingUp, until: nil, [.giveUp(reason: reason)]) }
 
     private mutating func release(now: ContinuousClock.Instant) {
         effects.append(.stopServing)
@@ -345,10 +345,10 @@ package struct MigrationSourceOperation: Sendable {
             return finish(.released)
         }
         attempts = 1
-        enter(.releasing, until: now + limits.thawAttempt, [.stop])
+        enter(.releasing, until: now + timeouts.thawAttempt, [.stop])
     }
 
-    private mutating func containerEnded() {
+    private mutating func handleContainerEnded() {
         hasContainerEnded = true
         switch phase {
         case .preparing, .freezing, .dumping, .capturingLayer:
@@ -357,8 +357,8 @@ package struct MigrationSourceOperation: Sendable {
             finish(.containerEnded)
         case .thawing:
             effects.append(.removeWorkFiles)
-            if mustProposeAbort { giveUp() } else { finish(.containerEnded) }
-        case .holding where request.isLazy:
+            if mustProposeAbort { proposeAbort() } else { finish(.containerEnded) }
+        case .holding where request.usesPostCopy:
             effects.append(.stopServing)
         // A full dump remains usable without the container.
         case .handingOver, .holding, .givingUp, .releasing, .finished: break
@@ -374,7 +374,7 @@ package struct MigrationSourceOperation: Sendable {
                 .warn("The container of job \(request.job) could not be \(action) in \(attempts - 1) attempts.")
             )
         }
-        deadline = now + limits.thawAttempt
+        deadline = now + timeouts.thawAttempt
     }
 
     private mutating func enter(
@@ -392,11 +392,11 @@ package struct MigrationSourceOperation: Sendable {
     }
 
     private var retryDelay: Duration {
-        Backoff(first: .milliseconds(100), maximum: limits.thawBackoff).delay(attempt: max(1, attempts))
+        Backoff(first: .milliseconds(100), maximum: timeouts.thawBackoff).delay(attempt: max(1, attempts))
     }
 
     private var dumpTimeout: Duration {
         let gibibytes = (max(0, request.expectedBytes.rawValue) + (1 << 30) - 1) >> 30
-        return limits.dump + limits.dumpPerGibibyte * Int(gibibytes)
+        return timeouts.dump + timeouts.dumpPerGibibyte * Int(gibibytes)
     }
 }

@@ -14,12 +14,12 @@ package struct OpenFiles: Sendable {
         /// The value of a varint, or 0 for other wire types.
         var value: UInt64 = 0
         /// The offset of the field's tag.
-        var key: Int
+        var tagOffset: Int
         var content: Range<Int>
     }
 
     /// Numbers of fields in CRIU's `fdinfo.proto`, `regfile.proto`, `sk-inet.proto` and `timerfd.proto`.
-    private enum Number {
+    private enum FieldNumber {
         static let regular: UInt64 = 3
         static let flags: UInt64 = 2
         static let name: UInt64 = 6
@@ -48,7 +48,7 @@ package struct OpenFiles: Sendable {
     package init(_ bytes: [UInt8]) throws(CRIUImageError) {
         self.bytes = bytes
         guard bytes.count >= 8, word(at: 0) == CRIUImage.commonMagic, word(at: 4) == Self.magic else {
-            throw CRIUImageError(place: "files.img", problem: "wrong magic number")
+            throw CRIUImageError(location: "files.img", problem: "wrong magic number")
         }
         var position = 8
         while position < bytes.count {
@@ -62,7 +62,7 @@ package struct OpenFiles: Sendable {
     }
 
     private func problem(_ text: String) -> CRIUImageError {
-        CRIUImageError(place: "files.img, entry \(entries.count + 1)", problem: text)
+        CRIUImageError(location: "files.img, entry \(entries.count + 1)", problem: text)
     }
 
     private func word(at offset: Int) -> UInt32 {
@@ -75,7 +75,7 @@ package struct OpenFiles: Sendable {
         while position < range.upperBound {
             let start = position
             let key = try readVarint(&position, before: range.upperBound)
-            var field = Field(number: key >> 3, key: start, content: position..<position)
+            var field = Field(number: key >> 3, tagOffset: start, content: position..<position)
             var length = 0
             switch ProtobufWireType(rawValue: key & 7) {
             case .varint: field.value = try readVarint(&position, before: range.upperBound)
@@ -122,7 +122,7 @@ package struct OpenFiles: Sendable {
     private func isWriteOnly(_ flags: UInt64) -> Bool { flags & Linux.accessModeMask == Linux.writeOnly }
 
     private func name(_ file: [UInt64: Field]) -> String {
-        file[Number.name].map { String(decoding: bytes[$0.content], as: UTF8.self) } ?? ""
+        file[FieldNumber.name].map { String(decoding: bytes[$0.content], as: UTF8.self) } ?? ""
     }
 
     // MARK: After a dump
@@ -131,14 +131,14 @@ package struct OpenFiles: Sendable {
     ///
     /// A restore needs each file under its temporary name.
     package var temporaryNames: [String] {
-        messages(Number.regular).map(name).filter {
+        messages(FieldNumber.regular).map(name).filter {
             $0.split(separator: "/").last?.hasPrefix("link_remap.") == true
         }
     }
 
     /// The connected TCP sockets.
     package var tcpSockets: [TCPSocket] {
-        entries.joined().filter { $0.number == Number.socket }.compactMap { message -> TCPSocket? in
+        entries.joined().filter { $0.number == FieldNumber.socket }.compactMap { message -> TCPSocket? in
             let socket = (try? fields(in: message.content)) ?? []
             func values(_ number: UInt64) -> [UInt64] { socket.filter { $0.number == number }.map(\.value) }
             func endpoint(_ numbers: (port: UInt64, address: UInt64)) -> TCPSocket.Endpoint? {
@@ -147,10 +147,11 @@ package struct OpenFiles: Sendable {
                     port: UInt16(clamping: values(numbers.port).last ?? 0)
                 )
             }
-            guard values(Number.transport) == [Linux.tcpProtocol], let state = values(Number.state).last else {
+            guard values(FieldNumber.transport) == [Linux.tcpProtocol], let state = values(FieldNumber.state).last
+            else {
                 return nil
             }
-            return TCPSocket(local: endpoint(Number.local), remote: endpoint(Number.remote), state: state)
+            return TCPSocket(local: endpoint(FieldNumber.local), remote: endpoint(FieldNumber.remote), state: state)
         }
     }
 
@@ -166,25 +167,26 @@ package struct OpenFiles: Sendable {
     ///
     /// `currentSize` returns the current size of a file by its path in the container, or nil if that is unknown.
     package mutating func prepareForRestore(
-        sizeNow: (String) -> UInt64?,
+        currentSize: (String) -> UInt64?,
         isCompared: (String) -> Bool = { _ in false }
     ) -> Bool {
         var isChanged = false
-        for timer in messages(Number.timer) {
+        for timer in messages(FieldNumber.timer) {
             func value(_ number: UInt64) -> UInt64 { timer[number]?.value ?? 0 }
-            guard value(Number.ticks) > 0, value(Number.value.seconds) == 0, value(Number.value.nanoseconds) == 0,
-                value(Number.interval.seconds) > 0 || value(Number.interval.nanoseconds) > 0,
-                let field = timer[Number.value.nanoseconds], field.content.count == 1
+            guard value(FieldNumber.ticks) > 0, value(FieldNumber.value.seconds) == 0,
+                value(FieldNumber.value.nanoseconds) == 0,
+                value(FieldNumber.interval.seconds) > 0 || value(FieldNumber.interval.nanoseconds) > 0,
+                let field = timer[FieldNumber.value.nanoseconds], field.content.count == 1
             else { continue }
             bytes[field.content.lowerBound] = 1
             isChanged = true
         }
-        for file in messages(Number.regular) {
-            guard let flags = file[Number.flags]?.value, let size = file[Number.size],
-                let now = sizeNow(name(file)), now != size.value,
+        for file in messages(FieldNumber.regular) {
+            guard let flags = file[FieldNumber.flags]?.value, let size = file[FieldNumber.size],
+                let now = currentSize(name(file)), now != size.value,
                 isWriteOnly(flags) && now > size.value || isCompared(name(file))
             else { continue }
-            bytes[size.key] = Number.unused << 3
+            bytes[size.tagOffset] = FieldNumber.unused << 3
             isChanged = true
         }
         return isChanged

@@ -51,7 +51,7 @@ package struct PageMap: Sendable, Equatable {
     /// Locates the page at a virtual address in the pages file, or returns nil if the page is absent.
     ///
     /// The result has the file offset, and the number of requested pages that are stored contiguously from there.
-    package func place(of address: UInt64, pageCount: UInt64) -> (offset: UInt64, pageCount: UInt64)? {
+    package func location(of address: UInt64, pageCount: UInt64) -> (offset: UInt64, pageCount: UInt64)? {
         let after = runs.firstSortedIndex { $0.address > address }
         guard after > 0 else { return nil }
         let run = runs[after - 1]
@@ -149,7 +149,7 @@ package struct DumpedMemory: Sendable, Equatable {
     package init(files: [String: [UInt8]], sizes: [String: UInt64], pageBytes: Int) throws(CRIUImageError) {
         processes = [:]
         guard let inventory = files["inventory.img"] else {
-            throw CRIUImageError(place: "inventory.img", problem: "it is missing")
+            throw CRIUImageError(location: "inventory.img", problem: "it is missing")
         }
         var image = try CRIUImage(name: "inventory.img", inventory, magic: CRIUImage.inventoryMagic)
         guard let version = try image.next()?[1], Self.knownVersions.contains(version) else {
@@ -160,12 +160,12 @@ package struct DumpedMemory: Sendable, Equatable {
             guard let bytes = files[name] else { continue }
             let map = try PageMap.decode(name: name, bytes, pageBytes: UInt64(pageBytes))
             if let other = mapsByPagesFile.updateValue(name, forKey: map.pagesFile) {
-                throw CRIUImageError(place: name, problem: "\(map.pagesFile) is also used by \(other)")
+                throw CRIUImageError(location: name, problem: "\(map.pagesFile) is also used by \(other)")
             }
             guard sizes[map.pagesFile] == map.fileLength else {
                 let found = sizes[map.pagesFile].map { "\($0) bytes" } ?? "not there"
                 throw CRIUImageError(
-                    place: name,
+                    location: name,
                     problem: "\(map.pagesFile) is \(found), and should have \(map.fileLength) bytes"
                 )
             }
@@ -174,7 +174,7 @@ package struct DumpedMemory: Sendable, Equatable {
     }
 
     /// Whether `init` needs the content of the file with this name.
-    package static func isWanted(_ name: String) -> Bool {
+    package static func needsFile(_ name: String) -> Bool {
         name == "inventory.img" || name.hasPrefix("pagemap-") && name.hasSuffix(".img")
     }
 

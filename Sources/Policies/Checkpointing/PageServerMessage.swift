@@ -54,7 +54,7 @@ package struct PageServerMessage: Sendable, Equatable {
     }
 
     /// The reply to this `get`, announcing `pageCount` pages.
-    package func answer(pageCount: Int) -> PageServerMessage {
+    package func reply(pageCount: Int) -> PageServerMessage {
         PageServerMessage(
             .addWithFlags,
             flags: .present,
@@ -78,7 +78,7 @@ package struct PageServerMessage: Sendable, Equatable {
     /// Decodes a message, and throws for a wrong length, an unknown command or an impossible page range.
     package static func decode(_ bytes: Span<UInt8>) throws(CRIUImageError) -> PageServerMessage {
         let place = "message of the page server"
-        func refuse(_ problem: String) -> CRIUImageError { CRIUImageError(place: place, problem: problem) }
+        func refuse(_ problem: String) -> CRIUImageError { CRIUImageError(location: place, problem: problem) }
         guard bytes.count == byteCount else { throw refuse("\(bytes.count) bytes instead of \(byteCount)") }
         func word(at offset: Int, count: Int) -> UInt64 {
             var value: UInt64 = 0

@@ -6,12 +6,12 @@ package struct RestoreRequest: Sendable, Equatable {
     /// The checkpoints to try, in order; normally all complete generations, newest first.
     package var candidates: [CheckpointRecord]
     /// Whether the job starts from the beginning when no candidate can be restored; otherwise the restore fails.
-    package var startsOver: Bool
+    package var fallsBackToRestart: Bool
 
-    package init(job: JobID, candidates: [CheckpointRecord], startsOver: Bool) {
+    package init(job: JobID, candidates: [CheckpointRecord], fallsBackToRestart: Bool) {
         self.job = job
         self.candidates = candidates
-        self.startsOver = startsOver
+        self.fallsBackToRestart = fallsBackToRestart
     }
 
     /// The complete checkpoints, newest first, excluding any that are newer than `generation`.
@@ -133,13 +133,13 @@ package struct RestoreOperation: Sendable {
         case verifying(at: Int)
         case extracting(at: Int)
         case restoring(at: Int, attempt: Int)
-        case cleaningUp(then: Next, attempts: Int)
+        case cleaningUp(then: NextAction, attempts: Int)
         case running
         case startingOver
         case failed
     }
 
-    private enum Next: Sendable {
+    private enum NextAction: Sendable {
         case retry(at: Int, attempt: Int)
         case candidate(at: Int)
         case fail(reason: String)
@@ -273,7 +273,7 @@ package struct RestoreOperation: Sendable {
         }
     }
 
-    private mutating func cleanUp(then next: Next, now: ContinuousClock.Instant) {
+    private mutating func cleanUp(then next: NextAction, now: ContinuousClock.Instant) {
         // A cancellation during the clean-up changes only what follows it.
         if case .cleaningUp(_, let attempts) = state {
             state = .cleaningUp(then: next, attempts: attempts)
@@ -284,7 +284,7 @@ package struct RestoreOperation: Sendable {
         effects.append(.cleanUp)
     }
 
-    private mutating func proceed(_ next: Next, now: ContinuousClock.Instant) {
+    private mutating func proceed(_ next: NextAction, now: ContinuousClock.Instant) {
         switch next {
         case .retry(let at, let attempt): begin(at: at, attempt: attempt, now: now)
         case .candidate(let at): begin(at: at, attempt: 1, now: now)
@@ -294,7 +294,7 @@ package struct RestoreOperation: Sendable {
 
     private mutating func begin(at index: Int, attempt: Int, now: ContinuousClock.Instant) {
         guard index < request.candidates.count else {
-            if request.startsOver {
+            if request.fallsBackToRestart {
                 state = .startingOver
                 deadline = nil
                 effects.append(.finished(.startOver(skippedCheckpoints: skippedCheckpoints)))

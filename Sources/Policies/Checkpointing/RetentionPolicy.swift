@@ -20,7 +20,7 @@ package struct RetentionPolicy: Sendable, Equatable {
     ///
     /// A damaged generation is deleted only once a newer good one exists, so that its owner sees that the latest
     /// checkpoint was lost, and why.
-    package func retired(among records: [CheckpointRecord]) -> [CheckpointGeneration] {
+    package func generationsToDelete(among records: [CheckpointRecord]) -> [CheckpointGeneration] {
         let good = records.filter { $0.state == .complete }.map(\.generation).sorted()
         let kept = good.suffix(generations)
         return records.filter { record in
@@ -34,7 +34,7 @@ package struct RetentionPolicy: Sendable, Equatable {
     /// The checkpoints to delete, in order, so that `arriving` more bytes fit within `totalLimit`.
     ///
     /// Each job's excess generations go first, and then the oldest checkpoints of any job.
-    package func retired(
+    package func checkpointsToDelete(
         amongAll records: [CheckpointRecord],
         arriving: ByteCount = .zero
     ) -> [CheckpointRecord] {
@@ -42,7 +42,7 @@ package struct RetentionPolicy: Sendable, Equatable {
         var deletions: [CheckpointRecord] = []
         var evictable: [CheckpointRecord] = []
         for (_, jobRecords) in byJob.sorted(by: { $0.key < $1.key }) {
-            let retired = retired(among: jobRecords)
+            let retired = generationsToDelete(among: jobRecords)
             deletions += jobRecords.filter { retired.contains($0.generation) }.sorted { $0.generation < $1.generation }
             let newest = jobRecords.filter { $0.state == .complete }.map(\.generation).max()
             evictable += jobRecords.filter { !retired.contains($0.generation) && $0.generation != newest }

@@ -27,15 +27,15 @@ package struct Demand: Sendable {
     ///
     /// If nil, a machine's index is its node index, and its class is its group.
     package var queueNodes: [QueueNode]?
-    /// Array tasks that are not in the queue yet; see `QueueSimulator.expect(_:like:allowed:)`.
+    /// Array tasks that are not in the queue yet; see `QueueSimulator.addBacklog(_:like:allowed:)`.
     package var backlogs: [(entry: QueueEntry, count: Int, allowed: Int)] = []
     /// Jobs with a known arrival time, such as scheduled runs.
-    package var upcoming: [(entry: QueueEntry, time: Double)]
+    package var upcomingJobs: [(entry: QueueEntry, time: Double)]
 
-    package init(queue: SchedulingQueue, pools: [[Int]], upcoming: [(entry: QueueEntry, time: Double)] = []) {
+    package init(queue: SchedulingQueue, pools: [[Int]], upcomingJobs: [(entry: QueueEntry, time: Double)] = []) {
         self.queue = queue
         self.pools = pools
-        self.upcoming = upcoming
+        self.upcomingJobs = upcomingJobs
     }
 
     func queueNode(of machine: Int, classIndex: Int) -> QueueNode {
@@ -44,7 +44,7 @@ package struct Demand: Sendable {
 
     /// Whether any waiting or expected job could run on a group of machines.
     func hasJobs(_ group: Int) -> Bool {
-        queue.hasWaiting(in: pools[group]) || upcoming.contains { pools[group].contains($0.entry.pool) }
+        queue.hasWaitingJobs(in: pools[group]) || upcomingJobs.contains { pools[group].contains($0.entry.pool) }
             || backlogs.contains { pools[group].contains($0.entry.pool) }
     }
 }

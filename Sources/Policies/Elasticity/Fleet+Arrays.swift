@@ -49,7 +49,7 @@ extension Fleet {
             }
             while let (queueNode, time) = booting.last, time <= simulator.now {
                 booting.removeLast()
-                simulator.queue.open(queueNode.node, to: demand.pools[queueNode.group])
+                simulator.queue.openNode(queueNode.node, to: demand.pools[queueNode.group])
                 simulator.schedulePass(at: time)
             }
         }

@@ -12,7 +12,7 @@ package struct MachineClass: Sendable, Equatable {
     /// Whether machines of this class can currently be requested.
     package var isAvailable = true
     /// Whether autoscaling is paused, so that demand, minimum, spare capacity and budgets have no effect.
-    package var isFrozen = false
+    package var isPaused = false
     /// Whether the machines are pilots: nodes that run as jobs of a batch system such as Slurm.
     ///
     /// Their boot time is the wait in the batch queue, which is free.
@@ -26,21 +26,21 @@ package struct MachineClass: Sendable, Equatable {
     /// The most machines that are paid for at any time.
     package var maximum: Int
     /// The number of spare machines that are kept running in addition to those that the jobs need.
-    package var spare = 0
+    package var spareMachines = 0
     /// The spare CPU that is kept available in addition to the CPU that the jobs need.
     package var spareMilliCPUs: Int64 = 0
     /// The idle timeout; by default the restart time, and at least a minute.
-    package var idle: Double?
+    package var idleTimeout: Double?
     /// The initial estimate of the time from requesting a machine until it takes jobs.
-    package var boot: Double
+    package var bootSeconds: Double
     /// The initial estimate of the time to resume a machine, or nil if machines are destroyed instead of suspended.
-    package var wake: Double?
+    package var wakeSeconds: Double?
     /// The boot timeout; by default three times `bootSeconds`, and at least ten minutes.
-    package var bootLimit: Double?
+    package var bootTimeout: Double?
     /// The time after which an unfinished stop order is repeated.
-    package var shutdownLimit = 300.0
+    package var shutdownTimeout = 300.0
     /// The initial backoff after a failure, which doubles with each further failure.
-    package var pause = 30.0
+    package var initialBackoff = 30.0
     /// The hourly price of one machine, charged from its request until it has stopped.
     package var price = 0.0
     /// The suffix for amounts in messages, including its leading space.
@@ -48,15 +48,15 @@ package struct MachineClass: Sendable, Equatable {
     /// Spending limits for the whole class.
     package var budgets: [Budget] = []
 
-    package init(name: String, capacity: ResourceVector, maximum: Int, boot: Double) {
+    package init(name: String, capacity: ResourceVector, maximum: Int, bootSeconds: Double) {
         self.name = name
         self.capacity = capacity
         self.maximum = maximum
-        self.boot = boot
+        self.bootSeconds = bootSeconds
     }
 
     /// How long a machine may take to join.
-    package var effectiveBootLimit: Double { bootLimit ?? max(600, 3 * boot) }
+    package var effectiveBootTimeout: Double { bootTimeout ?? max(600, 3 * bootSeconds) }
 
     /// Whether a job's memory and GPUs fit on one machine; a job can run on fewer vCPUs than it requests.
     package func fits(_ size: ResourceVector) -> Bool {

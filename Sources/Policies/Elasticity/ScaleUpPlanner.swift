@@ -8,7 +8,7 @@ import Queueing
 /// vCPU. Every chosen machine gets a job in the final simulation, and no class exceeds its allowed number of starts.
 struct ScaleUpPlanner {
     /// A machine and the time at which it becomes ready.
-    struct Arrival {
+    struct PlannedMachine {
         /// The machine's queue node index, which identifies machines throughout this type.
         var machine: Int
         var classIndex: Int
@@ -22,13 +22,13 @@ struct ScaleUpPlanner {
         var group: Int
         /// In ascending order.
         var machines: [Int]
-        var ready: Double
+        var readyTime: Double
     }
 
     /// The result of one simulation.
     struct Forecast {
         /// For each machine, the jobs that start as soon as it is ready, plus gangs (multi-node jobs) that start later.
-        var startsByMachine: [Int: [QueueSimulator.Start]] = [:]
+        var startsByMachine: [Int: [QueueSimulator.SimulatedStart]] = [:]
         /// When each machine gets its first job.
         var firstUse: [Int: Double] = [:]
         /// For each source, the simulator at the time when its machines would be ready, if any job waits then.
@@ -47,11 +47,11 @@ struct ScaleUpPlanner {
     func choose(
         from sources: [Source],
         startableCounts: [Int],
-        beside booting: [Arrival]
-    ) -> (chosen: [Arrival], forecast: Forecast) {
+        beside booting: [PlannedMachine]
+    ) -> (chosen: [PlannedMachine], forecast: Forecast) {
         var sources = sources
         var startableCounts = startableCounts
-        var chosen = [Arrival]()
+        var chosen = [PlannedMachine]()
         var forecast = simulate(booting, sources)
         // A source typically needs two rounds: one for the machines that it fills, and one for a partly used machine.
         // Demand that remains after the last round waits for the next pass.
@@ -59,14 +59,14 @@ struct ScaleUpPlanner {
             let costs = sources.indices.map {
                 costsPerVCPU(of: sources[$0], forecast.snapshots[$0], forecast, startableCounts)
             }
-            func rank(_ source: Int) -> (Double, Double) { (costs[source][0], sources[source].ready) }
+            func rank(_ source: Int) -> (Double, Double) { (costs[source][0], sources[source].readyTime) }
             let ranking = sources.indices.filter { !costs[$0].isEmpty }.sorted { rank($0) < rank($1) }
             guard let best = ranking.first else { break }
             let nextBestCost = ranking.dropFirst().first.map { costs[$0][0] } ?? .infinity
             let count = costs[best].count { $0 <= nextBestCost }
             let source = sources[best]
             chosen += source.machines.prefix(count).map {
-                Arrival(machine: $0, classIndex: source.classIndex, group: source.group, time: source.ready)
+                PlannedMachine(machine: $0, classIndex: source.classIndex, group: source.group, time: source.readyTime)
             }
             sources[best].machines.removeFirst(count)
             startableCounts[source.classIndex] -= count
@@ -85,16 +85,16 @@ struct ScaleUpPlanner {
     private func machinesForGangs(
         from sources: [Source],
         _ startableCounts: [Int],
-        beside others: [Arrival],
+        beside others: [PlannedMachine],
         _ forecast: Forecast
-    ) -> [Arrival] {
+    ) -> [PlannedMachine] {
         guard sources.count > 1, forecast.snapshots.values.contains(where: \.queue.hasWaitingGang) else { return [] }
-        var all = [Arrival]()
+        var all = [PlannedMachine]()
         var startableCounts = startableCounts
         for source in sources {
             let machines = source.machines.prefix(startableCounts[source.classIndex])
             all += machines.map {
-                Arrival(machine: $0, classIndex: source.classIndex, group: source.group, time: source.ready)
+                PlannedMachine(machine: $0, classIndex: source.classIndex, group: source.group, time: source.readyTime)
             }
             startableCounts[source.classIndex] -= machines.count
         }
@@ -115,13 +115,13 @@ struct ScaleUpPlanner {
         guard var trial = snapshot, startableCounts[source.classIndex] > 0 else { return [] }
         // Leave out jobs that are planned on a machine that becomes ready later, unless they would miss their deadline
         // there and meet it on this source.
-        for start in forecast.startsByMachine.values.joined() where start.time > source.ready {
+        for start in forecast.startsByMachine.values.joined() where start.time > source.readyTime {
             let latest = start.entry.deadline - trial.queue.expectedDuration(of: start.entry)
-            if start.time <= latest || source.ready > latest { trial.queue.remove(start.entry.id) }
+            if start.time <= latest || source.readyTime > latest { trial.queue.remove(start.entry.id) }
         }
         let machines = source.machines.prefix(startableCounts[source.classIndex])
-        for machine in machines { trial.queue.open(machine, to: pools[source.group]) }
-        trial.schedulePass(at: source.ready)
+        for machine in machines { trial.queue.openNode(machine, to: pools[source.group]) }
+        trial.schedulePass(at: source.readyTime)
         var used: [Int: Int64] = [:]
         for start in trial.step() ?? [] { used[start.node, default: 0] += start.entry.size.milliCPUs }
         let settings = classes[source.classIndex]
@@ -132,14 +132,14 @@ struct ScaleUpPlanner {
     }
 
     /// Simulates the queue up to the horizon, opening each machine at its arrival time.
-    private func simulate(_ arrivals: [Arrival], _ sources: [Source]) -> Forecast {
+    private func simulate(_ arrivals: [PlannedMachine], _ sources: [Source]) -> Forecast {
         var simulator = simulator
         var forecast = Forecast()
         var arrived = Set<Int>()
         let joining = Dictionary(grouping: arrivals, by: \.time)
-        func advance(to moment: Double) -> [QueueSimulator.Start] {
+        func advance(to moment: Double) -> [QueueSimulator.SimulatedStart] {
             simulator.schedulePass(at: moment)
-            var all: [QueueSimulator.Start] = []
+            var all: [QueueSimulator.SimulatedStart] = []
             repeat { all += simulator.step() ?? [] } while simulator.now < moment && !simulator.isFinished
             for start in all where forecast.firstUse[start.node] == nil { forecast.firstUse[start.node] = start.time }
             for start in all where start.entry.gang != nil {
@@ -149,17 +149,19 @@ struct ScaleUpPlanner {
             }
             return all
         }
-        for moment in Set(joining.keys).union(sources.map(\.ready) + [horizon]).sorted() where !simulator.isFinished {
+        for moment in Set(joining.keys).union(sources.map(\.readyTime) + [horizon]).sorted() where !simulator.isFinished
+        {
             _ = advance(to: moment)
             if let joined = joining[moment], !simulator.isFinished {
-                for arrival in joined { simulator.queue.open(arrival.machine, to: pools[arrival.group]) }
+                for arrival in joined { simulator.queue.openNode(arrival.machine, to: pools[arrival.group]) }
                 let numbers = Set(joined.map(\.machine))
                 for start in advance(to: moment) where numbers.contains(start.node) {
                     forecast.startsByMachine[start.node, default: []].append(start)
                 }
                 arrived.formUnion(numbers)
             }
-            for source in sources.indices where sources[source].ready == moment && simulator.queue.waitingCount > 0 {
+            for source in sources.indices where sources[source].readyTime == moment && simulator.queue.waitingCount > 0
+            {
                 forecast.snapshots[source] = simulator
             }
         }

@@ -21,27 +21,27 @@ package struct CallPlanner: Sendable {
     package private(set) var deadline: Timestamp?
     private var backlog: ArraySlice<Listing.Item> = []
     /// The number of objects that the last listing found beyond its limit.
-    private var overflow = 0
+    private var overflowCount = 0
     /// The time at which the partial batch began to wait.
     ///
     /// It bounds the wait if the storage's clock is ahead of the leader's.
-    private var batchBegan: Timestamp?
+    private var batchStartTime: Timestamp?
 
     package init() {}
 
     /// How many objects are known to need a call.
-    package var pending: Int { backlog.count + overflow }
+    package var pendingCount: Int { backlog.count + overflowCount }
 
     /// Replaces the backlog with the result of a complete listing.
     package mutating func receive(_ listing: Listing) {
-        backlog = listing.oldest[...]
-        overflow = listing.overflow
+        backlog = listing.oldestItems[...]
+        overflowCount = listing.overflowCount
     }
 
     /// Whether to list the source now, because waiting for the trigger's interval would delay calls.
-    package func wantsListing(for settings: FunctionSettings, hasEvent: Bool) -> Bool {
+    package func needsListing(for settings: FunctionSettings, hasEvent: Bool) -> Bool {
         let isBacklogLow = backlog.count < min(2 * settings.atOnce * settings.batchFiles, Listing.limit / 2)
-        return isBacklogLow && hasEvent || overflow > 0 && backlog.count < settings.batchFiles
+        return isBacklogLow && hasEvent || overflowCount > 0 && backlog.count < settings.batchFiles
     }
 
     /// The calls to create now, within the function's concurrency limit.
@@ -71,20 +71,20 @@ package struct CallPlanner: Sendable {
                 if !handled.contains(item.key), namesInProgress.insert(item.nameHash).inserted { batch.append(item) }
             }
             guard let first = batch.first else { break }
-            let arrived = min(max(first.object.arrived, status.triggerSince), now)
+            let arrived = min(max(first.object.arrivalTime, status.triggerSince), now)
             if batch.count < settings.batchFiles {
                 // The last listing was truncated, so the next one will fill this batch.
-                guard overflow == 0 else { break }
-                let due = min(arrived, batchBegan ?? now) + settings.batchWait
+                guard overflowCount == 0 else { break }
+                let due = min(arrived, batchStartTime ?? now) + settings.batchWait
                 guard due <= now else {
                     deadline = due
-                    batchBegan = batchBegan ?? now
+                    batchStartTime = batchStartTime ?? now
                     break
                 }
             }
-            batchBegan = nil
+            batchStartTime = nil
             steps.append(
-                .call(batch, arrived: arrived, backlog: (remainingItems.count + overflow) / settings.batchFiles)
+                .call(batch, arrived: arrived, backlog: (remainingItems.count + overflowCount) / settings.batchFiles)
             )
         }
         return steps

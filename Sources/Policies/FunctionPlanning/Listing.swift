@@ -19,22 +19,27 @@ package struct Listing: Sendable {
     package private(set) var skipped = SkippedFiles()
     private let trigger: FunctionTrigger
     private let handled: HandledObjects
-    private let since: Timestamp
+    private let watchedSince: Timestamp
     private let limit: Int
     private var items: [Item] = []
     private var pendingCount = 0
 
     /// The number of objects that need a call but exceed the limit.
-    var overflow: Int { max(0, pendingCount - limit) }
+    var overflowCount: Int { max(0, pendingCount - limit) }
 
     /// Creates an empty listing.
     ///
     /// `watchedSince` is the time at which the trigger's folder or bucket was set.
-    package init(of trigger: FunctionTrigger, handled: HandledObjects, since: Timestamp = .epoch, limit: Int = limit) {
+    package init(
+        of trigger: FunctionTrigger,
+        handled: HandledObjects,
+        watchedSince: Timestamp = .epoch,
+        limit: Int = limit
+    ) {
         self.trigger = trigger
         self.handled = handled
         self.limit = limit
-        self.since = since
+        self.watchedSince = watchedSince
     }
 
     /// Adds one page of the listing.
@@ -50,24 +55,24 @@ package struct Listing: Sendable {
             case .touched where trigger.isDICOMweb: break
             case .touched: skipped.add(object.name, because: .sameVersion)
             case .forgotten:
-                let isExisting = trigger.existing == .skip && object.arrived <= since
+                let isExisting = trigger.existing == .skip && object.arrivalTime <= watchedSince
                 skipped.add(object.name, because: isExisting ? .existing : .forgotten)
             case .new(let key):
                 pendingCount += 1
                 items.append(Item(object: object, key: key))
-                if items.count >= 2 * limit { items = oldest }
+                if items.count >= 2 * limit { items = oldestItems }
             }
         }
     }
 
     private func skipReason(for name: String) -> SkippedFiles.Cause? {
-        guard !trigger.selects(name) else { return FunctionCall.Input.isName(name) ? nil : .name }
+        guard !trigger.selects(name) else { return FunctionCall.Input.isValidName(name) ? nil : .name }
         let lowercased = name.lowercased()
         return trigger.suffixes.contains { lowercased.hasSuffix($0.lowercased()) } ? .suffixCase : .suffix
     }
 
     /// The objects that need a call, oldest first, without duplicates and up to the limit.
-    var oldest: [Item] {
+    var oldestItems: [Item] {
         var seen = Set<UInt64>()
         return Array(items.sorted { $0.key < $1.key }.filter { seen.insert($0.key.fingerprint).inserted }.prefix(limit))
     }

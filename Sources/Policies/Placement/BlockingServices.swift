@@ -3,7 +3,7 @@ import JobModel
 
 /// The services that keep a job from starting even after all other jobs have ended.
 package struct BlockingServices: Sendable {
-    private static let namedLimit = 5
+    private static let listedNameLimit = 5
 
     /// The names of the first few blocking services, omitting those that the job's readers are not allowed to see.
     let names: [String]
@@ -14,8 +14,8 @@ package struct BlockingServices: Sendable {
     init?(_ instances: [JobID], blocking job: JobRecord, in state: ClusterState) {
         let services = Set(instances.compactMap { state.job($0)?.parent }).compactMap(state.job)
         guard !services.isEmpty else { return nil }
-        let visible = services.filter { state.mayName($0, to: job) }.map(\.specification.name)
-        names = Array(visible.sorted().prefix(Self.namedLimit))
+        let visible = services.filter { state.mayDisclose($0, to: job) }.map(\.specification.name)
+        names = Array(visible.sorted().prefix(Self.listedNameLimit))
         count = services.count
         hiddenCount = services.count - visible.count
     }

@@ -82,16 +82,16 @@ package struct CopyPlan: Sendable {
             let missing = count - replicaHolders.count - pending.count
             if missing <= 0 || isCopying {
                 if pending.count < entry.wantedCopies.count {
-                    commands.append(view.place(pending, of: entry, of: job))
+                    commands.append(view.assignCopies(pending, of: entry, of: job))
                 }
                 if pending.isEmpty, replicaHolders.count >= count {
-                    commands += surplus(entry, of: job, count: count, view)
+                    commands += dropSurplusCopies(entry, of: job, count: count, view)
                 }
                 continue
             }
             let chosen = view.choose(missing, for: entry, of: job, beside: replicaHolders + pending)
             if Set(pending + chosen) != Set(entry.wantedCopies) {
-                commands.append(view.place(pending + chosen, of: entry, of: job))
+                commands.append(view.assignCopies(pending + chosen, of: entry, of: job))
             }
             // Older generations wait for this one, unless no node can take it.
             if !(pending + chosen).isEmpty { isCopying = true }
@@ -102,7 +102,7 @@ package struct CopyPlan: Sendable {
     /// Drops the copies on nodes that have been lost for longer than `repairDelay`, and any copies beyond `count`.
     ///
     /// Excess copies are dropped from draining nodes first, and then from the fullest nodes.
-    private func surplus(_ entry: CatalogEntry, of job: JobRecord, count: Int, _ view: View) -> [Command] {
+    private func dropSurplusCopies(_ entry: CatalogEntry, of job: JobRecord, count: Int, _ view: View) -> [Command] {
         let live = entry.holders.filter(view.isLive)
         guard live.count >= count else { return [] }
         var dropped = entry.holders.filter { !view.countsAsReplica($0) && !view.isLive($0) }
@@ -120,9 +120,9 @@ package struct CopyPlan: Sendable {
         let plan: CopyPlan
         let multiSiteSince: Timestamp?
         /// The bytes of checkpoints that each node holds or has been assigned.
-        var stored: [NodeID: Int64] = [:]
+        var storedBytes: [NodeID: Int64] = [:]
         /// The number of copies that each node is fetching.
-        var fetching: [NodeID: Int] = [:]
+        var fetchCounts: [NodeID: Int] = [:]
 
         init(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp, plan: CopyPlan) {
             self.suspects = suspects
@@ -132,8 +132,10 @@ package struct CopyPlan: Sendable {
             nodes = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.node, $0) }) { first, _ in first }
             for job in state.jobs(in: .checkpointed) {
                 for entry in job.catalog {
-                    for node in entry.holders + entry.wantedCopies { stored[node, default: 0] += entry.stored.rawValue }
-                    for node in entry.wantedCopies { fetching[node, default: 0] += 1 }
+                    for node in entry.holders + entry.wantedCopies {
+                        storedBytes[node, default: 0] += entry.stored.rawValue
+                    }
+                    for node in entry.wantedCopies { fetchCounts[node, default: 0] += 1 }
                 }
             }
         }
@@ -153,7 +155,7 @@ package struct CopyPlan: Sendable {
         }
 
         /// Whether a node has never declined a generation, or its backoff has expired.
-        func mayAsk(_ node: NodeID, for entry: CatalogEntry) -> Bool {
+        func isBackoffOver(_ node: NodeID, for entry: CatalogEntry) -> Bool {
             guard let decline = entry.copies?.decline(of: node) else { return true }
             return now >= decline.last
                 + Backoff(first: plan.declineBackoff, maximum: plan.declineBackoffLimit).delay(attempt: decline.count)
@@ -161,10 +163,10 @@ package struct CopyPlan: Sendable {
 
         /// The order in which copies are dropped, highest first: draining nodes, then the fullest.
         func rank(toDrop node: NodeID) -> (Int, Int64, String) {
-            (nodes[node]?.isDraining == true ? 1 : 0, stored[node] ?? 0, node.rawValue)
+            (nodes[node]?.isDraining == true ? 1 : 0, storedBytes[node] ?? 0, node.rawValue)
         }
 
-        func place(_ wanted: [NodeID], of entry: CatalogEntry, of job: JobRecord) -> Command {
+        func assignCopies(_ wanted: [NodeID], of entry: CatalogEntry, of job: JobRecord) -> Command {
             .copy(.placeCopies(job: job.id, generation: entry.generation, nodes: wanted.sorted(), time: now))
         }
 
@@ -210,7 +212,7 @@ package struct CopyPlan: Sendable {
                     // Avoid pilots (nodes that run as batch jobs), because several are often preempted at once.
                     (record.allocationEnd == nil ? 0 : 2) + (isCompatible ? 0 : 1),
                     previousHolders.contains(record.node) ? 0 : 1,
-                    stored[record.node] ?? 0, TieBreak.mix(hash, stableHash(record.node.rawValue)),
+                    storedBytes[record.node] ?? 0, TieBreak.mix(hash, stableHash(record.node.rawValue)),
                     record.node.rawValue
                 )
             }
@@ -221,15 +223,15 @@ package struct CopyPlan: Sendable {
                     canFetch(record.node) && record.mayHoldCheckpoints(of: job)
                         && record.label(CopyPlan.fullLabel.key) != CopyPlan.fullLabel.value
                         && !entry.holders.contains(record.node) && !existingHolders.contains(record.node)
-                        && !chosen.contains(record.node) && mayAsk(record.node, for: entry)
-                        && fetching[record.node, default: 0] < plan.perNodeLimit
+                        && !chosen.contains(record.node) && isBackoffOver(record.node, for: entry)
+                        && fetchCounts[record.node, default: 0] < plan.perNodeLimit
                         && (leavesSite || record.site == origin)
                 }.min { rank($0, needsOtherSite: needsOtherSite) < rank($1, needsOtherSite: needsOtherSite) }
                 guard let best else { break }
                 chosen.append(best.node)
                 sites.insert(best.site)
-                stored[best.node, default: 0] += entry.stored.rawValue
-                fetching[best.node, default: 0] += 1
+                storedBytes[best.node, default: 0] += entry.stored.rawValue
+                fetchCounts[best.node, default: 0] += 1
             }
             return chosen
         }

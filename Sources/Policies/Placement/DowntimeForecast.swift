@@ -8,7 +8,7 @@ import ClusterState
 /// those of other jobs, and otherwise a default model.
 struct DowntimeForecast: Sendable {
     /// A predicted downtime and its basis.
-    struct Pause: Sendable, Equatable {
+    struct Prediction: Sendable, Equatable {
         var duration: Duration
         /// A clause that names the basis in a message; empty for the default model.
         var source: String
@@ -21,7 +21,7 @@ struct DowntimeForecast: Sendable {
     /// The median post-copy downtime, or nil unless the latest migration was post-copy.
     private let postCopyDowntime: Duration?
     /// The number of migrations used, at most one per job.
-    private let count: Int
+    private let sampleCount: Int
 
     /// Collects the last migration of each job, including ended jobs.
     ///
@@ -33,7 +33,7 @@ struct DowntimeForecast: Sendable {
         )
         let isLazy = recentMigrations.last?.isLazy ?? false
         let sameMode = recentMigrations.filter { $0.isLazy == isLazy }
-        count = sameMode.count
+        sampleCount = sameMode.count
         postCopyDowntime = isLazy ? sameMode.map(\.downtime).sorted()[sameMode.count / 2] : nil
         samples = (isLazy ? [] : sameMode).map { sample in
             let bytes = Double(sample.bytes.rawValue)
@@ -46,28 +46,29 @@ struct DowntimeForecast: Sendable {
     private static let limit = 50
 
     /// The predicted downtime of a job with `size` bytes of memory.
-    func pause(of job: JobRecord, size: ByteCount) -> Pause {
+    func downtime(of job: JobRecord, size: ByteCount) -> Prediction {
         let bytes = Double(size.rawValue)
         if let lastMigration = job.lastMove, lastMigration.isLazy == (postCopyDowntime != nil) {
             // Memory that the job has gained since then lengthens only a full copy.
             let extraSeconds =
                 lastMigration.isLazy
                 ? 0 : max(0, fullCopySeconds(bytes) - fullCopySeconds(Double(lastMigration.bytes.rawValue)))
-            return Pause(
+            return Prediction(
                 duration: lastMigration.downtime + .seconds(saturating: extraSeconds),
                 source: ", judging by its last migration,"
             )
         }
         let basis =
-            count == 1 ? ", judging by the only migration so far," : ", judging by the last \(count) migrations,"
-        if let postCopyDowntime { return Pause(duration: postCopyDowntime, source: basis) }
-        guard count > 0 else {
-            return Pause(
+            sampleCount == 1
+            ? ", judging by the only migration so far," : ", judging by the last \(sampleCount) migrations,"
+        if let postCopyDowntime { return Prediction(duration: postCopyDowntime, source: basis) }
+        guard sampleCount > 0 else {
+            return Prediction(
                 duration: .seconds(saturating: fullCopySeconds(bytes)) + (job.newestGoodCheckpoint?.frozen ?? .zero),
                 source: ""
             )
         }
-        return Pause(duration: .seconds(saturating: fullCopySeconds(bytes)), source: basis)
+        return Prediction(duration: .seconds(saturating: fullCopySeconds(bytes)), source: basis)
     }
 
     /// The default model's downtime, scaled by the mean measured ratio, with more weight on samples of similar size.

@@ -30,7 +30,7 @@ package struct DrainPlan: Sendable {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views
                 if state.has(.migrations), migration.migratesLive(job, among: views, now: now) { continue }
-                let candidate = PlacementCandidate(job, now: now).leaving(record)
+                let candidate = PlacementCandidate(job, now: now).migratingFrom(record)
                 guard Self.canResume(candidate, from: record.site, among: views) else { continue }
                 commands.append(.migration(.evictWithCheckpoint(job: job.id, time: now)))
                 freeSlots -= 1
@@ -49,8 +49,8 @@ package struct DrainPlan: Sendable {
         }
         var slots: [SiteID: Int] = [:]
         for var node in nodes {
-            while UnschedulableReason.first(to: job, on: node) == nil,
-                node.pinned + job.specification.resources.cpus.rawValue <= node.record.vcpus.rawValue + 1e-9
+            while UnschedulableReason.firstBlocker(for: job, on: node) == nil,
+                node.pinnedVCPUs + job.specification.resources.cpus.rawValue <= node.record.vcpus.rawValue + 1e-9
             {
                 slots[node.record.site, default: 0] += 1
                 if node.record.site == site || slots[node.record.site] == gang.count { return true }

@@ -3,9 +3,11 @@ import ClusterState
 
 // The events that site monitoring and autoscaling add to a job's history.
 extension JobEvent {
-    static func siteCutOff(_ cutOff: CutOff, for job: JobRecord) -> Self { Self(.warned, cutOff.sentence(for: job)) }
+    static func siteCutOff(_ cutOff: PartitionedSite, for job: JobRecord) -> Self {
+        Self(.warned, cutOff.message(for: job))
+    }
 
-    static func siteBack(_ site: SiteID, after absence: Duration) -> Self {
+    static func siteReconnected(_ site: SiteID, after absence: Duration) -> Self {
         Self(.warned, "Site \(site) is back after \(absence.text).")
     }
 

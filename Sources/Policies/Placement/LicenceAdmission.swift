@@ -8,7 +8,7 @@ import JobModel
 struct LicenceAdmission {
     let state: ClusterState
     /// The jobs with admitted deadlines that have no node yet.
-    let waiting: [JobRecord]
+    let waitingJobs: [JobRecord]
     let now: Timestamp
 
     /// The verdict if the job's licences may become free too late; otherwise nil.
@@ -34,7 +34,7 @@ struct LicenceAdmission {
 
     /// The seconds after which enough licences are certain to be free; may be infinite.
     private func longestWait(for need: LicenceCount) -> Double {
-        let claims = (Array(state.jobs(in: .holdingLicence(need.name))) + waiting).map {
+        let claims = (Array(state.jobs(in: .holdingLicence(need.name))) + waitingJobs).map {
             (count: $0.specification.licenceCount(of: need.name), seconds: secondsUntilRelease(by: $0))
         }
         var spare = state.shares.licences.total(of: need.name) - need.count

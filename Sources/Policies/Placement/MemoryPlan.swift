@@ -46,7 +46,9 @@ package struct MemoryPlan {
         guard let shortage = job.memoryShortage, shortage.nextLimit == nil, job.migration == nil,
             let maximum = job.specification.resources.maxMemory, let node = state.node(shortage.node)
         else { return nil }
-        if let growth = inPlace(job, on: node.node, Self.limits(using: shortage.used, upTo: maximum)) { return growth }
+        if let growth = growthInPlace(job, on: node.node, Self.limits(using: shortage.used, upTo: maximum)) {
+            return growth
+        }
         guard job.state == .running, job.request == nil, !job.shouldBeFrozen, !suspects.contains(node.node),
             !isMemoryBeingFreed(on: node.node)
         else { return nil }
@@ -58,7 +60,7 @@ package struct MemoryPlan {
             return MemoryGrowth(of: job, .deny, to: shortage.limit, because: explanation, time: now)
         }
         let limits = Self.limits(using: shortage.used, upTo: min(maximum, ceiling))
-        if let growth = inPlace(job, on: node.node, limits) { return growth }
+        if let growth = growthInPlace(job, on: node.node, limits) { return growth }
         let reason =
             state.memoryQuotaAvailable(to: job) < limits.lowerBound
             ? "The memory quota of account '\(job.shareAccount)' is in use." : "Node \(node.node) has too little free."
@@ -66,7 +68,7 @@ package struct MemoryPlan {
         if !hasFailedToMigrate, let growth = migration(of: job, limits, among: views, because: reason) { return growth }
 
         // Cap the new limit, so that a requeued job does not wait for memory that services never release.
-        let obtainable = nodes.reduce(limits.lowerBound) { max($0, memoryBesideServices(for: job, on: $1)) }
+        let obtainable = nodes.reduce(limits.lowerBound) { max($0, memoryExcludingServices(for: job, on: $1)) }
         let isOverdue = now - shortage.since >= Self.restartDelay
         let hasFailedToCheckpoint = job.failedCheckpoints != nil && job.lastCheckpointAttempt ?? now >= shortage.since
         if canCheckpoint(job, on: node), !(isOverdue && hasFailedToCheckpoint) {
@@ -85,7 +87,7 @@ package struct MemoryPlan {
         return MemoryGrowth(of: job, .restart, to: min(limit, obtainable), because: why, time: now)
     }
 
-    private func inPlace(_ job: JobRecord, on node: NodeID, _ limits: ClosedRange<ByteCount>) -> MemoryGrowth? {
+    private func growthInPlace(_ job: JobRecord, on node: NodeID, _ limits: ClosedRange<ByteCount>) -> MemoryGrowth? {
         let limit = min(limits.upperBound, unreservedMemory(for: job, on: node), state.memoryQuotaAvailable(to: job))
         let growth = MemoryGrowth(of: job, .live, to: limit, time: now)
         return limit >= limits.lowerBound && keepsDeadlines(growth) ? growth : nil
@@ -100,7 +102,7 @@ package struct MemoryPlan {
         let sites = SiteRanking(for: job, in: state, now: now)
         for limit in [limits.upperBound, limits.lowerBound] where limit <= state.memoryQuotaAvailable(to: job) {
             let grown = job.withMemoryLimit(limit)
-            guard let node = MigrationPlan().choose(grown, among: views, sites: sites, now: now).to,
+            guard let node = MigrationPlan().choose(grown, among: views, sites: sites, now: now).destination,
                 limit <= unreservedMemory(for: job, on: node)
             else { continue }
             let growth = MemoryGrowth(of: job, .live, to: limit, on: node, because: reason, time: now)
@@ -156,7 +158,7 @@ package struct MemoryPlan {
     }
 
     /// The memory of a node that is free once its batch jobs have ended.
-    private func memoryBesideServices(for job: JobRecord, on node: NodeRecord) -> ByteCount {
+    private func memoryExcludingServices(for job: JobRecord, on node: NodeRecord) -> ByteCount {
         let instances = state.activeJobs(on: node.node).filter {
             $0.id != job.id && $0.role.runsUntilStopped && $0.occupiedNodes.contains(node.node)
         }
@@ -167,7 +169,7 @@ package struct MemoryPlan {
     private func eligibleNodes(for job: JobRecord, among views: [NodeView]) -> [NodeRecord] {
         let candidate = PlacementCandidate(job, now: now)
         let eligible = (views.map(\.withoutJobs) + InactiveMachines(in: state, now: now).views).filter {
-            UnschedulableReason.first(to: candidate, on: $0)?.isTransient != false
+            UnschedulableReason.firstBlocker(for: candidate, on: $0)?.isTransient != false
         }
         return eligible.map(\.record)
     }

@@ -14,7 +14,7 @@ package struct MigrationPlan: Sendable {
     /// The result of choosing a destination.
     package struct Choice: Sendable, Equatable {
         /// The destination, or nil if the job cannot migrate as requested.
-        package var to: NodeID?
+        package var destination: NodeID?
         /// A sentence that explains the choice or the refusal.
         package var reason: String
     }
@@ -73,18 +73,19 @@ package struct MigrationPlan: Sendable {
         }
         if origin?.canCheckpoint(job.specification) == false {
             return Choice(
-                reason: "It cannot be migrated: node \(source) cannot \(job.specification.checkpointFeature.ability)."
+                reason:
+                    "It cannot be migrated: node \(source) cannot \(job.specification.checkpointFeature.verbPhrase)."
             )
         }
-        var candidate = PlacementCandidate(job, now: now).leaving(origin)
+        var candidate = PlacementCandidate(job, now: now).migratingFrom(origin)
         if requested.isEmpty, site == nil { candidate.siteRanking = sites }
         if requested == source.rawValue {
             return Choice(reason: "It runs on node \(source) already; choose another node.")
         }
         if let view = views.first(where: { $0.record.node.rawValue == requested }) {
-            guard let blocker = UnschedulableReason.first(to: candidate, on: view) else {
+            guard let blocker = UnschedulableReason.firstBlocker(for: candidate, on: view) else {
                 return Choice(
-                    to: view.record.node,
+                    destination: view.record.node,
                     reason: "Node \(requested) was asked for." + Self.warning(for: candidate, on: view)
                 )
             }
@@ -107,7 +108,7 @@ package struct MigrationPlan: Sendable {
             return choice
         }
         let rejections = candidates.compactMap { view in
-            UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
+            UnschedulableReason.firstBlocker(for: candidate, on: view).map { "\(view.record.node) \($0.text)" }
         }
         let scope =
             requested.isEmpty ? "other node" + (site.map { " of site \($0)" } ?? "") : "node of site \(requested)"
@@ -125,7 +126,7 @@ package struct MigrationPlan: Sendable {
         for views in free + groups where !views.isEmpty {
             let choice = Placement.choose(job, among: views)
             guard let view = views.first(where: { $0.record.node == choice.node }) else { continue }
-            return Choice(to: choice.node, reason: choice.reason + warning(for: job, on: view))
+            return Choice(destination: choice.node, reason: choice.reason + warning(for: job, on: view))
         }
         return nil
     }
@@ -158,13 +159,13 @@ package struct MigrationPlan: Sendable {
         var views: [NodeView]?
         var commands: [Command] = jobs.compactMap { job in
             guard let migration = job.migration, !migration.isHandedOver,
-                now - migration.phaseSince > Migration.preparationLimit
+                now - migration.phaseSince > Migration.preparationTimeout
             else { return nil }
             return .migration(
                 .abortMigration(
                     job: job.id,
                     number: migration.number,
-                    reason: "it took longer than \(Migration.preparationLimit.text)",
+                    reason: "it took longer than \(Migration.preparationTimeout.text)",
                     declinedBy: nil,
                     time: now
                 )
@@ -178,7 +179,9 @@ package struct MigrationPlan: Sendable {
                 defer { views = nodes }
                 let sites = SiteRanking(for: jobs[index], in: state, now: now)
                 let choice = choose(jobs[index], among: nodes, sites: sites, now: now)
-                guard let to = choice.to, Self.migrationCount(of: to, in: jobs) < perNodeLimit else { continue }
+                guard let to = choice.destination, Self.migrationCount(of: to, in: jobs) < perNodeLimit else {
+                    continue
+                }
                 let reason = "Node \(record.node) is being drained. \(choice.reason)"
                 let order = MigrationOrder(job: jobs[index].id, to: to, by: nil, reason: reason, time: now)
                 commands.append(.migration(.beginMigration(order)))
@@ -196,11 +199,11 @@ package struct MigrationPlan: Sendable {
     ///
     /// That requires a destination, and fewer than two failed migrations.
     package func migratesLive(_ job: JobRecord, among nodes: [NodeView], now: Timestamp) -> Bool {
-        (job.failedMigrations?.count ?? 0) < 2 && choose(job, among: nodes, now: now).to != nil
+        (job.failedMigrations?.count ?? 0) < 2 && choose(job, among: nodes, now: now).destination != nil
     }
 
     /// Describes a job's progress in its node's drain; `isBlocked` means that it cannot leave now.
-    package func departure(
+    package func drainStatus(
         of job: JobRecord,
         among nodes: [NodeView],
         now: Timestamp
@@ -226,10 +229,11 @@ package struct MigrationPlan: Sendable {
             return (nil, "cannot be migrated; its service replaces it, or stops it if it runs on every node", false)
         }
         let choice = choose(job, among: nodes, now: now)
-        guard choice.to != nil else { return (nil, choice.reason, job.request == nil) }
-        if let failed = job.failedMigrations, failed.pauseEnd > now {
+        guard choice.destination != nil else { return (nil, choice.reason, job.request == nil) }
+        if let failed = job.failedMigrations, failed.backoffEnd > now {
             return (
-                nil, "the last attempt failed, the next is in \((failed.pauseEnd - now).text): \(failed.reason)", false
+                nil, "the last attempt failed, the next is in \((failed.backoffEnd - now).text): \(failed.reason)",
+                false
             )
         }
         return (nil, "waits for other migrations to finish", false)

@@ -9,19 +9,19 @@ package struct NodeRejections: Sendable {
     private var rejections: [(node: NodeID, blocker: UnschedulableReason)]
     private let hasNodes: Bool
     /// The first unknown node name in the job's constraints, and the closest existing name.
-    private var unknown: (node: NodeID, closest: String?)?
+    private var unknownNode: (node: NodeID, closest: String?)?
     /// The shortage on the node that comes closest, if all nodes that lack capacity lack the same resource.
     private(set) var shortage: Shortage?
 
     init(to job: PlacementCandidate, among nodes: [NodeView]) {
         hasNodes = !nodes.isEmpty
         rejections = nodes.compactMap { node in
-            UnschedulableReason.first(to: job, on: node).map { (node.record.node, $0) }
+            UnschedulableReason.firstBlocker(for: job, on: node).map { (node.record.node, $0) }
         }
         // If one of the nodes that the job names exists, leave all other nodes out of the explanation.
         if rejections.contains(where: { $0.blocker != .name }) { rejections.removeAll { $0.blocker == .name } }
         let known = nodes.map(\.record.node.rawValue)
-        unknown = job.specification.constraints.nodes.first { !known.contains($0.rawValue) }
+        unknownNode = job.specification.constraints.nodes.first { !known.contains($0.rawValue) }
             .map { ($0, closestText(to: $0.rawValue, among: known)) }
         let all = shortages
         guard all.allSatisfy({ $0.resource == all[0].resource }) else { return }
@@ -34,14 +34,14 @@ package struct NodeRejections: Sendable {
     private var shortages: [Shortage] { rejections.compactMap { Shortage($0.blocker, on: $0.node) } }
 
     /// The blockers that ``shortage`` does not cover.
-    private var others: [UnschedulableReason] {
+    private var otherBlockers: [UnschedulableReason] {
         rejections.filter { shortage == nil || Shortage($0.blocker, on: $0.node) == nil }.map(\.blocker)
     }
 
     var reason: Reason {
-        var lists = ["obstacles": Set(others.map(\.code)).sorted()]
+        var lists = ["obstacles": Set(otherBlockers.map(\.code)).sorted()]
         guard let shortage else {
-            lists["unknownNode"] = unknown.map { [$0.node.rawValue] }
+            lists["unknownNode"] = unknownNode.map { [$0.node.rawValue] }
             return Reason(.noEligibleNode, node: rejections.count == 1 ? rejections[0].node : nil, lists: lists)
         }
         let unit = shortage.resource.unit
@@ -56,13 +56,13 @@ package struct NodeRejections: Sendable {
     var explanation: String {
         guard hasNodes else { return "the cluster has none yet." }
         if let shortage { return explanation(of: shortage) }
-        let hint = unknown.map { node, closest in
+        let hint = unknownNode.map { node, closest in
             " There is no node '\(node)'" + (closest.map { "; did you mean '\($0)'?" } ?? ".")
         }
         if let only = rejections.first, rejections.count == 1 {
             return "\(only.node) \(only.blocker.text).\(hint ?? "")"
         }
-        let blockers = others
+        let blockers = otherBlockers
         let remedy =
             blockers.contains(where: \.isTransient)
             ? ""
@@ -79,7 +79,7 @@ package struct NodeRejections: Sendable {
     }
 
     private func explanation(of best: Shortage) -> String {
-        let others = others
+        let others = otherBlockers
         let text = best.resource.text
         let requirement = "it needs \(text(best.needed)); "
         var suffix = others.isEmpty ? "" : " Other nodes: \(count(others))."

@@ -17,7 +17,7 @@ package struct NodeView: Sendable {
     private(set) var demands: [FluidDemand] = []
     /// The subset of `demands` whose deadlines were admitted.
     private var admittedDemands: [FluidDemand] = []
-    private(set) var pinned = 0.0
+    private(set) var pinnedVCPUs = 0.0
     /// The vCPUs that the instances of services are guaranteed.
     private var serviceVCPUs = 0.0
     /// Whether any admitted deadline on this node depends on pinned (fixed) vCPUs, or on a memory limit.
@@ -57,7 +57,7 @@ package struct NodeView: Sendable {
             memoryLimit: record.memory.rawValue,
             deviceLimit: record.deviceCount,
             isSchedulable: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
-            takesJobs: record.takesJobs,
+            acceptsJobs: record.takesJobs,
             isUnrestricted: record.missingFeatures.isEmpty && record.owner == nil
                 && MountKey.unavailable(by: record.labels).isEmpty,
             machineRank: record.machineRank,
@@ -104,25 +104,25 @@ package struct NodeView: Sendable {
     package mutating func add(_ job: PlacementCandidate) {
         jobCount += 1
         capacity.add(job)
-        if job.devices > 0, record.gpuDevices != nil { gpuClaims += claims(of: job) }
+        if job.gpuCount > 0, record.gpuDevices != nil { gpuClaims += claims(of: job) }
         if let wanted = job.specification.container.disk { disk = min(disk + wanted, .bytes(1 << 61)) }
         if let demand = job.demand {
             let insertionIndex = demands.firstIndex { $0.deadline > demand.deadline } ?? demands.endIndex
             demands.insert(demand, at: insertionIndex)
             if job.hasAdmittedDeadline { admittedDemands.append(demand) }
-        } else if let vcpus = job.pinned {
-            pinned += vcpus.rawValue
+        } else if let vcpus = job.pinnedVCPUs {
+            pinnedVCPUs += vcpus.rawValue
         } else if job.isBestEffort {
             bestEffortCount += 1
         } else {
             serviceVCPUs += job.rate
         }
         if job.hasAdmittedDeadline, job.work != nil {
-            isGuaranteed = (isGuaranteed.vcpus || job.pinned != nil, isGuaranteed.memory || job.memory > .zero)
+            isGuaranteed = (isGuaranteed.vcpus || job.pinnedVCPUs != nil, isGuaranteed.memory || job.memory > .zero)
         }
         // The job is given an address when it starts.
         if let wanted = job.specification.network, wanted.address == nil, job.address == nil { freeAddresses -= 1 }
-        if job.specification.type.isCoscheduled, let gang = job.id.lineage?.parent { gangs.insert(gang) }
+        if job.specification.type.isCoscheduled, let gang = job.id.parentAndIndex?.parent { gangs.insert(gang) }
         if !job.spreadKey.isEmpty { spreadCounts[job.spreadKey, default: 0] += 1 }
     }
 
@@ -138,45 +138,47 @@ package struct NodeView: Sendable {
     func meetsDeadline(of job: PlacementCandidate) -> Bool {
         guard let demand = job.demand else { return true }
         let totalVCPUs = record.vcpus.rawValue
-        let free = totalVCPUs - pinned
-        guard free > 0, demand.work <= min(demand.limit, totalVCPUs) * demand.deadline else { return false }
+        let free = totalVCPUs - pinnedVCPUs
+        guard free > 0, demand.work <= min(demand.maximumVCPUs, totalVCPUs) * demand.deadline else { return false }
         var all = demands
         all.insert(demand, at: all.firstIndex { $0.deadline > demand.deadline } ?? all.endIndex)
-        for index in all.indices { all[index].limit = min(all[index].limit, totalVCPUs) }
-        return FluidSchedule.latest(all, capacity: free).isFeasible
+        for index in all.indices { all[index].maximumVCPUs = min(all[index].maximumVCPUs, totalVCPUs) }
+        return FluidSchedule.latestSchedule(all, capacity: free).isFeasible
     }
 
     /// A copy of the view in which `vcpus` more are pinned, to guarantee the admitted deadline of a job on this node.
     func guaranteeing(_ vcpus: VCPUCount) -> NodeView {
         var view = self
-        view.pinned += vcpus.rawValue
+        view.pinnedVCPUs += vcpus.rawValue
         view.isGuaranteed.vcpus = true
         return view
     }
 
     /// Whether so many vCPUs are pinned that the service instances cannot get their guaranteed vCPUs.
-    var pinsVCPUsOfServices: Bool { serviceVCPUs > 0 && pinned + serviceVCPUs > capacity.vcpus + 1e-9 }
+    var pinsVCPUsOfServices: Bool { serviceVCPUs > 0 && pinnedVCPUs + serviceVCPUs > capacity.vcpus + 1e-9 }
 
     /// Whether the shortfall for admitted deadlines has grown since an earlier view of the same node.
     func breaksGuarantees(since before: NodeView) -> Bool {
-        if isGuaranteed.vcpus, pinned > max(before.pinned, capacity.vcpus) + 1e-9 { return true }
+        if isGuaranteed.vcpus, pinnedVCPUs > max(before.pinnedVCPUs, capacity.vcpus) + 1e-9 { return true }
         if isGuaranteed.memory, capacity.memory > max(before.capacity.memory, capacity.memoryLimit) { return true }
-        return excess(of: admittedDemands, beside: pinned) > before.excess(
+        return cpuShortfall(of: admittedDemands, reserving: pinnedVCPUs) > before.cpuShortfall(
             of: before.admittedDemands,
-            beside: before.pinned
+            reserving: before.pinnedVCPUs
         ) + 1e-6
     }
 
     /// The CPU seconds of `work` that cannot be done in time while `pinned` vCPUs are reserved for other jobs.
     ///
     /// A job that would be late even alone is ignored, because moving other jobs cannot help it.
-    func excess(of work: [FluidDemand], beside pinned: Double) -> Double {
+    func cpuShortfall(of work: [FluidDemand], reserving pinned: Double) -> Double {
         let totalVCPUs = record.vcpus.rawValue
-        var demands = work.map { FluidDemand(work: $0.work, deadline: $0.deadline, limit: min($0.limit, totalVCPUs)) }
-        demands.removeAll { $0.work > $0.limit * $0.deadline }
+        var demands = work.map {
+            FluidDemand(work: $0.work, deadline: $0.deadline, maximumVCPUs: min($0.maximumVCPUs, totalVCPUs))
+        }
+        demands.removeAll { $0.work > $0.maximumVCPUs * $0.deadline }
         guard !demands.isEmpty, totalVCPUs > 0 else { return 0 }
         demands.sort { $0.deadline < $1.deadline }
-        return FluidSchedule.latest(demands, capacity: max(totalVCPUs - pinned, 0.05 * totalVCPUs)).excess
+        return FluidSchedule.latestSchedule(demands, capacity: max(totalVCPUs - pinned, 0.05 * totalVCPUs)).excessWork
     }
 }
 
@@ -188,7 +190,7 @@ struct NodeCapacity: Sendable {
     let deviceLimit: Int
     /// Whether the node currently accepts new jobs.
     let isSchedulable: Bool
-    let takesJobs: Bool
+    let acceptsJobs: Bool
     /// Whether the node lacks no feature, has no owner and has no unavailable mount.
     let isUnrestricted: Bool
     let machineRank: Int?
@@ -209,7 +211,7 @@ struct NodeCapacity: Sendable {
         memoryLimit: Int64,
         deviceLimit: Int,
         isSchedulable: Bool,
-        takesJobs: Bool,
+        acceptsJobs: Bool,
         isUnrestricted: Bool = true,
         machineRank: Int?,
         seed: UInt64
@@ -218,7 +220,7 @@ struct NodeCapacity: Sendable {
         self.memoryLimit = memoryLimit
         self.deviceLimit = deviceLimit
         self.isSchedulable = isSchedulable
-        self.takesJobs = takesJobs
+        self.acceptsJobs = acceptsJobs
         self.isUnrestricted = isUnrestricted
         self.machineRank = machineRank
         self.seed = seed
@@ -226,7 +228,7 @@ struct NodeCapacity: Sendable {
 
     mutating func add(_ job: PlacementCandidate) {
         memory = memory.saturatingAdding(job.memory.rawValue)
-        if job.gpuRequest?.share == nil { devices += job.devices }
+        if job.gpuRequest?.share == nil { devices += job.gpuCount }
         isExclusive = isExclusive || job.specification.isExclusive
         committedVCPUs += job.rate
         if job.isBestEffort { bestEffortVCPUs += min(job.parallelism, vcpus) }
@@ -235,8 +237,8 @@ struct NodeCapacity: Sendable {
     /// Whether the node is schedulable and has the resources for a job, ignoring the job's constraints.
     func hasCapacity(for job: PlacementCandidate) -> Bool {
         isSchedulable && !isExclusive && (job.memory == .zero || job.memory.rawValue <= memoryLimit - memory)
-            && (job.devices == 0 || job.devices <= deviceLimit - devices)
-            && (job.pinned.map { $0.rawValue <= vcpus } ?? true)
+            && (job.gpuCount == 0 || job.gpuCount <= deviceLimit - devices)
+            && (job.pinnedVCPUs.map { $0.rawValue <= vcpus } ?? true)
     }
 
     /// The node's load as it affects a job: the larger of its CPU and memory fractions.
@@ -247,13 +249,13 @@ struct NodeCapacity: Sendable {
         guard vcpus > 0 else { return .infinity }
         let cpu = (committedVCPUs + bestEffortVCPUs * (job.isBestEffort ? 1 : 0.1)) / vcpus
         let bytes = memoryLimit > 0 ? Double(memory) / Double(memoryLimit) : 0
-        return max(cpu, bytes) + (job.devices == 0 && deviceLimit > 0 ? 1 : 0)
+        return max(cpu, bytes) + (job.gpuCount == 0 && deviceLimit > 0 ? 1 : 0)
     }
 
     /// A cheap, sufficient test for meeting all deadlines: the mean rates add up to no more than the node's vCPUs.
     func meetsDeadlineByRates(of job: PlacementCandidate) -> Bool {
         guard let demand = job.demand else { return true }
-        return demand.work <= min(demand.limit, vcpus) * demand.deadline
+        return demand.work <= min(demand.maximumVCPUs, vcpus) * demand.deadline
             && committedVCPUs + job.rate <= vcpus * (1 + 1e-9)
     }
 }

@@ -42,7 +42,7 @@ extension Placement {
         var budget = exactTestLimit
         let selection = select(job, among: nodes, exactBudget: &budget)
         let refusals = nodes.compactMap { node in
-            UnschedulableReason.first(to: job, on: node).map {
+            UnschedulableReason.firstBlocker(for: job, on: node).map {
                 PlacementChoice.Refusal(node: node.record.node, blocker: $0)
             }
         }
@@ -66,7 +66,7 @@ extension Placement {
         var onTimeCount: Int
     }
 
-    /// Filters and scores the `allowed` nodes; `exactBudget` counts down the exact deadline tests.
+    /// Filters and scores the `allowed` nodes; `exactTestLimit` counts down the exact deadline tests.
     static func select(
         _ job: PlacementCandidate,
         among nodes: [NodeView],
@@ -76,8 +76,8 @@ extension Placement {
         var best: NodeScore?
         var feasible: [Int] = []
         var onTimeCount = 0
-        let sites = job.spread == .sites ? counts(like: job, among: nodes) : [:]
-        let isLate = job.deadline != nil && job.pinned == nil && job.demand == nil
+        let sites = job.spread == .sites ? similarJobCounts(like: job, among: nodes) : [:]
+        let isLate = job.deadline != nil && job.pinnedVCPUs == nil && job.demand == nil
         let candidates = allowed ?? Array(nodes.indices)
         let packs =
             (job.spread != .sites || job.role.spreadsOverMachines)
@@ -128,7 +128,7 @@ extension Placement {
     {
         var smallest = job.parallelism
         var largest = 0.0
-        for node in nodes where node.isSchedulable && node.takesJobs {
+        for node in nodes where node.isSchedulable && node.acceptsJobs {
             smallest = min(smallest, node.vcpus)
             largest = max(largest, node.vcpus)
         }
@@ -140,10 +140,10 @@ extension Placement {
         let capacity = nodes[index].capacity
         guard capacity.hasCapacity(for: job) else { return false }
         return job.isUnconstrained && !capacity.isPilot && nodes[index].reservations.isEmpty && capacity.isUnrestricted
-            ? capacity.takesJobs : UnschedulableReason.first(to: job, on: nodes[index]) == nil
+            ? capacity.acceptsJobs : UnschedulableReason.firstBlocker(for: job, on: nodes[index]) == nil
     }
 
-    private static func counts(like job: PlacementCandidate, among nodes: [NodeView]) -> [SiteID: Int] {
+    private static func similarJobCounts(like job: PlacementCandidate, among nodes: [NodeView]) -> [SiteID: Int] {
         guard !job.spreadKey.isEmpty else { return [:] }
         var counts: [SiteID: Int] = [:]
         for index in nodes.indices {
@@ -161,7 +161,7 @@ private struct NodeScore {
     let load: Double
     let tieBreaker: UInt64
     /// The cost of restoring the job's checkpoint here; see `CheckpointLocation.restoreCost(on:)`.
-    private let distance: Double
+    private let restoreCost: Double
     /// The site's score, if the job ranks sites: the number of similar jobs there, and then the site's rank.
     ///
     /// A full node gets the worst rank.
@@ -171,7 +171,7 @@ private struct NodeScore {
     /// If node sizes differ: whether the node has the preferred size and free capacity.
     private let isLargeEnough: Bool
     /// The score under the job's `spread` policy, compared lexicographically; smaller is better.
-    private let keys: (Double, Double, Double)
+    private let spreadScore: (Double, Double, Double)
 
     init(
         _ job: PlacementCandidate,
@@ -185,41 +185,41 @@ private struct NodeScore {
         let capacity = nodes[index].capacity
         load = capacity.load(for: job)
         // A job with dedicated vCPUs takes the first of equally good nodes, to match the queue's simulation.
-        tieBreaker = job.holdsCPU ? 0 : TieBreak.mix(job.seed, capacity.seed)
-        distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
+        tieBreaker = job.needsDedicatedCPUs ? 0 : TieBreak.mix(job.seed, capacity.seed)
+        restoreCost = job.checkpoint?.restoreCost(on: nodes[index].record) ?? 0
         let similarJobCount = job.spreadKey.isEmpty ? 0 : Double(nodes[index].spreadCounts[job.spreadKey] ?? 0)
         let wanted = job.isBestEffort ? job.parallelism : job.rate
         let vcpus = max(0.01, capacity.vcpus)
         let hasCapacity = load + min(wanted, vcpus) / vcpus <= 1 + 1e-9
         // Service instances prefer permanent nodes too, but spread over autoscaled machines instead of filling them.
         let rank = job.role.spreadsOverMachines ? capacity.machineRank.map { _ in 0 } : capacity.machineRank
-        packingRank = !packs ? 0 : hasCapacity || job.holdsCPU ? rank ?? -1 : .max
+        packingRank = !packs ? 0 : hasCapacity || job.needsDedicatedCPUs ? rank ?? -1 : .max
         isLargeEnough = capacity.vcpus >= size ?? .infinity && hasCapacity
         if let ranking = job.siteRanking, ranking.hasPreference {
             let name = nodes[index].record.site
-            site = (sites[name] ?? 0, hasCapacity || job.holdsCPU ? ranking.rank(of: name) : .max)
+            site = (sites[name] ?? 0, hasCapacity || job.needsDedicatedCPUs ? ranking.rank(of: name) : .max)
         }
         // Prefer a GPU that is already in use for a fractional request, so that whole GPUs stay free.
-        let gpuSplitPenalty: Double = job.devices > 0 && nodes[index].splitsGPU(for: job) ? 1e6 : 0
+        let gpuSplitPenalty: Double = job.gpuCount > 0 && nodes[index].splitsGPU(for: job) ? 1e6 : 0
         switch job.spread {
-        case .nodes: keys = (similarJobCount, load + gpuSplitPenalty, 0)
+        case .nodes: spreadScore = (similarJobCount, load + gpuSplitPenalty, 0)
         case .sites:
-            keys = (
+            spreadScore = (
                 sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), similarJobCount,
                 load + gpuSplitPenalty
             )
         case .pack:
             // Prefer the fullest node that has capacity, and otherwise the emptiest.
-            keys = hasCapacity ? (0, gpuSplitPenalty - load, 0) : (1, load + gpuSplitPenalty, 0)
+            spreadScore = hasCapacity ? (0, gpuSplitPenalty - load, 0) : (1, load + gpuSplitPenalty, 0)
         }
     }
 
     func isBetter(than other: NodeScore) -> Bool {
-        if distance != other.distance { return distance < other.distance }
+        if restoreCost != other.restoreCost { return restoreCost < other.restoreCost }
         if site != other.site { return site < other.site }
         if packingRank != other.packingRank { return packingRank < other.packingRank }
         if isLargeEnough != other.isLargeEnough { return isLargeEnough }
-        if keys != other.keys { return keys < other.keys }
+        if spreadScore != other.spreadScore { return spreadScore < other.spreadScore }
         return (tieBreaker, UInt64(index)) < (other.tieBreaker, UInt64(other.index))
     }
 }
@@ -256,7 +256,7 @@ extension Placement {
         } else if let size = preferredSize(for: job, among: nodes.lazy.map(\.capacity)), node.capacity.vcpus >= size {
             why = "which has more of the vCPUs that it asks for than some other nodes"
         } else {
-            let criterion = job.deadline == nil || job.pinned != nil ? "can run it" : "can meet its deadline"
+            let criterion = job.deadline == nil || job.pinnedVCPUs != nil ? "can run it" : "can meet its deadline"
             switch job.spread {
             case .nodes: why = "the least busy of \(onTime) nodes that \(criterion)"
             case .sites:

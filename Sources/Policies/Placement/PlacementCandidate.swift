@@ -6,7 +6,7 @@ package import QoS
 package struct PlacementCandidate: Sendable {
     package let id: JobID
     @Boxed package private(set) var specification: JobSpecification
-    package let submitted: Timestamp
+    package let submitTime: Timestamp
     /// The submitting user.
     ///
     /// If nil, the job cannot run on nodes that belong to a user.
@@ -18,7 +18,7 @@ package struct PlacementCandidate: Sendable {
     /// The current memory limit, or zero without one.
     package let memory: ByteCount
     /// A fixed vCPU allocation, which takes precedence over all deadlines.
-    package private(set) var pinned: VCPUCount?
+    package private(set) var pinnedVCPUs: VCPUCount?
     /// The deadline, or nil for a best-effort job.
     package let deadline: Timestamp?
     /// The remaining work to schedule; nil for best-effort jobs, pinned jobs and missed deadlines.
@@ -51,9 +51,9 @@ package struct PlacementCandidate: Sendable {
     /// The most vCPUs that the job can use at once.
     let parallelism: Double
     /// Whether the job waits for dedicated vCPUs.
-    private(set) var holdsCPU = false
+    private(set) var needsDedicatedCPUs = false
     /// The number of its GPUs, whole or shared.
-    let devices: Int
+    let gpuCount: Int
     @BoxedOptional private(set) var gpuRequest: GPURequest?
     /// The job's GPU claims on each node where it is placed.
     var heldGPUs: [NodeID: [GPUClaim]] = [:]
@@ -75,11 +75,11 @@ package struct PlacementCandidate: Sendable {
             address: record.address,
             now: now
         )
-        holdsCPU = record.holdsCPU
+        needsDedicatedCPUs = record.holdsCPU
         hasAdmittedDeadline = record.hasAdmittedDeadline
         submitter = record.submitter
         runTimeLeft = record.runTimeLeft(at: now)
-        if devices > 0 {
+        if gpuCount > 0 {
             gpuRequest = record.gpuRequest
             // A migration that is only planned has no devices at its destination yet.
             for node in record.occupiedNodes where node != record.migration?.destination || record.gpus(on: node) != nil
@@ -95,7 +95,7 @@ package struct PlacementCandidate: Sendable {
     /// Describes a submitted job, including its CPU guarantee if it is a service instance.
     init(_ record: JobRecord, in state: ClusterState, now: Timestamp) {
         self.init(record, now: now)
-        if pinned == nil, let guarantee = state.guarantee(of: record) { rate = guarantee.rawValue }
+        if pinnedVCPUs == nil, let guarantee = state.guarantee(of: record) { rate = guarantee.rawValue }
     }
 
     /// Describes a job that is not submitted yet, as for `job plan`.
@@ -115,11 +115,11 @@ package struct PlacementCandidate: Sendable {
     ) {
         id = view.id
         self.specification = specification
-        submitted = view.submitted
+        submitTime = view.submitted
         self.now = now
         runTimeLeft = specification.scheduling.timeLimit
         self.memory = memory ?? .zero
-        pinned = view.pinnedAllocation
+        pinnedVCPUs = view.pinnedAllocation
         deadline = view.deadline
         let unlimitedCapacity = VCPUCount(65_536)
         work = QoSController().demand(of: view, capacity: unlimitedCapacity, now: now)
@@ -133,9 +133,9 @@ package struct PlacementCandidate: Sendable {
         self.address = address
         spreadKey = specification.labels.map { $0.key + "\u{1F}" + $0.value }.joined(separator: "\u{1E}")
         seed = stableHash(view.id.rawValue)
-        rate = pinned?.rawValue ?? demand.map { min($0.limit, $0.work / $0.deadline) } ?? 0
+        rate = pinnedVCPUs?.rawValue ?? demand.map { min($0.maximumVCPUs, $0.work / $0.deadline) } ?? 0
         parallelism = specification.execution.usesClusterResources ? specification.resources.cpus.rawValue : 0
-        devices = specification.resources.gpus
+        gpuCount = specification.resources.gpus
         _gpuRequest = BoxedOptional(wrappedValue: specification.resources.gpuRequest)
         spread = specification.spread
         let isRestricted = specification.allowedSites != nil
@@ -157,7 +157,7 @@ package struct PlacementCandidate: Sendable {
         var copy = self
         copy.demand = demand
         copy.now = now + pause
-        copy.rate = min(demand.limit, demand.work / demand.deadline)
+        copy.rate = min(demand.maximumVCPUs, demand.work / demand.deadline)
         return copy
     }
 
@@ -166,7 +166,7 @@ package struct PlacementCandidate: Sendable {
         guard specification.resources.gpuOptions.runTime != nil else { return self }
         var copy = self
         copy.demand = work
-        copy.pinned = nil
+        copy.pinnedVCPUs = nil
         return copy
     }
 
@@ -178,7 +178,7 @@ package struct PlacementCandidate: Sendable {
     }
 
     /// The job as a candidate for migration from `node`.
-    func leaving(_ node: NodeRecord?) -> PlacementCandidate {
+    func migratingFrom(_ node: NodeRecord?) -> PlacementCandidate {
         var copy = self
         copy.platform = node?.platform
         copy.isMigrating = true
@@ -192,7 +192,7 @@ package struct PlacementCandidate: Sendable {
     }
 
     /// Whether the job has no claim to CPU, and uses what other jobs leave.
-    var isBestEffort: Bool { pinned == nil && demand == nil && !role.hasCPUGuarantee }
+    var isBestEffort: Bool { pinnedVCPUs == nil && demand == nil && !role.hasCPUGuarantee }
 }
 
 /// Where the checkpoint that a job will restore is stored.
@@ -216,7 +216,7 @@ package struct CheckpointLocation: Sendable, Equatable {
     /// The cost of restoring on a node: 0 on the job's last node, 1 on another holder, and 2 if a fetch is needed.
     ///
     /// An older kernel adds 4, because it may lack features that the job uses.
-    func distance(to node: NodeRecord) -> Double {
+    func restoreCost(on node: NodeRecord) -> Double {
         let hasOlderKernel = PlatformMismatch.first(from: platform, to: node.platform, isStrict: true) != nil
         guard holders.contains(node.node) else { return hasOlderKernel ? 6 : 2 }
         return (hasOlderKernel ? 4 : 0) + (node.node == lastNode ? 0 : 1)

@@ -19,7 +19,7 @@ package struct RescuePlan: Sendable {
         /// How the job leaves its node.
         package enum Action: Sendable, Equatable {
             /// The job migrates live.
-            case move(to: NodeID)
+            case migrate(to: NodeID)
             /// The job is checkpointed and requeued in favour of another.
             case preempt(for: JobID)
         }
@@ -41,7 +41,7 @@ package struct RescuePlan: Sendable {
     /// How long a job must have run before it is disturbed, which prevents thrashing.
     package var minimumRunTime: Duration
     /// The fixed part of a migration's downtime, assumed until one has been measured.
-    package var pause: Duration
+    package var baseDowntime: Duration
     /// The combined rate of dump, transfer and restore, assumed until a migration has been measured.
     package var bytesPerSecond: Int64
     /// The memory assumed for a job with neither a checkpoint nor a limit.
@@ -76,17 +76,17 @@ package struct RescuePlan: Sendable {
     }
 
     /// A possible remedy and its costs.
-    private struct Option {
+    private struct RescueOption {
         var steps: [Step]
         /// The CPU seconds that would still be late, or 0 if all deadlines are met.
-        var excess: Double
+        var cpuShortfall: Double
         var preemptions: Int
-        var pause: Duration
+        var downtime: Duration
 
-        func isBetter(than other: Option) -> Bool {
-            (excess, preemptions, pause, steps.count, steps.first?.job.rawValue ?? "")
+        func isBetter(than other: RescueOption) -> Bool {
+            (cpuShortfall, preemptions, downtime, steps.count, steps.first?.job.rawValue ?? "")
                 < (
-                    other.excess, other.preemptions, other.pause, other.steps.count,
+                    other.cpuShortfall, other.preemptions, other.downtime, other.steps.count,
                     other.steps.first?.job.rawValue ?? ""
                 )
         }
@@ -95,13 +95,13 @@ package struct RescuePlan: Sendable {
     package init(
         gracePeriod: Duration = .seconds(5),
         minimumRunTime: Duration = .seconds(60),
-        pause: Duration = .seconds(1),
+        baseDowntime: Duration = .seconds(1),
         bytesPerSecond: Int64 = 100 << 20,
         assumedSize: ByteCount = .gibibytes(1)
     ) {
         self.gracePeriod = gracePeriod
         self.minimumRunTime = minimumRunTime
-        self.pause = pause
+        self.baseDowntime = baseDowntime
         self.bytesPerSecond = max(1, bytesPerSecond)
         self.assumedSize = assumedSize
     }
@@ -119,14 +119,14 @@ package struct RescuePlan: Sendable {
         var steps: [Step] = []
         var problems: Set<Problem> = []
         for index in context.hosts.indices {
-            let excess = Self.excess(context.hosts[index].jobs.map(\.candidate), on: context.hosts[index].view)
+            let excess = Self.cpuShortfall(context.hosts[index].jobs.map(\.candidate), on: context.hosts[index].view)
             guard excess > 0 else { continue }
             let problem = Problem.node(context.hosts[index].view.record.node)
             problems.insert(problem)
             guard isDue(problem, at: now), !context.hosts[index].hasLeavingJob else { continue }
             loadForecast(from: state)
             let option =
-                bestMigration(of: index, excess: excess, context)
+                bestMigration(of: index, shortfall: excess, context)
                 ?? context.hosts[index].jobs.lazy.compactMap { [context] in
                     Self.preemption(for: $0.record, on: index, context)
                 }.first
@@ -134,12 +134,13 @@ package struct RescuePlan: Sendable {
         }
         let waiting = (state.activeJobs + state.jobs(in: .waitingDeadline).prefix(1000)).filter { record in
             record.state == .queued && record.assignment == nil && record.plannedDeadline.map { $0 > now } == true
-                && record.notBefore.map { $0 <= now } ?? true && state.absentHolders(for: record).isEmpty
+                && record.notBefore.map { $0 <= now } ?? true && state.unavailableCheckpointNodes(for: record).isEmpty
         }.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }
         for record in waiting.prefix(Self.waitingLimit) {
             let job = PlacementCandidate(record, now: now).withRunTimeAsDemand
             guard job.demand != nil, Self.lacksOnlyCapacity(record, state, now: now) else { continue }
-            guard !context.hosts.contains(where: { UnschedulableReason.first(to: job, on: $0.view) == nil }) else {
+            guard !context.hosts.contains(where: { UnschedulableReason.firstBlocker(for: job, on: $0.view) == nil })
+            else {
                 continue
             }
             let problem = Problem.job(record.id)
@@ -159,7 +160,7 @@ package struct RescuePlan: Sendable {
         guard state.missingLicence(for: job) == nil else { return false }
         return !job.isOnHold && !job.isGated && scheduling.queue.flatMap(state.shares.queue)?.isStopped != true
             && scheduling.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
-            && state.shares.effectiveSettings(of: account).quota.exceeded(
+            && state.shares.effectiveSettings(of: account).quota.limitExceeded(
                 by: state.usage.held(by: account) + job.demand.totalForGang(job.specification.memberCount)
             ) == nil
     }
@@ -173,7 +174,9 @@ package struct RescuePlan: Sendable {
             else { continue }
             let candidate = PlacementCandidate(record, now: now)
             let origin = hosts[index].view.record
-            hosts[index].jobs.append((record, record.state.mayHaveContainer ? candidate.leaving(origin) : candidate))
+            hosts[index].jobs.append(
+                (record, record.state.mayHaveContainer ? candidate.migratingFrom(origin) : candidate)
+            )
             let isLeaving =
                 record.migration != nil || record.request?.isEviction == true || record.state == .stopping
                 || state.gang(of: record)?.request?.isEviction == true
@@ -188,14 +191,14 @@ package struct RescuePlan: Sendable {
         return now - since >= gracePeriod
     }
 
-    private func apply(_ option: Option, _ steps: inout [Step], _ hosts: inout [NodeJobs]) {
+    private func apply(_ option: RescueOption, _ steps: inout [Step], _ hosts: inout [NodeJobs]) {
         steps += option.steps
         for step in option.steps {
             for index in hosts.indices
             where hosts[index].jobs.contains(where: { $0.record.id == step.job || $0.record.parent == step.job }) {
                 hosts[index].hasLeavingJob = true
                 // Count the job at its destination, so that another remedy cannot use the same capacity.
-                if case .move(let node) = step.action,
+                if case .migrate(let node) = step.action,
                     let candidate = hosts[index].jobs.first(where: { $0.record.id == step.job })?.candidate,
                     let target = hosts.firstIndex(where: { $0.view.record.node == node })
                 {
@@ -206,38 +209,42 @@ package struct RescuePlan: Sendable {
     }
 
     /// The CPU seconds of these jobs that a node cannot provide before their deadlines.
-    static func excess(_ jobs: [PlacementCandidate], on view: NodeView) -> Double {
-        view.excess(of: jobs.compactMap(\.demand), beside: jobs.reduce(0) { $0 + ($1.pinned?.rawValue ?? 0) })
+    static func cpuShortfall(_ jobs: [PlacementCandidate], on view: NodeView) -> Double {
+        view.cpuShortfall(
+            of: jobs.compactMap(\.demand),
+            reserving: jobs.reduce(0) { $0 + ($1.pinnedVCPUs?.rawValue ?? 0) }
+        )
     }
 
     // MARK: Overloaded nodes
 
     /// The migration that reduces a node's overload most, or nil if none helps.
-    private func bestMigration(of index: Int, excess: Double, _ context: Context) -> Option? {
+    private func bestMigration(of index: Int, shortfall: Double, _ context: Context) -> RescueOption? {
         let host = context.hosts[index]
-        var best: Option?
+        var best: RescueOption?
         for (jobIndex, job) in host.jobs.enumerated()
         where job.candidate.demand != nil && mayMigrate(job.record, context.now) {
             var others = host.jobs.map(\.candidate)
             others.remove(at: jobIndex)
-            let left = Self.excess(others, on: host.view)
-            guard left < excess, let (target, pause) = move(of: job.record, job.candidate, from: index, context)
+            let left = Self.cpuShortfall(others, on: host.view)
+            guard left < shortfall,
+                let (target, pause) = planMigration(of: job.record, job.candidate, from: index, context)
             else { continue }
             let size = size(of: job.record)
-            let option = Option(
+            let option = RescueOption(
                 steps: [
                     Step(
                         job: job.record.id,
-                        action: .move(to: target),
+                        action: .migrate(to: target),
                         reason: "Node \(host.view.record.node) cannot meet all its deadlines: "
-                            + "it lacks \(excess.text(decimals: 0)) s of CPU time. This job "
+                            + "it lacks \(shortfall.text(decimals: 0)) s of CPU time. This job "
                             + "is the cheapest to migrate. It meets its deadline on node \(target), after a pause of about "
                             + "\(pause.duration.text)\(pause.source) for \(size)."
                     )
                 ],
-                excess: left,
+                cpuShortfall: left,
                 preemptions: 0,
-                pause: pause.duration
+                downtime: pause.duration
             )
             if best.map({ option.isBetter(than: $0) }) ?? true { best = option }
         }
@@ -248,12 +255,12 @@ package struct RescuePlan: Sendable {
     ///
     /// The job's own site is tried first, then the others by link speed. Nodes that declined the job are excluded, and
     /// the result is nil if the best node is at its migration limit.
-    private func move(
+    private func planMigration(
         of record: JobRecord,
         _ job: PlacementCandidate,
         from index: Int,
         _ context: Context
-    ) -> (to: NodeID, pause: DowntimeForecast.Pause)? {
+    ) -> (to: NodeID, pause: DowntimeForecast.Prediction)? {
         var views = context.hosts.map(\.view)
         let currentSite = views.remove(at: index).record.site
         if let declined = record.failedMigrations?.nodes { views.removeAll { declined.contains($0.record.node) } }
@@ -264,7 +271,7 @@ package struct RescuePlan: Sendable {
         groups.insert((nil, views.filter { $0.record.site == currentSite }), at: 0)
         var budget = Placement.exactTestLimit
         for (limit, views) in groups where !views.isEmpty {
-            let pause = pause(of: record, megabits: limit)
+            let pause = predictedDowntime(of: record, megabits: limit)
             guard let delayed = job.demand == nil ? job : job.paused(for: pause.duration),
                 let selection = Placement.select(delayed, among: views, exactBudget: &budget), selection.meetsDeadline
             else { continue }
@@ -277,11 +284,11 @@ package struct RescuePlan: Sendable {
     // MARK: Waiting jobs with deadlines
 
     /// The cheapest remedy among the nodes where only memory, GPUs or exclusivity block a job.
-    private func freeCapacity(for record: JobRecord, _ job: PlacementCandidate, _ context: Context) -> Option? {
+    private func freeCapacity(for record: JobRecord, _ job: PlacementCandidate, _ context: Context) -> RescueOption? {
         let hosts = context.hosts
-        var best: Option?
+        var best: RescueOption?
         for index in hosts.indices where !hosts[index].view.isSuspect {
-            switch UnschedulableReason.first(to: job, on: hosts[index].view) {
+            switch UnschedulableReason.firstBlocker(for: job, on: hosts[index].view) {
             case .memory, .devices, .gpu(.memory), .exclusive: break
             default: continue
             }
@@ -311,7 +318,7 @@ package struct RescuePlan: Sendable {
             let victim = option.steps.first.flatMap({ state.job($0.job) }), let node = victim.node,
             state.node(node)?.canCheckpoint(victim.specification) == true
         else { return nil }
-        return (node, delay + option.pause)
+        return (node, delay + option.downtime)
     }
 
     /// Whether other jobs reach their time limits early enough for this job to meet its deadline.
@@ -319,7 +326,7 @@ package struct RescuePlan: Sendable {
     /// The job's work is padded by 50 %.
     private func freesInTime(_ host: NodeJobs, for job: PlacementCandidate, now: Timestamp) -> Bool {
         guard let demand = job.demand else { return false }
-        let usableVCPUs = min(demand.limit, host.view.record.vcpus.rawValue - host.view.committedVCPUs.rawValue)
+        let usableVCPUs = min(demand.maximumVCPUs, host.view.record.vcpus.rawValue - host.view.committedVCPUs.rawValue)
         let latest = now.seconds + demand.deadline - 1.5 * demand.work / max(usableVCPUs, 1e-6)
         var futureView = NodeView(host.view.record)
         for other in host.jobs where other.record.latestEnd?.seconds ?? .infinity > latest {
@@ -334,7 +341,7 @@ package struct RescuePlan: Sendable {
         _ job: PlacementCandidate,
         on index: Int,
         _ context: Context
-    ) -> Option? {
+    ) -> RescueOption? {
         let host = context.hosts[index]
         let now = context.now
         let node = host.view.record
@@ -359,9 +366,10 @@ package struct RescuePlan: Sendable {
             if left.candidate.memory != right.candidate.memory { return left.candidate.memory > right.candidate.memory }
             return left.record.id < right.record.id
         }
-        var option = Option(steps: [], excess: 0, preemptions: 0, pause: .zero)
+        var option = RescueOption(steps: [], cpuShortfall: 0, preemptions: 0, downtime: .zero)
         var left = host.jobs.map(\.candidate)
-        guard var holders = host.view.holders(ofGPUsFor: job, among: candidates.map(\.record.id), of: left) else {
+        guard var holders = host.view.jobsToEvict(freeingGPUsFor: job, among: candidates.map(\.record.id), of: left)
+        else {
             return nil
         }
         // Evict the victims that must release GPUs first, since they free memory too.
@@ -369,19 +377,20 @@ package struct RescuePlan: Sendable {
         let rest = candidates.filter { !holders.contains($0.record.id) && $0.candidate.memory > .zero }
         for victim in first + rest where missingMemory > .zero || holders.contains(victim.record.id) {
             let move =
-                mayMigrate(victim.record, now) ? move(of: victim.record, victim.candidate, from: index, context) : nil
+                mayMigrate(victim.record, now)
+                ? planMigration(of: victim.record, victim.candidate, from: index, context) : nil
             let target = move?.to
             guard target != nil || mayPreempt(victim.record, now) else { continue }
             missingMemory = missingMemory - victim.candidate.memory
             holders.remove(victim.record.id)
             left.removeAll { $0.id == victim.record.id }
-            let pause = move?.pause ?? pause(of: victim.record)
-            let isNamed = context.state.mayName(record, to: victim.record)
+            let pause = move?.pause ?? predictedDowntime(of: victim.record)
+            let isNamed = context.state.mayDisclose(record, to: victim.record)
             let cause = isNamed ? "\(record.specification.name) (\(record.id))" : "Another job"
             option.steps.append(
                 Step(
                     job: victim.record.id,
-                    action: target.map { .move(to: $0) } ?? .preempt(for: record.id),
+                    action: target.map { .migrate(to: $0) } ?? .preempt(for: record.id),
                     reason: "\(cause) has a deadline and needs the capacity that "
                         + "this job, which has none, uses on node \(node.node). "
                         + (target.map { "It migrates to node \($0), with a pause of about \(pause.duration.text)." }
@@ -389,25 +398,28 @@ package struct RescuePlan: Sendable {
                 )
             )
             if target == nil { option.preemptions += 1 }
-            option.pause = max(option.pause, pause.duration)
+            option.downtime = max(option.downtime, pause.duration)
         }
         guard missingMemory <= .zero, holders.isEmpty, !option.steps.isEmpty else { return nil }
         if job.specification.hasFixedCPUs {
-            let held: Double = left.reduce(0) { $0 + ($1.holdsCPU ? $1.parallelism : $1.rate) }
+            let held: Double = left.reduce(0) { $0 + ($1.needsDedicatedCPUs ? $1.parallelism : $1.rate) }
             guard held + min(job.parallelism, node.vcpus.rawValue) <= node.vcpus.rawValue + 1e-9 else { return nil }
         }
         // Evict only if the job then meets its deadline, and makes no other job late.
-        guard let delayed = job.paused(for: option.pause) else { return nil }
-        guard let demand = delayed.demand, demand.work <= min(demand.limit, node.vcpus.rawValue) * demand.deadline
+        guard let delayed = job.paused(for: option.downtime) else { return nil }
+        guard let demand = delayed.demand,
+            demand.work <= min(demand.maximumVCPUs, node.vcpus.rawValue) * demand.deadline
         else {
             return nil
         }
-        guard Self.excess(left + [delayed], on: host.view) <= Self.excess(left, on: host.view) else { return nil }
+        guard Self.cpuShortfall(left + [delayed], on: host.view) <= Self.cpuShortfall(left, on: host.view) else {
+            return nil
+        }
         return option
     }
 
     /// The gangs to preempt on a node, so that an admitted deadline is met there.
-    private static func preemption(for record: JobRecord, on index: Int, _ context: Context) -> Option? {
+    private static func preemption(for record: JobRecord, on index: Int, _ context: Context) -> RescueOption? {
         let view = context.hosts[index].view
         let state = context.state
         guard record.hasAdmittedDeadline,
@@ -419,7 +431,7 @@ package struct RescuePlan: Sendable {
             )
         else { return nil }
         let steps = found.steps(for: record, on: view.record.node, in: state)
-        return Option(steps: steps, excess: 0, preemptions: found.cost, pause: found.pause)
+        return RescueOption(steps: steps, cpuShortfall: 0, preemptions: found.cost, downtime: found.preemptionDelay)
     }
 
     // MARK: Commands and costs
@@ -428,7 +440,7 @@ package struct RescuePlan: Sendable {
     package static func commands(_ steps: [Step], now: Timestamp) -> [Command] {
         steps.map { step in
             switch step.action {
-            case .move(let node):
+            case .migrate(let node):
                 .migration(
                     .beginMigration(MigrationOrder(job: step.job, to: node, by: nil, reason: step.reason, time: now))
                 )
@@ -461,19 +473,20 @@ package struct RescuePlan: Sendable {
         guard forecast == nil else { return }
         forecast = DowntimeForecast(
             state.activeJobs + state.jobs(in: .ended),
-            base: pause,
+            base: baseDowntime,
             bytesPerSecond: bytesPerSecond
         )
     }
 
     /// The predicted downtime of a migration; `megabits` is the limit of the link between the sites, in Mbit/s.
-    private func pause(of record: JobRecord, megabits: Int? = nil) -> DowntimeForecast.Pause {
-        let forecast = forecast ?? DowntimeForecast([], base: pause, bytesPerSecond: bytesPerSecond)
-        let baseline = forecast.pause(of: record, size: size(of: record))
+    private func predictedDowntime(of record: JobRecord, megabits: Int? = nil) -> DowntimeForecast.Prediction {
+        let forecast = forecast ?? DowntimeForecast([], base: baseDowntime, bytesPerSecond: bytesPerSecond)
+        let baseline = forecast.downtime(of: record, size: size(of: record))
         guard let megabits else { return baseline }
         // Count all memory even for a post-copy migration, because the job waits for each page that it touches.
-        let limited = pause + .seconds(saturating: Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
+        let limited =
+            baseDowntime + .seconds(saturating: Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
         guard limited > baseline.duration else { return baseline }
-        return DowntimeForecast.Pause(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")
+        return DowntimeForecast.Prediction(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")
     }
 }

@@ -79,7 +79,8 @@ package enum ReservationPlan {
             view.record.node == job.node || !job.holdsCPU
                 || view.bestEffortVCPUs + min(job.specification.resources.cpus, view.record.vcpus) <= view.record.vcpus
         }
-        if job.failedMigrations == nil, job.mayMigrate(at: now), let to = plan.choose(job, among: free, now: now).to,
+        if job.failedMigrations == nil, job.mayMigrate(at: now),
+            let to = plan.choose(job, among: free, now: now).destination,
             !plan.isBusy(to, state), let target = views.firstIndex(where: { $0.record.node == to })
         {
             views[target].add(PlacementCandidate(job, now: now))

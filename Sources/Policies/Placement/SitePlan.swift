@@ -17,7 +17,7 @@ package struct SitePlan: Sendable {
     package init() {}
 
     /// A site is cut off when none of its nodes has renewed its lease for this long; each renews once a second.
-    package static func silenceLimit(_ fencing: FencingConfiguration) -> Duration {
+    package static func partitionThreshold(_ fencing: FencingConfiguration) -> Duration {
         min(.seconds(5), fencing.partitionTimeout)
     }
 
@@ -47,7 +47,7 @@ package struct SitePlan: Sendable {
         let members = state.members
         let first = members.first?.site
         guard !state.sites.records.isEmpty || members.contains(where: { $0.site != first }) else { return commands }
-        let limit = Self.silenceLimit(liveness.configuration)
+        let limit = Self.partitionThreshold(liveness.configuration)
         let sites = Dictionary(grouping: members.filter { $0.state != .left }, by: \.site)
         for (site, nodes) in sites.sorted(by: { $0.key < $1.key }) {
             let timeSinceContact = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
@@ -56,15 +56,15 @@ package struct SitePlan: Sendable {
                     continue
                 }
                 let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(notifiedJobs.removeValue(forKey: site) ?? [])
-                let event = JobEvent.siteBack(site, after: max(.zero, now - since))
+                let event = JobEvent.siteReconnected(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))
-                commands += Self.notes(jobs.sorted().compactMap(state.job), now) { _ in event }
+                commands += Self.historyCommands(jobs.sorted().compactMap(state.job), now) { _ in event }
             } else if timeSinceContact >= limit, nodes.contains(where: { $0.state != .joining }) {
                 let jobs = Self.jobs(at: site, state)
-                let partition = CutOff(site, since: now - timeSinceContact, state, liveness.configuration)
+                let partition = PartitionedSite(site, since: now - timeSinceContact, state, liveness.configuration)
                 notifiedJobs[site] = Set(jobs.map(\.id))
                 commands.append(.site(.setCutOff(site: site, since: now - timeSinceContact, time: now)))
-                commands += Self.notes(jobs, now) { .siteCutOff(partition, for: $0) }
+                commands += Self.historyCommands(jobs, now) { .siteCutOff(partition, for: $0) }
             }
         }
         return commands
@@ -90,7 +90,11 @@ package struct SitePlan: Sendable {
         state.activeJobs.filter { $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.site == site }
     }
 
-    private static func notes(_ jobs: [JobRecord], _ now: Timestamp, _ event: (JobRecord) -> JobEvent) -> [Command] {
+    private static func historyCommands(
+        _ jobs: [JobRecord],
+        _ now: Timestamp,
+        _ event: (JobRecord) -> JobEvent
+    ) -> [Command] {
         let notes = jobs.filter { !$0.state.isFinal }.map { event($0).decision(for: $0.id, at: now) }
         return stride(from: 0, to: notes.count, by: noteLimit).map {
             .job(.note(Array(notes[$0...].prefix(noteLimit))))
@@ -99,7 +103,7 @@ package struct SitePlan: Sendable {
 }
 
 /// A site without contact to the leader, and what that means for its jobs.
-package struct CutOff: Sendable {
+package struct PartitionedSite: Sendable {
     private let site: SiteID
     private let since: Timestamp
     private let fencing: FencingConfiguration
@@ -112,7 +116,7 @@ package struct CutOff: Sendable {
     }
 
     /// A message that says when the partition began and what happens to the job.
-    package func sentence(for job: JobRecord) -> String {
+    package func message(for job: JobRecord) -> String {
         "Site \(site) is cut off since \(since). \(consequence(of: job))"
     }
 

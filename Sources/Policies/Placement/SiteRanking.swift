@@ -14,7 +14,7 @@ package struct SiteRanking: Sendable {
         var score: Int
 
         /// Smaller is better.
-        var order: (Int64, Int) { (missingBytes, -score) }
+        var sortKey: (Int64, Int) { (missingBytes, -score) }
     }
 
     private static let pointsPerPercentDown = 5.0
@@ -22,7 +22,7 @@ package struct SiteRanking: Sendable {
     /// The maximum number of top sites that an explanation lists.
     ///
     /// It is small because each job stores its explanation.
-    private static let shownLimit = 4
+    private static let listedSiteLimit = 4
 
     /// The sites, best first.
     private var entries: [Entry] = []
@@ -67,10 +67,10 @@ package struct SiteRanking: Sendable {
             )
             entries.append(entry)
         }
-        entries.sort { $0.order < $1.order }
+        entries.sort { $0.sortKey < $1.sortKey }
         var rank = 0
         for (index, entry) in entries.enumerated() {
-            if entry.order != entries[rank].order { rank = index }
+            if entry.sortKey != entries[rank].sortKey { rank = index }
             ranks[entry.site] = rank
         }
     }
@@ -92,8 +92,9 @@ package struct SiteRanking: Sendable {
     func rank(of site: SiteID) -> Int { ranks[site] ?? entries.count }
 
     /// A sentence with the best sites and the chosen one, with a leading space.
-    func comparison(chosen: SiteID) -> String {
-        let shown = entries.prefix(Self.shownLimit) + entries.dropFirst(Self.shownLimit).filter { $0.site == chosen }
+    func comparisonText(chosen: SiteID) -> String {
+        let shown =
+            entries.prefix(Self.listedSiteLimit) + entries.dropFirst(Self.listedSiteLimit).filter { $0.site == chosen }
         let parts = shown.map { entry -> String in
             let data = entry.missingBytes == 0 ? "has the data" : "lacks \(ByteCount(rawValue: entry.missingBytes))"
             let percent = (entry.availability * 100).text(decimals: 2)
@@ -109,6 +110,6 @@ extension PlacementCandidate {
     /// Explains the choice of site, with a leading space; empty if the job neither restricts nor ranks sites.
     func explanation(ofSite site: SiteID) -> String {
         let restriction: String = specification.allowedSites.map { " Its data may not leave \($0.siteNames)." } ?? ""
-        return restriction + (siteRanking?.comparison(chosen: site) ?? "")
+        return restriction + (siteRanking?.comparisonText(chosen: site) ?? "")
     }
 }

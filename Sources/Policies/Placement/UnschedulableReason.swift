@@ -141,7 +141,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .hostAccess(let denied): "does not allow \(denied)"
         case .volume(let name): "does not have the storage of volume '\(name)'"
         case .capability(let name): "does not allow the capability \(name)"
-        case .lacks(let feature): "cannot \(feature.ability)"
+        case .lacks(let feature): "cannot \(feature.verbPhrase)"
         case .takesNoJobs: "starts no containers (limits.schedulesJobs)"
         case .batchSystem: "submits no mirrored jobs (`batch.mirror` on a login node)"
         case .mount(let name): "cannot reach \(name)"
@@ -157,7 +157,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .memory(let free, _, let wanted): "has \(free) of memory free, \(wanted) asked"
         case .disk(let free, _, let wanted): "has \(free) of its disk free, \(wanted) asked"
         case .devices(let free, _, let wanted): "has \(free) GPUs free, \(wanted) asked"
-        case .gpu(let blocker): "lacks \(blocker.missing)"
+        case .gpu(let blocker): "lacks \(blocker.missingResourceText)"
         case .bridge: "has no bridge for containers with an address of their own (network.bridge)"
         case .subnet(let subnet, let wanted): "has its bridge in \(subnet), which does not include \(wanted)"
         case .addresses(let range): "has no free address in its range \(range)"
@@ -185,7 +185,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .hostAccess(let denied): "not allowing \(denied)"
         case .volume(let name): "without the storage of volume '\(name)'"
         case .capability(let name): "not allowing the capability \(name)"
-        case .lacks(let feature): "unable to \(feature.ability)"
+        case .lacks(let feature): "unable to \(feature.verbPhrase)"
         case .takesNoJobs: "starting no containers (limits.schedulesJobs)"
         case .batchSystem: "submitting no mirrored jobs (`batch.mirror` on a login node)"
         case .mount(let name): "unable to reach \(name)"
@@ -198,7 +198,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .memory(_, _, let wanted): "without \(wanted) of free memory"
         case .disk(_, _, let wanted): "without \(wanted) free on their disk"
         case .devices(_, _, let wanted): "without \(wanted) free GPUs"
-        case .gpu(let blocker): "without \(blocker.missing)"
+        case .gpu(let blocker): "without \(blocker.missingResourceText)"
         case .bridge: "without a bridge for containers (network.bridge)"
         case .subnet(_, let wanted): "with a bridge whose network does not include \(wanted)"
         case .addresses: "without a free address"
@@ -233,7 +233,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     }
 
     /// The first constraint that a node violates, or nil.
-    package static func constraint(
+    package static func violatedConstraint(
         of constraints: JobSpecification.Constraints,
         on node: NodeID,
         site: SiteID,
@@ -252,7 +252,10 @@ package enum UnschedulableReason: Sendable, Equatable {
     }
 
     /// The first static requirement of a job that a node fails, or nil.
-    package static func constraint(of specification: JobSpecification, on record: NodeRecord) -> UnschedulableReason? {
+    package static func violatedConstraint(
+        of specification: JobSpecification,
+        on record: NodeRecord
+    ) -> UnschedulableReason? {
         if let sites = specification.allowedSites, !record.isInAllowedSites(sites) { return .residency(sites) }
         if specification.execution.needsLoginNode, !record.takesMirroredJobs { return .batchSystem }
         for mount in specification.volumes where mount.nodes.map(record.hasStorage) == false {
@@ -270,29 +273,30 @@ package enum UnschedulableReason: Sendable, Equatable {
         if let wanted = specification.container.disk, let total = record.disk, wanted > total {
             return .disk(free: total, total: total, wanted: wanted)
         }
-        return constraint(
+        return violatedConstraint(
             of: specification.constraints,
             on: record.node,
             site: record.site,
             role: record.role,
             labels: record.allLabels
-        ) ?? size(of: specification, among: record.vcpus)
+        ) ?? sizeBlocker(of: specification, among: record.vcpus)
     }
 
     /// A blocker if a node with `vcpus` is smaller than the job requires.
-    package static func size(of specification: JobSpecification, among vcpus: VCPUCount) -> UnschedulableReason? {
+    package static func sizeBlocker(of specification: JobSpecification, among vcpus: VCPUCount) -> UnschedulableReason?
+    {
         specification.requiredCPUs.flatMap { $0 > vcpus ? .tooSmall(total: vcpus, wanted: $0) : nil }
     }
 
     /// Why a node cannot give a job its own IP address, or nil.
-    private static func network(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
+    private static func networkBlocker(for job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         guard let wanted = job.specification.network else { return nil }
         // An isolated job needs a routed bridge, because traffic on a manually created bridge bypasses the firewall.
         guard let network = node.record.network, network.isRouted == true || !job.specification.isIsolated else {
             return .bridge
         }
         if let address = job.address {
-            return network.keeps(address) ? nil : .subnet(network.subnet, wanted: "\(address)")
+            return network.canKeep(address) ? nil : .subnet(network.subnet, wanted: "\(address)")
         }
         if let text = wanted.text { return wanted.fits(network) ? nil : .subnet(network.subnet, wanted: text) }
         return node.freeAddresses > 0 ? nil : .addresses(network.range)
@@ -301,14 +305,14 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Runs the node filters, and returns the first failure or nil.
     ///
     /// Settings and constraints are checked before free resources, so a permanent blocker is usually reported first.
-    static func first(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
+    static func firstBlocker(for job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         let record = node.record
         guard record.state == .active || record.state == .lost else { return .absent(record.state) }
         if record.owner?.admits(job.specification, of: job.submitter) == false {
             let named = job.specification.constraints.nodes
             return named.isEmpty || named.contains(record.node) ? .owned : .name
         }
-        if let blocker = constraint(of: job.specification, on: record) { return blocker }
+        if let blocker = violatedConstraint(of: job.specification, on: record) { return blocker }
         // This applies even to a job that names the node.
         if isDiskFull(record) { return .fullDisk }
         if let mount = job.mounts(among: MountKey.unavailable(by: record.labels)).first {
@@ -327,12 +331,12 @@ package enum UnschedulableReason: Sendable, Equatable {
         {
             return .gpu(blocker)
         }
-        if let blocker = network(to: job, on: node) { return blocker }
+        if let blocker = networkBlocker(for: job, on: node) { return blocker }
         if record.isDraining { return .draining }
         if node.capacity.isPilot, let blocker = PilotAllocation.blocker(to: job, on: record) { return blocker }
         if record.isCordoned { return .cordoned }
         if record.vcpus <= .zero { return .vcpus }
-        if let pinned = job.pinned, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
+        if let pinned = job.pinnedVCPUs, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
         let otherReservations = node.reservations.filter { $0.name != job.specification.scheduling.reservation }
         if otherReservations.contains(where: { $0.each == nil }) { return .reserved }
         let free = record.memory - node.memory
@@ -345,8 +349,8 @@ package enum UnschedulableReason: Sendable, Equatable {
         if let shortage = node.gpuShortage(for: job) { return shortage }
         let reservedAmounts = otherReservations.reduce(Amounts.zero) { $0 + ($1.each ?? .zero) }
         if job.memory > .zero, Double((free - job.memory).rawValue) < reservedAmounts.memory { return .reserved }
-        if job.devices > 0, reservedAmounts.gpus > 0,
-            Double(record.deviceCount - node.deviceCount - job.devices) < reservedAmounts.gpus
+        if job.gpuCount > 0, reservedAmounts.gpus > 0,
+            Double(record.deviceCount - node.deviceCount - job.gpuCount) < reservedAmounts.gpus
         {
             return .reserved
         }
@@ -359,7 +363,7 @@ package enum UnschedulableReason: Sendable, Equatable {
 
 extension NodeFeature {
     /// The feature as a verb phrase, for messages that say what a node cannot do.
-    var ability: String {
+    var verbPhrase: String {
         switch self {
         case .containers: "run containers"
         case .cgroups: "use cgroups"

@@ -27,7 +27,7 @@ package struct VoterMember: Sendable, Equatable {
     /// Whether the member's log is close enough to the leader's log that it could help to commit entries at once.
     package var isCaughtUp: Bool
     /// Whether a departed or revoked member still responds, in which case its vote counts until it is demoted.
-    package var isAnswering: Bool
+    package var isResponding: Bool
     /// Whether the node is eligible to be a voter.
     package var mayVote: Bool
 
@@ -39,7 +39,7 @@ package struct VoterMember: Sendable, Equatable {
         isVoter: Bool,
         health: Health,
         isCaughtUp: Bool = true,
-        isAnswering: Bool = false,
+        isResponding: Bool = false,
         mayVote: Bool = true
     ) {
         self.node = node
@@ -49,7 +49,7 @@ package struct VoterMember: Sendable, Equatable {
         self.isVoter = isVoter
         self.health = health
         self.isCaughtUp = isCaughtUp
-        self.isAnswering = isAnswering
+        self.isResponding = isResponding
         self.mayVote = mayVote
     }
 }
@@ -96,7 +96,7 @@ package struct VoterPlan: Sendable, Equatable {
     /// An even number of voters tolerates no more failures than the next lower odd number, and more than five voters
     /// only slow down writes. With three or more sites, no single site may hold a quorum, even if that means three
     /// voters instead of five.
-    package static func wantedCount(at sites: [SiteID]) -> Int {
+    package static func desiredVoterCount(at sites: [SiteID]) -> Int {
         guard sites.count >= 5 else { return sites.count >= 3 ? 3 : 1 }
         // A site may have at most two of five voters.
         let votersPerSite = Dictionary(sites.lazy.map { ($0, 1) }) { _, _ in 2 }
@@ -119,7 +119,7 @@ package struct VoterPlan: Sendable, Equatable {
                 reason: "Only \(live) of \(voters.count) voters answer; nothing can be changed safely."
             )
         }
-        let target = target(members, leader: leader)
+        let target = desiredVoters(members, leader: leader)
         return removal(members, leader) ?? replacement(voters, leader) ?? promotion(members, target, leader)
             ?? demotion(members, target, leader)
             ?? VoterRecommendation(reason: reasonForNoChange(members, voters, target, leader))
@@ -138,7 +138,7 @@ package struct VoterPlan: Sendable, Equatable {
 
     private func isLive(_ member: VoterMember, _ leader: UInt64) -> Bool {
         member.member == leader || member.health.isLive
-            || (member.health == .left || member.health == .revoked) && member.isAnswering
+            || (member.health == .left || member.health == .revoked) && member.isResponding
     }
 
     /// Whether a member is reliable enough to vote.
@@ -156,11 +156,11 @@ package struct VoterPlan: Sendable, Equatable {
     /// The desired voters: the leader, and then repeatedly a member from the site that has the fewest so far.
     ///
     /// Ties go to gateways, then to current voters.
-    private func target(_ members: [VoterMember], leader: UInt64) -> Set<UInt64> {
+    private func desiredVoters(_ members: [VoterMember], leader: UInt64) -> Set<UInt64> {
         var candidates = members.filter { isStable($0, leader) && ($0.mayVote || $0.member == leader) }
         var chosen: Set<UInt64> = []
         var sites: [SiteID: Int] = [:]
-        let count = Self.wantedCount(at: candidates.map(\.site))
+        let count = Self.desiredVoterCount(at: candidates.map(\.site))
         while chosen.count < count {
             let best = candidates.indices.min { left, right in
                 sortKey(candidates[left], sites, leader) < sortKey(candidates[right], sites, leader)
@@ -248,7 +248,7 @@ package struct VoterPlan: Sendable, Equatable {
         let potentialVoters = members.filter {
             (isStable($0, leader) || isLive($0, leader)) && ($0.mayVote || $0.member == leader)
         }
-        guard voters.count > Self.wantedCount(at: potentialVoters.map(\.site)) else { return nil }
+        guard voters.count > Self.desiredVoterCount(at: potentialVoters.map(\.site)) else { return nil }
         let surplus = voters.filter { !target.contains($0.member) && $0.member != leader }
         guard let chosen = surplus.first(where: { !isLive($0, leader) }) ?? surplus.last else { return nil }
         // Never go below the target, and never demote a live voter while another is silent.

@@ -41,15 +41,15 @@ package indirect enum WaitReason: Sendable {
     package var message: String { "Waits for \(subject)\(explanation)" }
 
     /// The message for a job that has not been submitted yet.
-    package var refusal: String {
+    package var refusalMessage: String {
         switch self {
         case .vcpus, .guaranteedVCPUs: "No node has enough vCPUs for it\(explanation)"
         case .rejections(let nodes) where nodes.shortage != nil: "No node has enough \(subject) for it\(explanation)"
         case .rejections, .jobLimit: "No node can run it\(explanation)"
-        case .members(let shortage) where !shortage.isPossible: "There are too few nodes for it\(explanation)"
+        case .members(let shortage) where !shortage.fitsEmptyCluster: "There are too few nodes for it\(explanation)"
         case .machine: "No node can run it now\(explanation)"
-        case .scalingBlocked(let shortage, let status): shortage.refusal + status.sentences
-        case .services(let shortage, let services): "\(shortage.refusal) \(services.explanation)"
+        case .scalingBlocked(let shortage, let status): shortage.refusalMessage + status.joinedMessages
+        case .services(let shortage, let services): "\(shortage.refusalMessage) \(services.explanation)"
         default: message
         }
     }
@@ -116,8 +116,8 @@ package indirect enum WaitReason: Sendable {
             ": the free capacity on \(other.node) is kept for '\(other.name)', which this job might delay."
         case .machineForDeadline: "; `godwit scale status` shows it."
         case .machine(let classes, let status):
-            ": it needs a machine of class \(classes.joined(separator: " or ")).\(status.sentences)"
-        case .scalingBlocked(let shortage, let status): shortage.explanation + status.sentences
+            ": it needs a machine of class \(classes.joined(separator: " or ")).\(status.joinedMessages)"
+        case .scalingBlocked(let shortage, let status): shortage.explanation + status.joinedMessages
         case .services(let shortage, let services): "\(shortage.explanation) \(services.explanation)"
         case .fullDisk(_, let problem): ". \(problem)"
         case .rejections(let nodes): ": \(nodes.explanation)"
@@ -173,21 +173,21 @@ package indirect enum WaitReason: Sendable {
     }
 
     /// Whether the job's record gives this reason already.
-    package func isReported(in record: JobRecord) -> Bool { record.reports(reason, message: message) }
+    package func isReported(in record: JobRecord) -> Bool { record.hasWaitReason(reason, message: message) }
 }
 
 extension [ClassStatus] {
     /// The messages joined together, each with a leading space.
-    fileprivate var sentences: String { map { " \($0.message)" }.joined() }
+    fileprivate var joinedMessages: String { map { " \($0.message)" }.joined() }
 
     fileprivate var details: [String: [String]] { ["status": map(\.kind.rawValue), "errors": compactMap(\.error)] }
 }
 
 extension JobRecord {
     /// Whether the record already has this wait reason, ignoring details that change whenever another job ends.
-    package func reports(_ reason: Reason, message: String) -> Bool {
+    package func hasWaitReason(_ reason: Reason, message: String) -> Bool {
         if message == self.message { return true }
-        if let reportedWait { return reportedWait.significant == reason.significant }
+        if let reportedWait { return reportedWait.withSignificantDetails == reason.withSignificantDetails }
         // Before state version 10 only the sentence is stored.
         return LegacyMessages.describeSameWait(message, self.message)
     }
@@ -201,7 +201,7 @@ extension Reason {
     }
 
     /// The reason reduced to its significant details: only a change in these adds an entry to the job's history.
-    fileprivate var significant: Reason {
+    fileprivate var withSignificantDetails: Reason {
         var significant = self
         switch code {
         case .insufficientVCPUs, .insufficientMemory, .insufficientGPUs, .nodesTooSmall:

@@ -3,7 +3,7 @@ enum DeadlineSelection {
     /// The largest number of demands for the exact search.
     ///
     /// Larger sets use a greedy heuristic.
-    static let exactLimit = 10
+    static let exactSearchLimit = 10
 
     /// Selects the feasible set of demands with the largest total weight.
     ///
@@ -13,23 +13,23 @@ enum DeadlineSelection {
     /// Moore-Hodgson rule (Management Science 15, 1968), which is optimal for equal weights on one processor. It adds
     /// demands in deadline order, and drops the one with the least weight per CPU second whenever they do not fit. The
     /// dropped demands are tried again at the end.
-    static func keep(_ demands: [FluidDemand], weights: [Double], capacity: Double) -> [Bool] {
+    static func selectFeasible(_ demands: [FluidDemand], weights: [Double], capacity: Double) -> [Bool] {
         func fits(_ chosen: [Bool]) -> Bool {
-            FluidSchedule.latest(demands.indices.filter { chosen[$0] }.map { demands[$0] }, capacity: capacity)
+            FluidSchedule.latestSchedule(demands.indices.filter { chosen[$0] }.map { demands[$0] }, capacity: capacity)
                 .isFeasible
         }
         var fitsAlone = [Bool](repeating: false, count: demands.count)
         for index in demands.indices {
-            fitsAlone[index] = FluidSchedule.latest([demands[index]], capacity: capacity).isFeasible
+            fitsAlone[index] = FluidSchedule.latestSchedule([demands[index]], capacity: capacity).isFeasible
         }
         if fits(fitsAlone) { return fitsAlone }
         let candidates = demands.indices.filter { fitsAlone[$0] }
-        return candidates.count <= exactLimit
-            ? exact(candidates, count: demands.count, weights: weights, fits: fits)
-            : greedy(candidates, demands: demands, weights: weights, fits: fits)
+        return candidates.count <= exactSearchLimit
+            ? exactSearch(candidates, count: demands.count, weights: weights, fits: fits)
+            : greedySearch(candidates, demands: demands, weights: weights, fits: fits)
     }
 
-    private static func exact(
+    private static func exactSearch(
         _ candidates: [Int],
         count: Int,
         weights: [Double],
@@ -60,7 +60,7 @@ enum DeadlineSelection {
         return best
     }
 
-    private static func greedy(
+    private static func greedySearch(
         _ candidates: [Int],
         demands: [FluidDemand],
         weights: [Double],

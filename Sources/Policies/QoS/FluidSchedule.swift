@@ -5,12 +5,12 @@ package struct FluidDemand: Sendable, Equatable {
     /// The deadline in seconds from now.
     package var deadline: Double
     /// The most vCPUs that the job can use at once; positive.
-    package var limit: Double
+    package var maximumVCPUs: Double
 
-    package init(work: Double, deadline: Double, limit: Double) {
+    package init(work: Double, deadline: Double, maximumVCPUs: Double) {
         self.work = work
         self.deadline = deadline
-        self.limit = limit
+        self.maximumVCPUs = maximumVCPUs
     }
 }
 
@@ -18,11 +18,11 @@ package struct FluidDemand: Sendable, Equatable {
 /// capacity.
 package enum FluidSchedule {
     /// The schedule that does all work as late as possible.
-    package struct Latest: Sendable, Equatable {
+    package struct LatestSchedule: Sendable, Equatable {
         /// The minimum vCPUs that each demand needs until the first deadline, if all deadlines are to be met.
         package var rates: [Double]
         /// The CPU seconds that cannot be done in time, or 0 if the schedule is feasible.
-        package var excess: Double
+        package var excessWork: Double
         /// Whether every deadline can be met, ignoring rounding errors.
         package var isFeasible: Bool
     }
@@ -36,9 +36,9 @@ package enum FluidSchedule {
     /// The invariant is that the work left for earlier intervals is minimal, both in total and in its highest level.
     /// Whatever remains at the end is excess. Without parallelism limits this reduces to the processor demand test: the
     /// work due by `d` is at most `capacity * d`.
-    package static func latest(_ demands: [FluidDemand], capacity: Double) -> Latest {
+    package static func latestSchedule(_ demands: [FluidDemand], capacity: Double) -> LatestSchedule {
         let count = demands.count
-        var levels = demands.map { max(0, $0.work) / $0.limit }
+        var levels = demands.map { max(0, $0.work) / $0.maximumVCPUs }
         var rates = [Double](repeating: 0, count: count)
         var breakpoints: [(level: Double, slope: Double)] = []
         breakpoints.reserveCapacity(2 * count)
@@ -60,7 +60,7 @@ package enum FluidSchedule {
                 )
                 for active in first..<count {
                     let lowered = max(levels[active] - length, min(levels[active], floor))
-                    if start == 0 { rates[active] = demands[active].limit * (levels[active] - lowered) / length }
+                    if start == 0 { rates[active] = demands[active].maximumVCPUs * (levels[active] - lowered) / length }
                     levels[active] = lowered
                 }
             }
@@ -69,11 +69,11 @@ package enum FluidSchedule {
         var excess = 0.0
         var total = 0.0
         for active in 0..<count {
-            excess += demands[active].limit * levels[active]
+            excess += demands[active].maximumVCPUs * levels[active]
             total += demands[active].work
         }
         let isFeasible = excess <= 1e-9 * (1 + total)
-        return Latest(rates: rates, excess: isFeasible ? 0 : excess, isFeasible: isFeasible)
+        return LatestSchedule(rates: rates, excessWork: isFeasible ? 0 : excess, isFeasible: isFeasible)
     }
 
     /// The lowest level (remaining run time) to which one interval can bring the active demands, by water-filling.
@@ -88,12 +88,12 @@ package enum FluidSchedule {
         budget: Double
     ) -> Double {
         var possible = 0.0
-        for active in first..<levels.count { possible += demands[active].limit * min(length, levels[active]) }
+        for active in first..<levels.count { possible += demands[active].maximumVCPUs * min(length, levels[active]) }
         guard possible > budget else { return 0 }
         breakpoints.removeAll(keepingCapacity: true)
         for active in first..<levels.count where levels[active] > 0 {
-            breakpoints.append((levels[active], demands[active].limit))
-            breakpoints.append((max(0, levels[active] - length), -demands[active].limit))
+            breakpoints.append((levels[active], demands[active].maximumVCPUs))
+            breakpoints.append((max(0, levels[active] - length), -demands[active].maximumVCPUs))
         }
         breakpoints.sort { $0.level > $1.level }
         var used = 0.0
@@ -113,7 +113,7 @@ package enum FluidSchedule {
     ///
     /// This is what a kernel's fair scheduler does with cgroup weights, in the long run. Entries with zero weight get
     /// nothing.
-    package static func share(_ amount: Double, weights: [Double], limits: [Double]) -> [Double] {
+    package static func maxMinShares(_ amount: Double, weights: [Double], limits: [Double]) -> [Double] {
         var shares = [Double](repeating: 0, count: weights.count)
         var isBelowLimit = weights.indices.map { weights[$0] > 0 && limits[$0] > 0 }
         var unallocated = amount
@@ -162,7 +162,7 @@ package enum FluidSchedule {
     ///
     /// `demands` are sorted by deadline. Those marked in `last` get only the CPU that the others leave. The result is
     /// `infinity` for a demand that does not end within a year.
-    static func ends(_ demands: [FluidDemand], last: [Bool], capacity: Double) -> [Double] {
+    static func predictedEnds(_ demands: [FluidDemand], last: [Bool], capacity: Double) -> [Double] {
         var ends = [Double](repeating: .infinity, count: demands.count)
         var remaining = demands.map(\.work)
         for index in demands.indices where remaining[index] <= 0 { ends[index] = 0 }
@@ -172,13 +172,17 @@ package enum FluidSchedule {
             let others = demands.indices.filter { remaining[$0] > 0 && (last[$0] || demands[$0].deadline <= time) }
             guard !kept.isEmpty || !others.isEmpty else { break }
             let currentDemands = kept.map {
-                FluidDemand(work: remaining[$0], deadline: demands[$0].deadline - time, limit: demands[$0].limit)
+                FluidDemand(
+                    work: remaining[$0],
+                    deadline: demands[$0].deadline - time,
+                    maximumVCPUs: demands[$0].maximumVCPUs
+                )
             }
-            let floors = latest(currentDemands, capacity: capacity).rates
+            let floors = latestSchedule(currentDemands, capacity: capacity).rates
             let keptRates = rates(
                 currentDemands,
                 floors: floors,
-                limits: currentDemands.map(\.limit),
+                limits: currentDemands.map(\.maximumVCPUs),
                 capacity: capacity
             )
             var unallocated = capacity - keptRates.reduce(0, +)
@@ -186,7 +190,7 @@ package enum FluidSchedule {
             if let first = currentDemands.first { step = min(step, max(1e-6, first.deadline)) }
             var rateOf = zip(kept, keptRates).map { (index: $0, rate: $1) }
             for index in others {
-                let rate = min(unallocated, demands[index].limit)
+                let rate = min(unallocated, demands[index].maximumVCPUs)
                 unallocated -= rate
                 rateOf.append((index, rate))
             }

@@ -34,13 +34,13 @@ struct Forecast {
     private static let negligibleUsage = 0.1
 
     init(_ job: JobView, planned: RemainingWork, speed: MeasuredSpeed, capacity: Double) {
-        let frame = job.frame ?? 0
-        let limit = job.limit(capacity: capacity)
+        let frame = job.relativeDeadline ?? 0
+        let limit = job.maximumVCPUs(capacity: capacity)
         let isConfident = speed.confidence(frame: frame) >= 1
         work = planned.work(quantile: 0.5)
         seconds = planned.shortestRunTime
         isMeasured = job.estimate != nil
-        var stall = speed.stall(frame: frame)
+        var stall = speed.stalledSeconds(frame: frame)
         if let model = planned.speed {
             if stall ?? 0 < 2 * model.seconds(on: 1) { stall = nil }
         } else {
@@ -50,7 +50,7 @@ struct Forecast {
             }
             if let reported = speed.progress?.remainder?.runTime.inSeconds {
                 // Subtract the time since the last report, but no more than the longest interval between two reports.
-                seconds = max(0.25, reported - min(speed.sinceReport, speed.longestStep))
+                seconds = max(0.25, reported - min(speed.secondsSinceReport, speed.longestStep))
                 work *= seconds / max(seconds, reported)
             } else if let known = Self.knownRunTimeLeft(job, usage: speed.mean) {
                 seconds = max(0.25, known)
@@ -67,14 +67,14 @@ struct Forecast {
             // The longer a stall has lasted, the longer it is expected to go on.
             if isConfident { seconds += 2 * stall }
         } else {
-            bottleneck = Self.lowUsage(of: job, speed: speed, capacity: capacity)
+            bottleneck = Self.lowUsageCause(of: job, speed: speed, capacity: capacity)
         }
     }
 
     /// Why a job leaves much of its vCPUs unused; nil if it does not, or it is too early to tell.
-    static func lowUsage(of job: JobView, speed: MeasuredSpeed, capacity: Double) -> Bottleneck? {
-        guard speed.confidence(frame: job.frame ?? 0) >= 1, job.declaredRunTime == nil,
-            speed.mean < 0.6 * job.limit(capacity: capacity)
+    static func lowUsageCause(of job: JobView, speed: MeasuredSpeed, capacity: Double) -> Bottleneck? {
+        guard speed.confidence(frame: job.relativeDeadline ?? 0) >= 1, job.declaredRunTime == nil,
+            speed.mean < 0.6 * job.maximumVCPUs(capacity: capacity)
         else { return nil }
         return speed.mean < 0.8 ? .waiting(usage: speed.mean) : .threads(usage: speed.mean)
     }
@@ -101,7 +101,7 @@ extension ReportedProgress {
         // Reports are read once a second, so a span under 3 s would be dominated by rounding errors.
         guard latest.runTime - first.runTime >= .seconds(3) else { return nil }
         var estimator = WorkEstimator()
-        estimator.use(self)
+        estimator.setProgress(self)
         guard let total = estimator.estimate, let runTime = total.runTime else { return nil }
         return RunSample(cpuTime: total.cpuTime.expected - latest.cpuTime, runTime: runTime.expected - latest.runTime)
     }

@@ -1,7 +1,7 @@
 import JobModel
 
 /// The reason why `PaperPolicy`, the published baseline algorithm, changes a job's CPU allocation.
-enum PaperFinding {
+enum PaperResizeReason {
     /// The ratio of consumed to desired CPU time has crossed `bound`.
     case performance(Double, consumed: Duration, desired: Duration, isOver: Bool, bound: Double)
     /// An iterative job is expected to end outside its window.
@@ -9,7 +9,7 @@ enum PaperFinding {
 }
 
 extension JobEvent {
-    static func resizedByPaperPolicy(from old: Double, to new: Double, because finding: PaperFinding) -> Self {
+    static func resizedByPaperPolicy(from old: Double, to new: Double, because finding: PaperResizeReason) -> Self {
         let verb = new > old ? "Raised" : "Lowered"
         let change = "\(verb) from \(VCPUCount(old)) to \(VCPUCount(new)) vCPUs by the paper policy"
         switch finding {

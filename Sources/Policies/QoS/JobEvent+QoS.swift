@@ -19,7 +19,7 @@ extension JobEvent {
     static func deadlinePassed(_ job: JobView, withheld: Duration) -> Self {
         Self(
             .deadlineMissed,
-            "It has missed its deadline: \(consumedText(job))." + outsideText(withheld),
+            "It has missed its deadline: \(consumedText(job))." + externalLoadText(withheld),
             ["consumedCPUSeconds": job.consumed.inSeconds]
         )
     }
@@ -45,30 +45,35 @@ extension JobEvent {
         let remaining = forecast.work
         let fastest = forecast.seconds
         let isOutOfReach = fastest > work.secondsLeft
-        let overrun = Overrun(needed: isOutOfReach ? fastest : predicted, left: work.secondsLeft)
+        let overrun = Overrun(neededSeconds: isOutOfReach ? fastest : predicted, secondsLeft: work.secondsLeft)
         let sentence: String
         let isBoundByCPU = forecast.bottleneck == nil && !forecast.isMeasured && job.declaredRunTime == nil
         if isOutOfReach, !isBoundByCPU {
             sentence =
-                "It will probably miss its deadline\(overrun.amount("about")): at its measured speed, \(overrun.comparison)."
+                "It will probably miss its deadline\(overrun.delayText("about")): at its measured speed, "
+                + "\(overrun.comparisonText)."
         } else if isOutOfReach {
             sentence =
-                "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(forecast.rate)) vCPUs that it"
-                + " can use, \(overrun.comparison)."
+                "It will miss its deadline\(overrun.delayText("at least")): "
+                + "even on the \(VCPUCount(forecast.rate)) vCPUs that it"
+                + " can use, \(overrun.comparisonText)."
         } else if isDeadlineDropped, job.isUnadmitted == true {
-            sentence = "It will probably miss its deadline\(overrun.amount("about")); that deadline was not admitted."
+            sentence =
+                "It will probably miss its deadline\(overrun.delayText("about")); that deadline was not admitted."
         } else if isDeadlineDropped {
             sentence =
-                "It will miss its deadline\(overrun.amount("about")): this node cannot meet all deadlines, and the other jobs have"
+                "It will miss its deadline\(overrun.delayText("about")): this node cannot meet all deadlines, "
+                + "and the other jobs have"
                 + " a higher weight or need less CPU (this job's weight is \(job.weight.text(decimals: 2)))."
         } else {
-            sentence = "It may miss its deadline\(overrun.amount("about")): at its current pace, \(overrun.comparison)."
+            sentence =
+                "It may miss its deadline\(overrun.delayText("about")): at its current pace, \(overrun.comparisonText)."
         }
         let late = max(0, (isOutOfReach ? fastest : predicted) - work.secondsLeft)
         let cause = forecast.bottleneck.map { " " + text(of: $0, job, context) } ?? ""
         return Self(
             .deadlineAtRisk,
-            sentence + cause + outsideText(withheld),
+            sentence + cause + externalLoadText(withheld),
             [
                 "remainingCPUSeconds": remaining, "deadlineSeconds": work.secondsLeft, "lateSeconds": late,
                 "weight": job.weight,
@@ -91,8 +96,10 @@ extension JobEvent {
     ) -> String {
         func uses(_ usage: Double, _ cause: String) -> String {
             // Without pressure stall information (PSI), waiting for CPU cannot be told from waiting for I/O.
-            let isAmbiguous = job.cpuPressure == nil && context.outside >= 0.25
-            return "It uses only \(VCPUCount(usage)) of its \(VCPUCount(job.limit(capacity: context.capacity))) vCPUs: "
+            let isAmbiguous = job.cpuPressure == nil && context.externalVCPUs >= 0.25
+            return
+                "It uses only \(VCPUCount(usage)) of its \(VCPUCount(job.maximumVCPUs(capacity: context.capacity))) "
+                + "vCPUs: "
                 + cause + (isAmbiguous ? ", or programs outside Godwit slow it down." : ".")
         }
         switch bottleneck {
@@ -115,7 +122,7 @@ extension JobEvent {
         )
     }
 
-    static func outsideText(_ withheld: Duration) -> String {
+    static func externalLoadText(_ withheld: Duration) -> String {
         guard withheld >= .seconds(1) else { return "" }
         return " Programs outside Godwit took \(withheld.inSeconds.text(decimals: 0)) s of CPU time that it needed."
     }
@@ -157,7 +164,7 @@ extension JobEvent {
         if let work = outcome.work {
             numbers.append(.init(name: "remainingCPUSeconds", value: work.work(quantile: 0.5)))
             numbers.append(.init(name: "deadlineSeconds", value: work.secondsLeft))
-            if let required = work.required { numbers.append(.init(name: "requiredVCPUs", value: required)) }
+            if let required = work.requiredVCPUs { numbers.append(.init(name: "requiredVCPUs", value: required)) }
         }
         return Self(.resized, reason: nil, "\(verb): \(explanation(job, outcome, context)).", numbers: numbers)
     }
@@ -200,7 +207,7 @@ extension JobEvent {
                 text += "; \(VCPUCount(needed)) would be enough, and the rest is spare capacity"
             } else if let limit = job.cpuLimit, outcome.allocation > limit.rawValue - 0.05 {
                 text += "; its own CPU limit is \(limit) vCPUs"
-            } else if outcome.allocation < (work.required ?? 0) - 0.05 {
+            } else if outcome.allocation < (work.requiredVCPUs ?? 0) - 0.05 {
                 text += "; earlier deadlines go first"
             }
             return text

@@ -55,7 +55,8 @@ package struct JobView: Sendable, Codable, Equatable {
     package var iterationConsumed: Duration
     /// The mean CPU use between the last two samples; nil before the second sample.
     package var recentUsage: VCPUCount?
-    /// The sustained parallelism that an earlier controller measured (``QoSController/width(of:)``), if any.
+    /// The sustained parallelism that an earlier controller measured (``QoSController/measuredParallelism(of:)``), if
+    /// any.
     package var width: VCPUCount?
     /// The recent fraction of time in which a task waited for CPU (PSI `some`); nil if the kernel does not report it.
     package var cpuPressure: Double?
@@ -89,7 +90,7 @@ package struct JobView: Sendable, Codable, Equatable {
         self.init(id: id, objective: specification.plannedObjective, submitted: submitted)
         if specification.hasBareDeadline { estimate = specification.estimate }
         if specification.awaitsEstimate {
-            unestimatedFrame = specification.objective?.frame
+            unestimatedFrame = specification.objective?.timeToDeadline
             reportsProgress = specification.reportsProgress
         }
         declaredRunTime = specification.resources.gpuOptions.runTime
@@ -122,13 +123,13 @@ package struct MeasuredIteration: Sendable, Codable, Equatable {
 
 extension JobView {
     /// The most vCPUs that the job can use: the least of its parallelism, its CPU limit and the node's capacity.
-    func limit(capacity: Double) -> Double {
+    func maximumVCPUs(capacity: Double) -> Double {
         max(0.01, min(parallelism.rawValue, cpuLimit?.rawValue ?? .infinity, capacity))
     }
 
     /// The seconds from the submission to the deadline, whether or not the work is known.
-    var frame: Double? { (objective?.frame ?? unestimatedFrame)?.inSeconds }
+    var relativeDeadline: Double? { (objective?.timeToDeadline ?? unestimatedFrame)?.inSeconds }
 
     /// When the objective must be reached; nil for best effort.
-    package var deadline: Timestamp? { objective.map { submitted + $0.frame } }
+    package var deadline: Timestamp? { objective.map { submitted + $0.timeToDeadline } }
 }

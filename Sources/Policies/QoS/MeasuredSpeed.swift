@@ -56,19 +56,19 @@ struct MeasuredSpeed: Sendable, Codable, Equatable {
     }
 
     /// Records the job's latest progress report; nil if it has none, or its work was rolled back.
-    mutating func note(_ report: ReportedProgress.Point?) {
+    mutating func recordProgress(_ report: ReportedProgress.Point?) {
         guard var point = report else {
             progress = nil
             return
         }
         guard point.fraction != progress?.fraction else { return }
-        longestStep = max(longestStep, sinceReport)
+        longestStep = max(longestStep, secondsSinceReport)
         point.runTime = .seconds(saturating: seconds)
         progress = progress?.adding(point) ?? ReportedProgress(point)
     }
 
     /// The seconds since the reported fraction changed.
-    var sinceReport: Double { progress.map { seconds - $0.latest.runTime.inSeconds } ?? 0 }
+    var secondsSinceReport: Double { progress.map { seconds - $0.latest.runTime.inSeconds } ?? 0 }
 
     /// The weight of `mean` in predictions, which reaches 1 after a sixth of `frame` or at most five minutes.
     ///
@@ -84,10 +84,10 @@ struct MeasuredSpeed: Sendable, Codable, Equatable {
     }
 
     /// For how long the job has made no progress; nil unless that is much longer than its earlier pauses.
-    func stall(frame: Double) -> Double? {
+    func stalledSeconds(frame: Double) -> Double? {
         let shortest = min(60, max(5, frame / 20))
         if let progress, progress.fraction < 1, longestStep > 0 {
-            return sinceReport > max(shortest, 3 * longestStep) ? sinceReport : nil
+            return secondsSinceReport > max(shortest, 3 * longestStep) ? secondsSinceReport : nil
         }
         return idle > max(shortest, 2 * longestIdle) ? idle : nil
     }

@@ -6,7 +6,8 @@ package import JobModel
 /// unimproved, and `QoS.docc` lists their flaws. "The prototype" is the authors' implementation.
 package enum PaperPolicy {
     /// The CPU time that a job should have used by `now` (equation 2.5), which grows linearly until the deadline.
-    package static func desired(now: Timestamp, start: Timestamp, amount: Duration, frame: Duration) -> Duration {
+    package static func desiredCPUTime(now: Timestamp, start: Timestamp, amount: Duration, frame: Duration) -> Duration
+    {
         let elapsed = now - start
         guard elapsed < frame else { return amount }
         return .seconds(saturating: max(0, elapsed.inSeconds) * amount.inSeconds / frame.inSeconds)
@@ -24,7 +25,11 @@ package enum PaperPolicy {
     }
 
     /// The next CPU allocation, after one fixed step of algorithm 1 and clamped as in the prototype.
-    package static func share(after share: Double, condition: JobCondition, configuration: QoSConfiguration) -> Double {
+    package static func nextAllocation(
+        after share: Double,
+        condition: JobCondition,
+        configuration: QoSConfiguration
+    ) -> Double {
         let moved: Double =
             switch condition {
             case .overprogress: share - configuration.paperStep
@@ -49,7 +54,7 @@ package enum PaperPolicy {
     /// This follows the prototype, because equation 2.2 is unusable as published.
     ///
     /// The prototype's parameter `desv_deadline` is the one that the papers call maxOverprogress.
-    package static func window(
+    package static func targetWindow(
         registered: Timestamp,
         frame: Duration,
         maxOverprogress: Double,

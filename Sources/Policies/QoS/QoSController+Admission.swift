@@ -16,7 +16,7 @@ extension QoSController {
         guard let deadline = candidate.deadline,
             let work = RemainingWork(
                 candidate,
-                width: candidate.initialParallelism(capacity: total),
+                parallelism: candidate.initialParallelism(capacity: total),
                 now: now,
                 configuration: configuration
             )
@@ -41,10 +41,10 @@ extension QoSController {
         // The job computes only in the time that its own waiting leaves.
         let idle = candidate.idleSecondsLeft
         let whole = work.demand(quantile: 0.5)
-        let hasTime = idle == 0 || idle + whole.work / whole.limit < whole.deadline
+        let hasTime = idle == 0 || idle + whole.work / whole.maximumVCPUs < whole.deadline
         let demand = hasTime ? whole.due(in: whole.deadline - idle) : whole
         let end = headroom.earliestEnd(demand) + idle
-        let available = headroom.meanRate(until: demand.deadline, limit: demand.limit)
+        let available = headroom.meanRate(until: demand.deadline, limit: demand.maximumVCPUs)
         let required = demand.work / demand.deadline
         let isFeasible = hasTime && headroom.fits(demand)
         let length = isFeasible ? headroom.predictedEnd(demand) + idle : end + configuration.deadlineGuard.inSeconds
@@ -62,7 +62,7 @@ extension QoSController {
     /// The capacity that is left after subtracting the vCPUs guaranteed to services.
     ///
     /// Admitted deadlines take precedence, so services get no more than those deadlines leave free.
-    static func capacity(
+    static func remainingCapacity(
         _ capacity: Double,
         besideServicesAmong jobs: [JobView],
         keeping admitted: [FluidDemand],
@@ -102,9 +102,9 @@ extension QoSController {
             return "The deadline cannot be kept: besides its CPU time, the job is expected to wait for \(idle.text), "
                 + "for example for I/O. \(earliest)"
         }
-        if demand.work > demand.limit * demand.deadline {
+        if demand.work > demand.maximumVCPUs * demand.deadline {
             return "The deadline cannot be kept, not even on an empty node: \(needs) and can use at most"
-                + " \(VCPUCount(demand.limit)). \(earliest)"
+                + " \(VCPUCount(demand.maximumVCPUs)). \(earliest)"
         }
         return
             "The deadline cannot be kept: \(needs), and the deadlines and pinned vCPUs of other jobs leave \(VCPUCount(available)). \(earliest)"
@@ -113,7 +113,7 @@ extension QoSController {
 
 /// The CPU capacity that a node has left after providing for its existing deadlines.
 private struct Headroom {
-    let admitted: [FluidDemand]
+    let admittedDemands: [FluidDemand]
     let capacity: Double
     /// The vCPUs that no job needs at the moment.
     let freeVCPUs: Double
@@ -126,7 +126,7 @@ private struct Headroom {
                 capacity -= pinned.rawValue
             } else if let work = RemainingWork(
                 job,
-                width: controller.jobStates[job.id]?.width ?? job.initialParallelism(capacity: total),
+                parallelism: controller.jobStates[job.id]?.width ?? job.initialParallelism(capacity: total),
                 now: now,
                 configuration: controller.configuration
             ), work.secondsLeft > 0 {
@@ -137,35 +137,43 @@ private struct Headroom {
         capacity = max(capacity, 0.05 * total)
         demands.sort { $0.demand.deadline < $1.demand.deadline }
         // Deadlines that are already infeasible do not count against a new job.
-        let kept = DeadlineSelection.keep(
+        let kept = DeadlineSelection.selectFeasible(
             demands.map(\.demand),
             weights: demands.map(\.weight),
             capacity: capacity
         )
-        admitted = zip(demands, kept).filter(\.1).map(\.0.demand)
-        self.capacity = QoSController.capacity(capacity, besideServicesAmong: jobs, keeping: admitted, total: total)
-        freeVCPUs = max(0, self.capacity - FluidSchedule.latest(admitted, capacity: self.capacity).rates.reduce(0, +))
+        admittedDemands = zip(demands, kept).filter(\.1).map(\.0.demand)
+        self.capacity = QoSController.remainingCapacity(
+            capacity,
+            besideServicesAmong: jobs,
+            keeping: admittedDemands,
+            total: total
+        )
+        freeVCPUs = max(
+            0,
+            self.capacity - FluidSchedule.latestSchedule(admittedDemands, capacity: self.capacity).rates.reduce(0, +)
+        )
     }
 
     private func inserting(_ demand: FluidDemand) -> (all: [FluidDemand], position: Int) {
-        let position = admitted.firstIndex { $0.deadline > demand.deadline } ?? admitted.count
-        var all = admitted
+        let position = admittedDemands.firstIndex { $0.deadline > demand.deadline } ?? admittedDemands.count
+        var all = admittedDemands
         all.insert(demand, at: position)
         return (all, position)
     }
 
     func fits(_ demand: FluidDemand) -> Bool {
-        FluidSchedule.latest(inserting(demand).all, capacity: capacity).isFeasible
+        FluidSchedule.latestSchedule(inserting(demand).all, capacity: capacity).isFeasible
     }
 
     /// Seconds until the earliest deadline that the job could be given; `infinity` beyond a year.
     func earliestEnd(_ demand: FluidDemand) -> Double {
-        var high = max(1, demand.work / demand.limit)
+        var high = max(1, demand.work / demand.maximumVCPUs)
         while !fits(demand.due(in: high)) {
             high *= 2
             if high > 366 * 86400 { return .infinity }
         }
-        var low = demand.work / demand.limit
+        var low = demand.work / demand.maximumVCPUs
         if fits(demand.due(in: low)) { return low }
         for _ in 0..<40 {
             let middle = (low + high) / 2
@@ -180,7 +188,7 @@ private struct Headroom {
         var high = limit
         for _ in 0..<30 {
             let middle = (low + high) / 2
-            let demand = FluidDemand(work: middle * deadline, deadline: deadline, limit: limit)
+            let demand = FluidDemand(work: middle * deadline, deadline: deadline, maximumVCPUs: limit)
             if fits(demand) { low = middle } else { high = middle }
         }
         return low
@@ -188,7 +196,7 @@ private struct Headroom {
 
     func predictedEnd(_ demand: FluidDemand) -> Double {
         let (all, position) = inserting(demand)
-        return FluidSchedule.ends(all, last: all.map { _ in false }, capacity: capacity)[position]
+        return FluidSchedule.predictedEnds(all, last: all.map { _ in false }, capacity: capacity)[position]
     }
 }
 
@@ -199,6 +207,6 @@ extension JobView {
 
 extension FluidDemand {
     fileprivate func due(in seconds: Double) -> FluidDemand {
-        FluidDemand(work: work, deadline: seconds, limit: limit)
+        FluidDemand(work: work, deadline: seconds, maximumVCPUs: maximumVCPUs)
     }
 }

@@ -7,7 +7,8 @@ extension QoSController {
     /// node, and the caller lowers the demand's limit for smaller ones.
     package func demand(of job: JobView, capacity: VCPUCount, now: Timestamp) -> FluidDemand? {
         let width = job.initialParallelism(capacity: max(0.01, capacity.rawValue))
-        guard let work = RemainingWork(job, width: width, now: now, configuration: configuration), work.secondsLeft > 0
+        guard let work = RemainingWork(job, parallelism: width, now: now, configuration: configuration),
+            work.secondsLeft > 0
         else {
             return nil
         }

@@ -36,18 +36,19 @@ extension QoSController {
                 overdue.append(index)
             }
         }
-        candidates.sort { ($0.work.due, jobs[$0.index].id) < ($1.work.due, jobs[$1.index].id) }
+        candidates.sort { ($0.work.secondsUntilDue, jobs[$0.index].id) < ($1.work.secondsUntilDue, jobs[$1.index].id) }
 
         let minimum = configuration.minimumAllocation
         let unguaranteedCount = (bestEffort + overdue).filter { jobs[$0].isRunning }.count
         var capacity = max(free - minimum * Double(unguaranteedCount), 0.5 * free)
         ignoreWaitsIfOverloaded(&candidates, capacity: capacity, jobs)
-        select(&candidates, capacity: capacity, context)
+        selectDeadlines(&candidates, capacity: capacity, context)
         let dropped = candidates.filter { !$0.isKept }
         capacity = max(capacity - minimum * Double(dropped.filter { jobs[$0.index].isRunning }.count), 0.5 * free)
         let kept = candidates.filter(\.isKept)
         let quantile = largestQuantile(kept, capacity: capacity)
-        let needed = FluidSchedule.latest(kept.map { $0.work.demand(quantile: quantile) }, capacity: capacity).rates
+        let needed = FluidSchedule.latestSchedule(kept.map { $0.work.demand(quantile: quantile) }, capacity: capacity)
+            .rates
 
         var allocations = [Double](repeating: 0, count: jobs.count)
         var unallocated = free
@@ -55,7 +56,7 @@ extension QoSController {
             allocations[index] = min(minimum, free / Double(max(1, indices.count)))
             unallocated -= allocations[index]
         }
-        func limit(_ index: Int) -> Double { jobs[index].limit(capacity: context.capacity) }
+        func limit(_ index: Int) -> Double { jobs[index].maximumVCPUs(capacity: context.capacity) }
         func usable(_ index: Int) -> Double { min(limit(index), jobStates[jobs[index].id]?.usable ?? limit(index)) }
         func allocate(_ amount: Double, to index: Int) {
             let increase = min(amount, unallocated)
@@ -99,10 +100,14 @@ extension QoSController {
         func raiseToFairShare(_ receivers: [Int]) {
             guard !unestimated.isEmpty else { return }
             let weights = allRunning.map { jobs[$0].weight }
-            let shares = FluidSchedule.share(free, weights: weights, limits: allRunning.map(usable))
+            let shares = FluidSchedule.maxMinShares(free, weights: weights, limits: allRunning.map(usable))
             let fair = Dictionary(uniqueKeysWithValues: zip(allRunning, shares))
             let missing = receivers.map { fair[$0, default: 0] - allocations[$0] }
-            let raises = FluidSchedule.share(unallocated, weights: receivers.map { jobs[$0].weight }, limits: missing)
+            let raises = FluidSchedule.maxMinShares(
+                unallocated,
+                weights: receivers.map { jobs[$0].weight },
+                limits: missing
+            )
             for (index, raise) in zip(receivers, raises) { allocate(raise, to: index) }
         }
         raiseToFairShare(unestimated)
@@ -110,13 +115,15 @@ extension QoSController {
         for position in running {
             let candidate = kept[position]
             guard let rate = candidate.work.sustainedRate else { continue }
-            let wanted = min(usable(candidate.index), needed[position] * candidate.work.width / rate)
+            let wanted = min(usable(candidate.index), needed[position] * candidate.work.parallelism / rate)
             allocate(wanted - allocations[candidate.index], to: candidate.index)
         }
         // Run a job at full speed until its progress reports yield an estimate, for at most five minutes or a quarter
         // of the time between its submission and its deadline.
         for index in unestimated where jobs[index].isRunning && jobs[index].reportsProgress == true {
-            guard (jobs[index].runTime ?? .zero).inSeconds < min(300, (jobs[index].frame ?? 0) / 4) else { continue }
+            guard (jobs[index].runTime ?? .zero).inSeconds < min(300, (jobs[index].relativeDeadline ?? 0) / 4) else {
+                continue
+            }
             allocate(usable(index) - allocations[index], to: index)
         }
         let sharing = quantile >= 1 && bestEffort.contains { jobs[$0].isRunning }
@@ -170,7 +177,7 @@ extension QoSController {
         }
         for index in unestimated { outcomes[index].cause = .unestimated }
         for index in services { outcomes[index].cause = .service }
-        predict(candidates.map { ($0.index, $0.work, $0.isKept) }, overdue, capacity: capacity, context, outcomes)
+        predictEnds(candidates.map { ($0.index, $0.work, $0.isKept) }, overdue, capacity: capacity, context, outcomes)
     }
 
     /// Ignores the jobs' measured waiting, such as for I/O, if the deadlines do not fit with that waiting included.
@@ -180,7 +187,7 @@ extension QoSController {
     private func ignoreWaitsIfOverloaded(_ candidates: inout [Candidate], capacity: Double, _ jobs: [JobView]) {
         let kept = candidates.filter { jobStates[jobs[$0.index].id]?.isDeadlineDropped != true }
         let demands = kept.map { $0.work.demand(quantile: 0.5) }
-        guard kept.count > 1, !FluidSchedule.latest(demands, capacity: capacity).isFeasible else { return }
+        guard kept.count > 1, !FluidSchedule.latestSchedule(demands, capacity: capacity).isFeasible else { return }
         for position in candidates.indices { candidates[position].work.sustainedRate = nil }
     }
 
@@ -193,7 +200,7 @@ extension QoSController {
         _ unallocated: inout Double
     ) {
         guard amount > 0 else { return }
-        let shares = FluidSchedule.share(amount, weights: indices.map { jobs[$0].weight }, limits: limits)
+        let shares = FluidSchedule.maxMinShares(amount, weights: indices.map { jobs[$0].weight }, limits: limits)
         for (index, share) in zip(indices, shares) {
             allocations[index] += share
             unallocated -= share
@@ -207,7 +214,7 @@ extension QoSController {
     /// unexpectedly.
     private func isAhead(_ job: JobView, _ outcome: Outcome, wasAhead: Bool) -> Bool {
         guard let work = outcome.work, let forecast = outcome.forecast else { return false }
-        let ratio = work.secondsLeft / max(forecast.seconds, work.work(quantile: 1) / work.limit(quantile: 1))
+        let ratio = work.secondsLeft / max(forecast.seconds, work.work(quantile: 1) / work.maximumRate(quantile: 1))
         let bound = configuration.aheadFactor * (1 + job.maxOverprogress)
         return ratio > (wasAhead ? 0.7 * bound : bound)
     }
@@ -215,7 +222,7 @@ extension QoSController {
     /// The largest quantile of remaining work at which all candidates fit, by bisection to 1/64; 0 if none does.
     private func largestQuantile(_ kept: [Candidate], capacity: Double) -> Double {
         func fits(_ quantile: Double) -> Bool {
-            FluidSchedule.latest(kept.map { $0.work.demand(quantile: quantile) }, capacity: capacity).isFeasible
+            FluidSchedule.latestSchedule(kept.map { $0.work.demand(quantile: quantile) }, capacity: capacity).isFeasible
         }
         if kept.isEmpty || fits(1) { return 1 }
         var low = 0.0
@@ -228,21 +235,22 @@ extension QoSController {
     }
 
     /// Gives up the deadlines of least total weight under overload, and reinstates them when capacity returns.
-    private mutating func select(_ candidates: inout [Candidate], capacity: Double, _ context: Context) {
+    private mutating func selectDeadlines(_ candidates: inout [Candidate], capacity: Double, _ context: Context) {
         let jobs = context.jobs
         func fits(_ chosen: [Candidate], _ quantile: Double) -> Bool {
-            FluidSchedule.latest(chosen.map { $0.work.demand(quantile: quantile) }, capacity: capacity).isFeasible
+            FluidSchedule.latestSchedule(chosen.map { $0.work.demand(quantile: quantile) }, capacity: capacity)
+                .isFeasible
         }
         func isUnadmitted(_ candidate: Candidate) -> Bool { jobs[candidate.index].isUnadmitted ?? false }
         func allFit() -> Bool {
             // Count admitted deadlines at their worst case, so that unadmitted deadlines cannot use their reserve.
             let demands = candidates.map { $0.work.demand(quantile: isUnadmitted($0) ? 0.5 : 1) }
-            return FluidSchedule.latest(demands, capacity: capacity).isFeasible
+            return FluidSchedule.latestSchedule(demands, capacity: capacity).isFeasible
         }
         if candidates.contains(where: isUnadmitted), !allFit() {
             // Select among the admitted deadlines alone; the others get only spare CPU.
             var admitted = candidates.filter { !isUnadmitted($0) }
-            select(&admitted, capacity: capacity, context)
+            selectDeadlines(&admitted, capacity: capacity, context)
             let kept = Set(admitted.filter(\.isKept).map(\.index))
             for position in candidates.indices {
                 candidates[position].isKept = kept.contains(candidates[position].index)
@@ -257,13 +265,14 @@ extension QoSController {
         let isAllKept = candidates.allSatisfy(\.isKept)
         if isAllKept, fits(candidates, configuration.dropQuantile) { return }
         let isDue =
-            context.isChanged || lastSelection.map { context.now - $0 >= configuration.selectionInterval } ?? true
+            context.hasJobSetChanged
+            || lastSelection.map { context.now - $0 >= configuration.selectionInterval } ?? true
         if !isDue, fits(candidates.filter(\.isKept), configuration.dropQuantile) { return }
         lastSelection = context.now
         if fits(candidates, configuration.keepQuantile) {
             for position in candidates.indices { candidates[position].isKept = true }
         } else {
-            let kept = DeadlineSelection.keep(
+            let kept = DeadlineSelection.selectFeasible(
                 candidates.map { $0.work.demand(quantile: configuration.keepQuantile) },
                 // A 5 % bonus for kept deadlines stops two jobs from swapping places repeatedly.
                 weights: candidates.map { jobs[$0.index].weight * ($0.isKept ? 1.05 : 1) },
@@ -286,14 +295,14 @@ extension QoSController {
         let running = indices.filter { jobs[$0].isRunning }
         let currentAllocations = running.map { jobs[$0].allocation?.rawValue ?? -1 }
         let isWithinHysteresis =
-            !context.isChanged
+            !context.hasJobSetChanged
             && zip(running, currentAllocations).allSatisfy { abs(allocations[$0] - $1) < configuration.hysteresis }
             && abs(currentAllocations.reduce(0, +) - running.reduce(0) { $0 + allocations[$1] }) < 1e-6
         guard !isWithinHysteresis else { return }
         for index in running { outcomes[index].allocation = allocations[index] }
     }
 
-    private mutating func predict(
+    private mutating func predictEnds(
         _ candidates: [(index: Int, work: RemainingWork, isKept: Bool)],
         _ overdue: [Int],
         capacity: Double,
@@ -302,15 +311,16 @@ extension QoSController {
     ) {
         let jobs = context.jobs
         let isDue =
-            context.isChanged || lastPrediction.map { context.now - $0 >= configuration.predictionInterval } ?? true
+            context.hasJobSetChanged
+            || lastPrediction.map { context.now - $0 >= configuration.predictionInterval } ?? true
         guard isDue else { return }
         lastPrediction = context.now
         var all = candidates
         for index in overdue {
             if let work = outcomes[index].work { all.append((index, work, false)) }
         }
-        all.sort { ($0.work.due, jobs[$0.index].id) < ($1.work.due, jobs[$1.index].id) }
-        let unallocated = Self.capacity(
+        all.sort { ($0.work.secondsUntilDue, jobs[$0.index].id) < ($1.work.secondsUntilDue, jobs[$1.index].id) }
+        let unallocated = Self.remainingCapacity(
             min(capacity, max(0.01, context.effectiveCapacity)),
             besideServicesAmong: jobs.filter(\.isRunning),
             keeping: all.filter(\.isKept).map { $0.work.demand(quantile: 0.5) },
@@ -318,13 +328,13 @@ extension QoSController {
         )
         let demands = all.map { candidate in
             outcomes[candidate.index].forecast.map {
-                FluidDemand(work: $0.work, deadline: candidate.work.due, limit: $0.rate)
+                FluidDemand(work: $0.work, deadline: candidate.work.secondsUntilDue, maximumVCPUs: $0.rate)
             } ?? candidate.work.demand(quantile: 0.5)
         }
         // Simulate a job last if it needs 50 % more than its planned worst case. That work has no guarantee, so it does
         // not delay other jobs.
         let isLast = zip(all, demands).map { !$0.isKept || $1.work > 1.5 * $0.work.work(quantile: 1) }
-        let ends = FluidSchedule.ends(demands, last: isLast, capacity: unallocated)
+        let ends = FluidSchedule.predictedEnds(demands, last: isLast, capacity: unallocated)
         for (candidate, end) in zip(all, ends) {
             jobStates[jobs[candidate.index].id]?.predictedEnd =
                 end.isFinite ? context.now + .seconds(saturating: end) : nil

@@ -6,11 +6,11 @@ extension QoSController {
         for index in context.jobs.indices {
             let job = context.jobs[index]
             guard var state = jobStates[job.id] else { continue }
-            outcomes[index].desired = desired(job, outcomes[index].work, context.now)
+            outcomes[index].desiredCPUTime = desiredCPUTime(job, outcomes[index].work, context.now)
             if isOutsidePlan[index] { state.predictedEnd = prediction(job, outcomes[index], context) }
             if job.objective == nil { state.predictedEnd = nil }
             outcomes[index].predictedEnd = state.predictedEnd
-            if let frame = job.objective?.frame ?? job.unestimatedFrame, job.submitted + frame <= context.now {
+            if let frame = job.objective?.timeToDeadline ?? job.unestimatedFrame, job.submitted + frame <= context.now {
                 reportMiss(job, context, &state, &outcomes[index])
             } else {
                 // The user may have moved the deadline.
@@ -40,22 +40,22 @@ extension QoSController {
             job: job.id,
             allocation: VCPUCount(outcome.allocation),
             condition: outcome.condition,
-            desired: outcome.desired,
+            desired: outcome.desiredCPUTime,
             predictedEnd: outcome.predictedEnd,
             slack: slack,
-            required: outcome.work?.required.map { VCPUCount($0) },
+            required: outcome.work?.requiredVCPUs.map { VCPUCount($0) },
             speed: outcome.work?.speed,
             decisions: outcome.decisions
         )
     }
 
-    private func desired(_ job: JobView, _ work: RemainingWork?, _ now: Timestamp) -> Duration? {
+    private func desiredCPUTime(_ job: JobView, _ work: RemainingWork?, _ now: Timestamp) -> Duration? {
         switch job.objective {
         case .cpuTime where job.declaredRunTime != nil: nil
         case .cpuTime(let amount, let frame):
-            PaperPolicy.desired(now: now, start: job.submitted, amount: amount, frame: frame)
+            PaperPolicy.desiredCPUTime(now: now, start: job.submitted, amount: amount, frame: frame)
         case .iterations(let count, _, _, let deadline):
-            PaperPolicy.desired(
+            PaperPolicy.desiredCPUTime(
                 now: now,
                 start: job.submitted,
                 amount: .seconds(saturating: Double(count) * (work?.speed?.cpu ?? 0)),
@@ -84,14 +84,14 @@ extension QoSController {
         outcome.condition = .missed
         guard !state.isMissReported else { return }
         state.isMissReported = true
-        let event = JobEvent.deadlinePassed(job, withheld: withheld(from: job.id))
+        let event = JobEvent.deadlinePassed(job, withheld: withheldCPUTime(from: job.id))
         outcome.decisions.append(event.decision(for: job.id, at: context.now))
     }
 
     /// Reports once that a job with a deadline waits or has too few threads, even if its work is not estimated yet.
     private func reportLowUsage(_ job: JobView, _ context: Context, _ state: inout JobState, _ outcome: inout Outcome) {
         guard state.isBottleneckReported == nil, let speed = state.speed, outcome.forecast?.isStalled != true,
-            let bottleneck = Forecast.lowUsage(of: job, speed: speed, capacity: context.capacity)
+            let bottleneck = Forecast.lowUsageCause(of: job, speed: speed, capacity: context.capacity)
         else { return }
         state.isBottleneckReported = true
         let event = JobEvent.limited(job, by: bottleneck, in: context)
@@ -115,7 +115,9 @@ extension QoSController {
         let isWithinError = forecast.isMeasured && predicted - work.secondsLeft < 0.04 * forecast.seconds
         let looksLate = (isGivenUp || (late && job.isRunning)) && !isWithinError
         // Wait longer before warning about a long job, because its speed fluctuates over longer periods.
-        let settling = Duration.seconds(isGivenUp && !forecast.isMeasured ? 0 : min(60, (job.frame ?? 0) / 30))
+        let settling = Duration.seconds(
+            isGivenUp && !forecast.isMeasured ? 0 : min(60, (job.relativeDeadline ?? 0) / 30)
+        )
         if looksLate {
             state.safeSince = nil
             let since = state.riskSince ?? now
@@ -130,7 +132,7 @@ extension QoSController {
                         in: context,
                         predicted: predicted,
                         isDeadlineDropped: state.isDeadlineDropped,
-                        withheld: withheld(from: job.id)
+                        withheld: withheldCPUTime(from: job.id)
                     )
                 )
             }
@@ -146,14 +148,19 @@ extension QoSController {
         if state.isAtRisk {
             outcome.condition = .atRisk
         } else if job.policy == .deadline {
-            outcome.condition = forecast.isStalled ? .underprogress : pace(job, work, state, now)
+            outcome.condition = forecast.isStalled ? .underprogress : progressCondition(job, work, state, now)
         }
     }
 
     /// Classifies progress by the time left until the deadline divided by the predicted remaining run time.
     ///
     /// The ratio uses durations from now, because the ratio of two absolute timestamps would always be about 1.
-    private func pace(_ job: JobView, _ work: RemainingWork, _ state: JobState, _ now: Timestamp) -> JobCondition {
+    private func progressCondition(
+        _ job: JobView,
+        _ work: RemainingWork,
+        _ state: JobState,
+        _ now: Timestamp
+    ) -> JobCondition {
         // After its declared run time, the end of a job that reports no progress is only a guess.
         if let declared = job.declaredRunTime, job.progress == nil, job.runTime ?? .zero > declared {
             return .underprogress
@@ -165,7 +172,7 @@ extension QoSController {
     }
 
     /// A sentence, with a leading space, on the CPU time that outside programs took from a job; empty below a second.
-    package func outsideText(_ job: JobID) -> String { JobEvent.outsideText(withheld(from: job)) }
+    package func externalLoadText(_ job: JobID) -> String { JobEvent.externalLoadText(withheldCPUTime(from: job)) }
 
     // MARK: Changes of allocation
 
@@ -181,7 +188,7 @@ extension QoSController {
                 change
                 >= max(configuration.minimumReportedChange, configuration.minimumReportedFraction * reportedAllocation)
             let isSoon = state.reportedAt.map { context.now - $0 < configuration.reportInterval } ?? false
-            guard isLarge, context.isChanged || !isSoon else { return }
+            guard isLarge, context.hasJobSetChanged || !isSoon else { return }
         }
         state.reportedAllocation = outcome.allocation
         state.reportedAt = context.now

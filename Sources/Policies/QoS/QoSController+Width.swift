@@ -4,7 +4,7 @@ extension QoSController {
     /// A job's measured sustained parallelism, or nil unless that is clearly below its limit on this node.
     ///
     /// A job that reaches its limit might use more CPU on a larger node, so its parallelism is unknown.
-    package func width(of job: JobID) -> VCPUCount? {
+    package func measuredParallelism(of job: JobID) -> VCPUCount? {
         guard let state = jobStates[job], let limit = state.limit, state.width < 0.85 * limit else { return nil }
         return VCPUCount(state.width)
     }
@@ -13,7 +13,7 @@ extension QoSController {
 extension JobView {
     /// The initial estimate of the job's sustained parallelism on a node with `capacity` vCPUs.
     func initialParallelism(capacity: Double) -> Double {
-        let limit = limit(capacity: capacity)
+        let limit = maximumVCPUs(capacity: capacity)
         return min(limit, max(0.05, (width ?? estimate?.parallelism)?.rawValue ?? limit))
     }
 }
@@ -21,7 +21,7 @@ extension JobView {
 extension QoSController.JobState {
     /// Updates the measured speed of a job with a deadline from the latest CPU sample.
     mutating func measureSpeed(of job: JobView, limit: Double, elapsed: Double) {
-        guard let frame = job.frame, job.isRunning, let usage = job.recentUsage?.rawValue,
+        guard let frame = job.relativeDeadline, job.isRunning, let usage = job.recentUsage?.rawValue,
             let allocation = job.allocation?.rawValue
         else { return }
         if case .iterations = job.objective, job.iterationStarted == nil { return }
@@ -38,7 +38,7 @@ extension QoSController.JobState {
             elapsed: elapsed,
             frame: frame
         )
-        measured.note(job.progress?.latest)
+        measured.recordProgress(job.progress?.latest)
         speed = measured
     }
 }

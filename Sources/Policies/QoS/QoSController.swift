@@ -88,9 +88,9 @@ package struct QoSController: Sendable, Codable, Equatable {
         let capacity: Double
         let now: Timestamp
         /// Whether any job was added, removed, stopped or started since the previous call.
-        let isChanged: Bool
+        let hasJobSetChanged: Bool
         /// The vCPUs used by programs outside Godwit.
-        let outside: Double
+        let externalVCPUs: Double
         let elapsed: Double
         /// The vCPUs that jobs can really get, which is below `capacity` while outside programs compete.
         var effectiveCapacity: Double
@@ -112,7 +112,7 @@ package struct QoSController: Sendable, Codable, Equatable {
     ) -> [JobAllocation] {
         let context = prepare(jobs, capacity: max(0.01, capacity.rawValue), outside: outside.rawValue, now: now)
         var outcomes = jobs.map { Outcome(allocation: $0.allocation?.rawValue ?? 0, job: $0.id) }
-        for index in jobs.indices { assess(jobs[index], context, &outcomes[index]) }
+        for index in jobs.indices { estimateWork(jobs[index], context, &outcomes[index]) }
         let isOutsidePlan = jobs.map { $0.pinnedAllocation != nil || ($0.policy == .paper && $0.objective != nil) }
         for (index, job) in jobs.enumerated() where isOutsidePlan[index] {
             if let pinned = job.pinnedAllocation {
@@ -125,7 +125,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         capPaperAllocations(context, &outcomes, isOutsidePlan: isOutsidePlan)
         var reserved = 0.0
         for (index, job) in jobs.enumerated() where isOutsidePlan[index] {
-            let limit = job.limit(capacity: context.capacity)
+            let limit = job.maximumVCPUs(capacity: context.capacity)
             // A pinned allocation is reserved in full, even above the job's own limit.
             let share = outcomes[index].allocation
             if job.isRunning { reserved += job.pinnedAllocation != nil ? share : min(share, limit) }
@@ -144,7 +144,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         let job: JobID
         var cause = Cause.paper
         var condition: JobCondition?
-        var desired: Duration?
+        var desiredCPUTime: Duration?
         var predictedEnd: Timestamp?
         var work: RemainingWork?
         var forecast: Forecast?
@@ -152,11 +152,11 @@ package struct QoSController: Sendable, Codable, Equatable {
     }
 
     /// Sets the planned and the expected work of a job with an objective.
-    private func assess(_ job: JobView, _ context: Context, _ outcome: inout Outcome) {
+    private func estimateWork(_ job: JobView, _ context: Context, _ outcome: inout Outcome) {
         guard job.objective != nil, let state = jobStates[job.id],
             var work = RemainingWork(
                 job,
-                width: state.width,
+                parallelism: state.width,
                 now: context.now,
                 startingSince: state.startingSince,
                 configuration: configuration
@@ -185,7 +185,7 @@ package struct QoSController: Sendable, Codable, Equatable {
     }
 
     /// The guaranteed CPU time that a job lost to programs outside Godwit.
-    package func withheld(from job: JobID) -> Duration { .seconds(saturating: jobStates[job]?.withheld ?? 0) }
+    package func withheldCPUTime(from job: JobID) -> Duration { .seconds(saturating: jobStates[job]?.withheld ?? 0) }
 
     /// The guarantee that a job had at the last call.
     package func guarantee(of job: JobID) -> VCPUCount? { signature.first { $0.job == job }?.guarantee }
@@ -201,7 +201,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         let newSignature = jobs.map {
             Signature(
                 job: $0.id,
-                limit: $0.limit(capacity: capacity),
+                limit: $0.maximumVCPUs(capacity: capacity),
                 pinned: $0.pinnedAllocation,
                 guarantee: $0.guarantee,
                 isRunning: $0.isRunning,
@@ -215,8 +215,8 @@ package struct QoSController: Sendable, Codable, Equatable {
             jobs: jobs,
             capacity: capacity,
             now: now,
-            isChanged: isChanged,
-            outside: outside,
+            hasJobSetChanged: isChanged,
+            externalVCPUs: outside,
             // Capped at 5 s, because a sample that follows a long gap does not describe the usage during the gap.
             elapsed: min(5, max(0, lastDecision.map { (now - $0).inSeconds } ?? 0)),
             effectiveCapacity: capacity
@@ -225,7 +225,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         let usage = jobs.reduce(0) { $0 + ($1.recentUsage?.rawValue ?? 0) }
         func withheld() -> Double { jobStates.values.reduce(0) { $0 + ($1.withheld ?? 0) } }
         let before = withheld()
-        for job in jobs { observe(job, context, isSaturated: usage > 0.97 * capacity) }
+        for job in jobs { adaptToUsage(job, context, isSaturated: usage > 0.97 * capacity) }
         if withheld() > before { context.effectiveCapacity = max(usage, capacity - outside) }
         return context
     }
@@ -235,8 +235,8 @@ package struct QoSController: Sendable, Codable, Equatable {
     /// Cgroup weights are only approximate. A job that gets less than its allocation while its tasks wait for CPU is
     /// boosted. If a job leaves CPU unused, for example because it waits for I/O or has one thread, its usable estimate
     /// decays and other jobs get the difference. The estimate recovers as soon as the job uses what it has.
-    private mutating func observe(_ job: JobView, _ context: Context, isSaturated: Bool) {
-        let limit = job.limit(capacity: context.capacity)
+    private mutating func adaptToUsage(_ job: JobView, _ context: Context, isSaturated: Bool) {
+        let limit = job.maximumVCPUs(capacity: context.capacity)
         var state =
             jobStates[job.id] ?? JobState(usable: limit, width: job.initialParallelism(capacity: context.capacity))
         let isBetweenIterations = job.isRunning && job.iterationStarted == nil
@@ -264,8 +264,8 @@ package struct QoSController: Sendable, Codable, Equatable {
         let isStarved = job.cpuPressure.map { $0 > 0.3 } ?? false
         if isStarved {
             state.boost = min(2, state.boost * 1.05)
-            if context.outside >= 0.1, context.elapsed > 0 {
-                let missing = min(offered - usage, context.outside) * context.elapsed
+            if context.externalVCPUs >= 0.1, context.elapsed > 0 {
+                let missing = min(offered - usage, context.externalVCPUs) * context.elapsed
                 state.withheld = (state.withheld ?? 0) + missing
             }
             return
@@ -278,7 +278,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         // Decay slowly, so that a deadline is not given up while its job reads input; 0.69 is ln 2.
         let halfLife = 46.0
         let assumed = job.initialParallelism(capacity: context.capacity)
-        let sustained = state.speed?.rate(assuming: assumed, frame: job.frame ?? 0) ?? 0
+        let sustained = state.speed?.rate(assuming: assumed, frame: job.relativeDeadline ?? 0) ?? 0
         state.width = max(0.05, min(state.width, max(1.1 * usage, sustained, state.width * (1 - 0.69 / halfLife))))
     }
 
@@ -292,7 +292,7 @@ package struct QoSController: Sendable, Codable, Equatable {
             guard jobs[index].isUnadmitted != true,
                 let demand = demand(of: jobs[index], capacity: VCPUCount(context.capacity), now: context.now)
             else { return 0 }
-            return min(demand.limit, Self.paperReserve * demand.work / demand.deadline)
+            return min(demand.maximumVCPUs, Self.paperSafetyFactor * demand.work / demand.deadline)
         }
         let admitted = running.filter { !isOutsidePlan[$0] }.map(need).reduce(0, +)
         guard admitted > 0 || running.contains(where: { jobs[$0].isHeldForArray == true || jobs[$0].isMember == true })
@@ -311,7 +311,7 @@ package struct QoSController: Sendable, Codable, Equatable {
     }
 
     /// The safety factor on an admitted deadline's mean CPU rate when it competes with jobs under the `paper` policy.
-    private static let paperReserve = 1.1
+    private static let paperSafetyFactor = 1.1
 
     private mutating func applyPaperPolicy(_ job: JobView, _ context: Context, _ outcome: inout Outcome) {
         guard let objective = job.objective, var state = jobStates[job.id] else { return }
@@ -322,10 +322,14 @@ package struct QoSController: Sendable, Codable, Equatable {
         outcome.allocation = share
         outcome.condition = state.paperCondition ?? .ontime
         guard job.isRunning else { return }
-        func move(to condition: JobCondition, because finding: PaperFinding) {
+        func move(to condition: JobCondition, because finding: PaperResizeReason) {
             state.paperCondition = condition
             outcome.condition = condition
-            outcome.allocation = PaperPolicy.share(after: share, condition: condition, configuration: configuration)
+            outcome.allocation = PaperPolicy.nextAllocation(
+                after: share,
+                condition: condition,
+                configuration: configuration
+            )
             guard outcome.allocation != share else { return }
             let event = JobEvent.resizedByPaperPolicy(from: share, to: outcome.allocation, because: finding)
             outcome.decisions.append(event.decision(for: job.id, at: now))
@@ -333,7 +337,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         switch objective {
         case .deadline: break
         case .cpuTime(let amount, let frame):
-            let desired = PaperPolicy.desired(now: now, start: start, amount: amount, frame: frame)
+            let desired = PaperPolicy.desiredCPUTime(now: now, start: start, amount: amount, frame: frame)
             let evaluated = state.paperEvaluated ?? start
             guard now - evaluated >= configuration.paperInterval else { break }
             state.paperEvaluated = now
@@ -364,7 +368,7 @@ package struct QoSController: Sendable, Codable, Equatable {
                 expected: expected,
                 startOverhead: startOverhead
             )
-            let window = PaperPolicy.window(
+            let window = PaperPolicy.targetWindow(
                 registered: job.submitted,
                 frame: frame,
                 maxOverprogress: job.maxOverprogress,

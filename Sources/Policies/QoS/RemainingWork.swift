@@ -15,11 +15,11 @@ struct RemainingWork {
     /// CPU seconds at quantile 0.5, if that is not the middle of the range.
     private var medianWork: Double?
     /// vCPUs that the job can use at once.
-    let width: Double
+    let parallelism: Double
     /// The measured mean vCPUs of a batch job, averaged over both computing and waiting.
     var sustainedRate: Double?
     /// Seconds until the deadline, less the safety margin.
-    let due: Double
+    let secondsUntilDue: Double
     /// Seconds from now to the deadline itself.
     let secondsLeft: Double
     let speed: SpeedModel?
@@ -39,18 +39,18 @@ struct RemainingWork {
 
     /// Estimates the remaining work, or fails for a job without an objective.
     ///
-    /// `width` is the job's estimated parallelism, and `startingSince` is when its last iteration ended.
+    /// `parallelism` is the job's estimated parallelism, and `startingSince` is when its last iteration ended.
     init?(
         _ view: JobView,
-        width: Double,
+        parallelism: Double,
         now: Timestamp,
         startingSince: Timestamp? = nil,
         configuration: QoSConfiguration
     ) {
         guard let deadline = view.deadline else { return nil }
-        self.width = width
+        self.parallelism = parallelism
         secondsLeft = (deadline - now).inSeconds
-        due = max(secondsLeft - configuration.deadlineGuard.inSeconds, secondsLeft / 2)
+        secondsUntilDue = max(secondsLeft - configuration.deadlineGuard.inSeconds, secondsLeft / 2)
         switch view.objective {
         case .cpuTime(let amount, _):
             let expected = amount.inSeconds
@@ -115,30 +115,37 @@ struct RemainingWork {
     }
 
     func demand(quantile: Double) -> FluidDemand {
-        var demand = FluidDemand(work: work(quantile: quantile), deadline: due, limit: limit(quantile: quantile))
+        var demand = FluidDemand(
+            work: work(quantile: quantile),
+            deadline: secondsUntilDue,
+            maximumVCPUs: maximumRate(quantile: quantile)
+        )
         // A job that often waits, such as for I/O, cannot catch up later. Lower its limit so that it gets CPU earlier,
         // but never so far that the lower limit alone makes its deadline infeasible.
-        if let sustainedRate, due > 0 { demand.limit = min(demand.limit, max(sustainedRate, demand.work / due)) }
+        if let sustainedRate, secondsUntilDue > 0 {
+            demand.maximumVCPUs = min(demand.maximumVCPUs, max(sustainedRate, demand.work / secondsUntilDue))
+        }
         return demand
     }
 
-    /// The seconds that the expected work takes on `width` vCPUs, including any waiting within measured iterations.
+    /// The seconds that the expected work takes on `parallelism` vCPUs, including any waiting within measured
+    /// iterations.
     var shortestRunTime: Double {
-        let computing = work(quantile: 0.5) / limit(quantile: 0.5)
+        let computing = work(quantile: 0.5) / maximumRate(quantile: 0.5)
         guard let iterations, let speed, speed.observations > 0 else { return computing }
-        return max(computing, iterations.count * speed.seconds(on: width))
+        return max(computing, iterations.count * speed.seconds(on: parallelism))
     }
 
-    /// The highest mean vCPUs that the job can use, which for an iterative job is below `width`.
+    /// The highest mean vCPUs that the job can use, which for an iterative job is below `parallelism`.
     ///
     /// Container starts and serial work cause the difference. The declared start overhead is an upper bound, so
     /// quantile 0 assumes half of it. The serial part has the uncertainty of the whole model.
-    func limit(quantile: Double) -> Double {
-        guard let iterations, let speed, iterations.count > 0 else { return width }
+    func maximumRate(quantile: Double) -> Double {
+        guard let iterations, let speed, iterations.count > 0 else { return parallelism }
         let work = work(quantile: quantile)
         let fixed = min(work, iterations.count * speed.fixed * (1 + (2 * quantile - 1) * iterations.serialUncertainty))
         let starts = iterations.starts * iterations.overhead * (0.5 + 0.5 * quantile)
-        return max(0.01, min(width, work / (fixed + (work - fixed) / width + starts)))
+        return max(0.01, min(parallelism, work / (fixed + (work - fixed) / parallelism + starts)))
     }
 
     /// The allocation that a job needs to reach a mean rate of CPU use.
@@ -147,16 +154,17 @@ struct RemainingWork {
     /// so it needs more than the mean rate while it computes.
     func allocation(forRate rate: Double) -> Double {
         guard let iterations, let speed, rate > 0 else { return rate }
-        guard iterations.count > 0, rate < limit(quantile: 0.5) else { return width }
+        guard iterations.count > 0, rate < maximumRate(quantile: 0.5) else { return parallelism }
         let available = iterations.count * speed.cpu / rate - iterations.starts * iterations.overhead
         let divisible = available - iterations.count * speed.fixed
-        guard available > 0, divisible > 0 else { return width }
+        guard available > 0, divisible > 0 else { return parallelism }
         let needed = max(iterations.count * speed.divisible / divisible, iterations.count * speed.cpu / available)
-        return min(width, needed)
+        return min(parallelism, needed)
     }
 
     /// The mean allocation that finishes the expected work just in time; nil once the deadline has passed.
-    var required: Double? {
-        secondsLeft > 0 ? allocation(forRate: min(limit(quantile: 0.5), work(quantile: 0.5) / due)) : nil
+    var requiredVCPUs: Double? {
+        secondsLeft > 0
+            ? allocation(forRate: min(maximumRate(quantile: 0.5), work(quantile: 0.5) / secondsUntilDue)) : nil
     }
 }

@@ -9,7 +9,7 @@ package struct Estimate: Sendable, Equatable {
     /// Whether the estimate relies on guessed durations or on extrapolation.
     package var isRough = false
     /// The jobs that most recently moved ahead of this job and delayed it.
-    package var overtakers: [JobID] = []
+    package var overtakingJobs: [JobID] = []
 }
 
 /// The expected start times of all waiting jobs, as `squeue --start` shows them.
@@ -54,7 +54,7 @@ package struct Forecast: Sendable {
         }
         while count < limit, !simulator.isFinished, let starts = simulator.step() {
             for start in starts where start.member == 0 {
-                record(start.entry, start: start.time, isRough: simulator.hasGuessed)
+                record(start.entry, start: start.time, isRough: simulator.usedGuessedDuration)
             }
             if let wanted, estimates[wanted] != nil { return }
         }
@@ -92,7 +92,7 @@ package struct Forecast: Sendable {
         }
         func work(_ index: Int) -> Usage {
             Usage(
-                jobs[index].entry.load,
+                jobs[index].entry.totalResources,
                 for: queue.expectedDuration(of: jobs[index].entry) * Double(jobs[index].times)
             )
         }
@@ -101,13 +101,13 @@ package struct Forecast: Sendable {
         var ranked = jobs.indices.map { index in
             let key = Subqueue.Key(jobs[index].entry)
             let size = jobs[index].entry.size
-            let isPossible = feasibility[key]?[size] ?? queue.isPossible(size, key)
+            let isPossible = feasibility[key]?[size] ?? queue.canEventuallyStart(size, key)
             feasibility[key, default: [:]][size] = isPossible
             let priority = isPossible ? key.priority : .min
             return (priority: priority, share: 0.0, rank: jobs[index].entry.rank, index: index)
         }
         ranked.sort { $0.priority != $1.priority ? $0.priority > $1.priority : $0.rank < $1.rank }
-        var used = queue.accounts.map(\.used)
+        var used = queue.accounts.map(\.pastUsage)
         for job in ranked.indices where ranked[job].priority != .max {
             let account = jobs[ranked[job].index].entry.account
             ranked[job].share = used[account].dominantSeconds(of: queue.capacity) / queue.accounts[account].weight
@@ -154,7 +154,7 @@ package struct Forecast: Sendable {
         for item in running.filter({ !wasRunning.contains($0.id) }) + order {
             let oldPosition = earlierPosition(item)
             let before = earlier[item.id]
-            var names = before?.overtakers ?? []
+            var names = before?.overtakingJobs ?? []
             if let last = candidates.first, last.earlierPosition > oldPosition,
                 let old = before?.start ?? announced[item.id],
                 let new = estimates[item.id]?.start, new >= old + 1
@@ -165,7 +165,7 @@ package struct Forecast: Sendable {
                 }.map(\.item.arrayOrJob)
                 names = Array((found + names.filter { !found.contains($0) }).prefix(Self.overtakerLimit))
             }
-            if !names.isEmpty { estimates[item.id]?.overtakers = names }
+            if !names.isEmpty { estimates[item.id]?.overtakingJobs = names }
             guard !candidates.contains(where: { $0.item.arrayOrJob == item.arrayOrJob }) else { continue }
             candidates.insert(
                 (item, oldPosition),
@@ -190,9 +190,11 @@ extension SchedulingQueue {
         var sums = subqueues.filter { $0.count > 0 }.map {
             (key: $0.key, work: $0.work(guessing: guessedDuration(for: $0.key.account)), count: $0.count)
         }
-        sums += backlogs.map { (Subqueue.Key($0), Usage($0.load, for: expectedDuration(of: $0) * Double($1)), $1) }
+        sums += backlogs.map {
+            (Subqueue.Key($0), Usage($0.totalResources, for: expectedDuration(of: $0) * Double($1)), $1)
+        }
         sums.removeAll { $0.key.priority < key.priority || !pools[$0.key.pool].nodes.intersects(pool.nodes) }
-        var higher = accounts.map(\.used)
+        var higher = accounts.map(\.pastUsage)
         var equal = accounts.map { _ in Usage() }
         for sum in sums {
             if sum.key.priority > key.priority {
@@ -223,7 +225,7 @@ extension SchedulingQueue {
             workAhead.dominantSeconds(of: pool.capacity),
             ownWork.dominantSeconds(of: accounts[key.account].quota.capacity)
         )
-        let start = (isPossible(entry.size, key) ? earliestStart(for: entry, now: now) : nil).map {
+        let start = (canEventuallyStart(entry.size, key) ? earliestStart(for: entry, now: now) : nil).map {
             ($0.start - now < QueueEntry.unknownDuration / 2 ? $0.start : now) + wait
         }
         return Estimate(position: Int(count.rounded()) + 1, start: start, isRough: true)

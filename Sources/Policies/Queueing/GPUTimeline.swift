@@ -73,7 +73,7 @@ struct GPUTimeline: Sendable {
                     isOtherAccount: other.account != new.account
                 )
             }
-            if peak.jobs == 0 || load.freeMemory(of: device) < peak.freeMemory(of: device) { peak = load }
+            if peak.jobCount == 0 || load.freeMemory(of: device) < peak.freeMemory(of: device) { peak = load }
         }
         return peak
     }

@@ -27,7 +27,7 @@ package struct LicenceTimelines: Sendable {
     private var heldByServices: [String: Int] = [:]
 
     /// The index for ``QueueEntry/licences``.
-    package mutating func request(for needs: [Need]) -> Int {
+    package mutating func requestIndex(for needs: [Need]) -> Int {
         if let index = requestIndices[needs] { return index }
         for need in needs where timelines[need.name] == nil {
             timelines[need.name, default: Timeline()].set(ResourceVector(jobs: Int64(need.total)))

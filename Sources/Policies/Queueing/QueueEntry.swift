@@ -37,7 +37,7 @@ package struct QueueEntry: Sendable {
     package var account = 0
     /// The index of the pool of nodes on which the job may run.
     package var pool = 0
-    /// The index returned by ``LicenceTimelines/request(for:)``, or 0 for a job without licences.
+    /// The index returned by ``LicenceTimelines/requestIndex(for:)``, or 0 for a job without licences.
     package var licences = 0
     /// Jobs with a higher priority go first.
     package var priority = 0
@@ -71,13 +71,15 @@ package struct QueueEntry: Sendable {
     }
 
     /// The resources allocated on each of the job's nodes.
-    package var need: ResourceVector { Self.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive) }
+    package var nodeAllocation: ResourceVector {
+        Self.nodeAllocation(size, holdsCPU: holdsCPU, isExclusive: isExclusive)
+    }
 
     /// The resources counted against the account's quota and fair share.
     var accountCharge: ResourceVector { Self.accountCharge(size, gang: gang, countsAsJob: countsAsJob) }
 
     /// The resources used on all of the job's nodes together.
-    var load: ResourceVector { Self.need(accountCharge, holdsCPU: holdsCPU, isExclusive: false) }
+    var totalResources: ResourceVector { Self.nodeAllocation(accountCharge, holdsCPU: holdsCPU, isExclusive: false) }
 
     static func accountCharge(_ size: ResourceVector, gang: Gang?, countsAsJob: Bool = true) -> ResourceVector {
         var accountCharge = size
@@ -86,7 +88,7 @@ package struct QueueEntry: Sendable {
         return accountCharge
     }
 
-    static func need(_ size: ResourceVector, holdsCPU: Bool, isExclusive: Bool) -> ResourceVector {
+    static func nodeAllocation(_ size: ResourceVector, holdsCPU: Bool, isExclusive: Bool) -> ResourceVector {
         ResourceVector(
             milliCPUs: holdsCPU ? size.milliCPUs : 0,
             memoryBytes: size.memoryBytes,

@@ -6,7 +6,7 @@ import ClusterModel
 /// for its expected duration. Simultaneous events are ordered by job ID, so the result is deterministic.
 package struct QueueSimulator: Sendable {
     /// The simulated start of a job, or of one member of a gang.
-    package struct Start: Sendable {
+    package struct SimulatedStart: Sendable {
         package var entry: QueueEntry
         /// The node's index.
         package var node: Int
@@ -21,7 +21,7 @@ package struct QueueSimulator: Sendable {
         var entry: QueueEntry
         var count: Int
         /// How many more tasks the array's concurrency limit allows now.
-        var allowed: Int
+        var startableCount: Int
     }
 
     private struct Event: Comparable {
@@ -38,7 +38,7 @@ package struct QueueSimulator: Sendable {
     /// The simulated time of the last step.
     package private(set) var now: Double
     /// Whether a job of unknown duration has ended, which makes all later times rough.
-    private(set) var hasGuessed = false
+    private(set) var usedGuessedDuration = false
     private(set) var backlogs: [JobID: ArrayBacklog] = [:]
     private(set) var arrivals: [JobID: QueueEntry] = [:]
     private var events: Heap<Event>
@@ -48,8 +48,8 @@ package struct QueueSimulator: Sendable {
         self.now = now
         let ends = queue.runningJobs.values.filter { !$0.entry.neverEnds }.map { run in
             // A job that has outlasted its guessed duration is assumed to be half done.
-            let end = run.since + queue.expectedDuration(of: run.entry)
-            let timeLeft = run.entry.hasUnknownDuration ? now - run.since : 0
+            let end = run.startTime + queue.expectedDuration(of: run.entry)
+            let timeLeft = run.entry.hasUnknownDuration ? now - run.startTime : 0
             return Event(time: end > now ? end : now + max(timeLeft, Timeline.overdueDelay), job: run.entry.id)
         }
         events = Heap(ends + [Event(time: now)])
@@ -59,15 +59,15 @@ package struct QueueSimulator: Sendable {
     package var isFinished: Bool { queue.waitingCount + backlogs.count + arrivals.count == 0 }
 
     /// Schedules the arrival of a job.
-    package mutating func expect(_ entry: QueueEntry, at time: Double) {
+    package mutating func scheduleArrival(_ entry: QueueEntry, at time: Double) {
         arrivals[entry.id] = entry
         events.push(Event(time: time, job: entry.id))
     }
 
     /// Adds `count` further tasks of an array, of which `allowed` may start now and one more whenever a task ends.
-    package mutating func expect(_ count: Int, like entry: QueueEntry, allowed: Int) {
+    package mutating func addBacklog(_ count: Int, like entry: QueueEntry, allowed: Int) {
         guard let array = entry.array else { return }
-        backlogs[array] = ArrayBacklog(entry: entry, count: count, allowed: allowed)
+        backlogs[array] = ArrayBacklog(entry: entry, count: count, startableCount: allowed)
         enqueueNextTask(array)
     }
 
@@ -77,7 +77,7 @@ package struct QueueSimulator: Sendable {
     /// Advances to the next event and runs a pass.
     ///
     /// Returns the jobs that start, or nil if no event is left.
-    package mutating func step() -> [Start]? {
+    package mutating func step() -> [SimulatedStart]? {
         guard let time = events.first.map({ max(now, $0.time) }) else { return nil }
         queue.accrueUsage(seconds: time - now)
         now = time
@@ -87,35 +87,35 @@ package struct QueueSimulator: Sendable {
                 queue.add(entry)
             } else if let entry = queue.runningJobs[id]?.entry {
                 queue.remove(id)
-                hasGuessed = hasGuessed || entry.hasUnknownDuration
+                usedGuessedDuration = usedGuessedDuration || entry.hasUnknownDuration
                 guard let array = entry.array else { continue }
-                backlogs[array]?.allowed += 1
-                if backlogs[array]?.allowed == 1 { enqueueNextTask(array) }
+                backlogs[array]?.startableCount += 1
+                if backlogs[array]?.startableCount == 1 { enqueueNextTask(array) }
             }
         }
         var pass = queue.beginPass(now: now)
-        var starts = [Start]()
+        var starts = [SimulatedStart]()
         while let offer = queue.next(in: &pass) {
             let entry = offer.entry
             let nodes = queue.preferredNodes(of: offer)
-            queue.run(entry, on: nodes, since: now)
+            queue.markRunning(entry, on: nodes, since: now)
             if !entry.neverEnds { events.push(Event(time: now + queue.expectedDuration(of: entry), job: entry.id)) }
             for (member, node) in nodes.enumerated() {
-                starts.append(Start(entry: entry, node: node, time: now, member: member))
+                starts.append(SimulatedStart(entry: entry, node: node, time: now, member: member))
             }
             if let array = entry.array { enqueueNextTask(array) }
         }
-        queue.end(pass)
+        queue.endPass(pass)
         return starts
     }
 
     private mutating func enqueueNextTask(_ array: JobID) {
-        guard var backlog = backlogs[array], backlog.allowed > 0, backlog.count > 0 else { return }
+        guard var backlog = backlogs[array], backlog.startableCount > 0, backlog.count > 0 else { return }
         backlog.entry.id = JobID(rawValue: "\(array)+\(backlog.count)")
         backlog.entry.rank.index = .max
         queue.add(backlog.entry)
         backlog.count -= 1
-        backlog.allowed -= 1
+        backlog.startableCount -= 1
         backlogs[array] = backlog.count > 0 ? backlog : nil
     }
 }

@@ -25,7 +25,9 @@ extension SchedulingQueue {
     /// Why a job did not start in the last pass.
     package func blocker(to entry: QueueEntry, now: Double) -> Blocker {
         let account = accounts[entry.account]
-        guard entry.accountCharge.fits(account.quota.free) else { return .quota(account.held + entry.accountCharge) }
+        guard entry.accountCharge.fits(account.quota.free) else {
+            return .quota(account.allocatedResources + entry.accountCharge)
+        }
         if let need = licences.shortage(of: entry.licences, duration: 0, now: now) { return .licence(need) }
         if let gang = entry.gang { return blocker(to: gang, entry, now: now) }
         var found = Blocker.nodes
@@ -34,7 +36,7 @@ extension SchedulingQueue {
         var mostFree = Int64.min
         while let node = pools[entry.pool].nodes.next(after: last) {
             last = node
-            let need = nodes[node].clamped(entry.need)
+            let need = nodes[node].clamped(entry.nodeAllocation)
             let free = nodes[node].free
             let until = nodes[node].freeUntil(for: need, isPreemptible: entry.isPreemptible, now: now)
             var unlimited = entry.gpuQuery
@@ -42,7 +44,7 @@ extension SchedulingQueue {
             if now + entry.duration <= until, hasGPUs(entry.gpuQuery, on: node, now: now) {
                 fittingNodes.append(node)
             } else if now + entry.duration <= until, hasGPUs(unlimited, on: node, now: now) {
-                found = .quota(account.held + ResourceVector(gpus: GPURequest.unitsPerDevice))
+                found = .quota(account.allocatedResources + ResourceVector(gpus: GPURequest.unitsPerDevice))
                 mostFree = .max
             } else if !hasUnusedGPUs(for: entry, on: node, now: now) {
                 continue

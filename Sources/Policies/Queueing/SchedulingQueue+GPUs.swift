@@ -38,13 +38,13 @@ extension SchedulingQueue {
         var members: [Int: Int] = [:]
         return nodeIndices.map { node in
             members[node, default: 0] += 1
-            let all = gpus(entry.gpuQuery, on: node, members: members[node] ?? 1, from: start, now: now) ?? []
+            let all = chooseGPUs(entry.gpuQuery, on: node, members: members[node] ?? 1, from: start, now: now) ?? []
             return all.suffix(count).map(\.id)
         }
     }
 
     func hasGPUs(_ query: GPUQuery, on node: Int, members: Int = 1, now: Double) -> Bool {
-        query.units == 0 || gpus(query, on: node, members: members, from: now, now: now) != nil
+        query.units == 0 || chooseGPUs(query, on: node, members: members, from: now, now: now) != nil
     }
 
     /// Whether running jobs leave enough GPU capacity for a job, ignoring quotas and reservations.
@@ -60,7 +60,7 @@ extension SchedulingQueue {
     /// Whether a fractional request would be placed on an unused GPU.
     func splitsGPU(_ entry: QueueEntry, on node: Int, now: Double) -> Bool {
         guard entry.size.gpus > 0, gpuRequests[entry.pool]?.share != nil,
-            let device = gpus(entry.gpuQuery, on: node, from: now, now: now)?.first
+            let device = chooseGPUs(entry.gpuQuery, on: node, from: now, now: now)?.first
         else { return false }
         return gpuTimeline(of: node)?.isInUse(device) == false
     }
@@ -78,7 +78,7 @@ extension SchedulingQueue {
     ) -> Double? {
         var moment = from
         while moment < .infinity, let start = gap(moment) {
-            if query.units == 0 || gpus(query, on: node, members: members, from: start, now: now) != nil {
+            if query.units == 0 || chooseGPUs(query, on: node, members: members, from: start, now: now) != nil {
                 return start
             }
             moment = gpuTimeline(of: node)?.nextEnd(after: start, now: now) ?? .infinity
@@ -88,7 +88,7 @@ extension SchedulingQueue {
 
     /// Allocates or books devices for a job, and returns its largest use on any one node, in millionths of a GPU.
     @discardableResult
-    mutating func hold(
+    mutating func holdGPUs(
         _ ids: [[String]],
         for entry: QueueEntry,
         on nodeIndices: [Int],
@@ -123,7 +123,13 @@ extension SchedulingQueue {
     /// Chooses devices on a node.
     ///
     /// Returns nil if too few are free, and an empty list if only the GPU count is checked.
-    private func gpus(_ query: GPUQuery, on node: Int, members: Int = 1, from: Double, now: Double) -> [GPUDevice]? {
+    private func chooseGPUs(
+        _ query: GPUQuery,
+        on node: Int,
+        members: Int = 1,
+        from: Double,
+        now: Double
+    ) -> [GPUDevice]? {
         guard let request = gpuRequests[query.pool], let timeline = gpuTimeline(of: node) else { return [] }
         let hold = GPUTimeline.Hold(
             job: JobID(rawValue: ""),

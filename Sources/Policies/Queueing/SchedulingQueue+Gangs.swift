@@ -54,7 +54,7 @@ extension SchedulingQueue {
         from: Double,
         now: Double
     ) -> (nodes: [Int], start: Double)? {
-        let need = entry.need
+        let need = entry.nodeAllocation
         guard let slotLimit = membersPerNode(of: gang, need, pool: entry.pool) else { return nil }
         var best = (nodes: [Int](), start: Double.infinity)
         for domain in placementDomains(
@@ -91,7 +91,7 @@ extension SchedulingQueue {
 
     /// Why a gang that is within its quota did not start.
     func blocker(to gang: QueueEntry.Gang, _ entry: QueueEntry, now: Double) -> Blocker {
-        let need = entry.need
+        let need = entry.nodeAllocation
         let set = pools[entry.pool].nodes
         let slotLimit = membersPerNode(of: gang, need, pool: entry.pool)
         let found = slots(for: need, among: set, slotLimit: slotLimit ?? (gang.sharesNodes ? gang.count : 1)) { slot in
@@ -110,8 +110,8 @@ extension SchedulingQueue {
 
     /// Whether a gang fits into its pool if only services run there.
     func hasSlotsBesideServices(for gang: QueueEntry.Gang, _ size: ResourceVector, _ key: Subqueue.Key) -> Bool {
-        guard let slotLimit = membersPerNode(of: gang, key.need(size), pool: key.pool) else { return false }
-        let found = slots(for: key.need(size), among: pools[key.pool].nodes, slotLimit: slotLimit) {
+        guard let slotLimit = membersPerNode(of: gang, key.nodeAllocation(size), pool: key.pool) else { return false }
+        let found = slots(for: key.nodeAllocation(size), among: pools[key.pool].nodes, slotLimit: slotLimit) {
             fitsBesideServices(size, key, on: $0.node, members: $0.level)
         }
         return !placementDomains(of: found, gang).isEmpty

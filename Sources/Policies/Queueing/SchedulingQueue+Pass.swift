@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// The state of one scheduling pass, from ``SchedulingQueue/beginPass(now:)`` to ``SchedulingQueue/end(_:)``.
+/// The state of one scheduling pass, from ``SchedulingQueue/beginPass(now:)`` to ``SchedulingQueue/endPass(_:)``.
 ///
 /// A pass implements EASY backfill for each pool (set of eligible nodes). It visits jobs with admitted deadlines first,
 /// and then merges the subqueues by priority, fair share and rank. A job is offered to the caller if it fits on a node
@@ -24,7 +24,7 @@ package struct SchedulingPass: Sendable {
     }
 
     /// A backfill booking for a job that cannot start yet; a gang has one for each member.
-    package struct Booked: Sendable, Equatable {
+    package struct BackfillBooking: Sendable, Equatable {
         package var job: JobID
         /// The node's index.
         package var node: Int
@@ -63,10 +63,10 @@ package struct SchedulingPass: Sendable {
     }
 
     /// The bookings made so far, in queue order.
-    package fileprivate(set) var booked: [Booked] = []
+    package fileprivate(set) var bookings: [BackfillBooking] = []
     fileprivate let now: Double
     fileprivate var cursors: Heap<Cursor>?
-    fileprivate var offered: Cursor?
+    fileprivate var offeredCursor: Cursor?
     fileprivate var admittedCount = 0
     fileprivate var bookedPools: [Int] = []
     fileprivate var bookedAccounts: [Int] = []
@@ -91,10 +91,10 @@ extension SchedulingQueue {
             book(entry, in: &pass)
             pass.admittedCount += 1
         }
-        if let cursor = pass.offered.take() { pass.cursors?.push(cursor) }
+        if let cursor = pass.offeredCursor.take() { pass.cursors?.push(cursor) }
         // Then merge the subqueues, for as long as some node has capacity for some waiting job.
         while !pass.freeBounds.isEmpty || computeFreeBounds(&pass) {
-            if pass.cursors == nil { pass.cursors = cursors() }
+            if pass.cursors == nil { pass.cursors = makeCursors() }
             guard var cursor = pass.cursors?.pop() else { break }
             let key = subqueues[cursor.subqueue].key
             let mayBook = pass.bookedPools.count < SchedulingPass.bookingLimit && !pass.bookedPools.contains(key.pool)
@@ -112,7 +112,7 @@ extension SchedulingQueue {
             let entry = subqueues[cursor.subqueue].buckets[bucket][rank]
             if let offer = offer(entry, sizeClass: subqueues[cursor.subqueue].buckets[bucket].sizeClass, now: pass.now)
             {
-                pass.offered = cursor
+                pass.offeredCursor = cursor
                 return offer
             }
             if !isWithinQuota(entry.accountCharge, entry.duration, of: key.account, now: pass.now) {
@@ -134,14 +134,14 @@ extension SchedulingQueue {
 
     /// Skips the offered job and the rest of its subqueue, because of a blocker that the queue does not track.
     package mutating func decline(in pass: inout SchedulingPass) {
-        guard pass.offered.take() == nil else { return }
+        guard pass.offeredCursor.take() == nil else { return }
         bookLicences(forDeadlineOf: admittedEntries[pass.admittedCount], now: pass.now)
         pass.admittedCount += 1
     }
 
     /// Ends a pass and discards its bookings; the next pass recomputes them.
-    package mutating func end(_ pass: SchedulingPass) {
-        for booked in pass.booked {
+    package mutating func endPass(_ pass: SchedulingPass) {
+        for booked in pass.bookings {
             nodes[booked.node].clearBookings()
             releaseGPUs(on: booked.node) { $0.from > -.infinity }
         }
@@ -172,7 +172,7 @@ extension SchedulingQueue {
 
     // MARK: Searching
 
-    private func cursors() -> Heap<SchedulingPass.Cursor> {
+    private func makeCursors() -> Heap<SchedulingPass.Cursor> {
         var all: [SchedulingPass.Cursor] = []
         all.reserveCapacity(min(subqueues.count, waitingCount))
         for subqueue in subqueues.indices where subqueues[subqueue].count > 0 {
@@ -241,7 +241,7 @@ extension SchedulingQueue {
         let buckets = subqueues[subqueue].buckets
         var best: (bucket: Int, rank: Rank)?
         for bucket in buckets.indices {
-            let rank = buckets[bucket].first(before: best?.rank) { size, _ in isPossible(size, key) }
+            let rank = buckets[bucket].first(before: best?.rank) { size, _ in canEventuallyStart(size, key) }
             if let rank { best = (bucket, rank) }
         }
         return best
@@ -262,7 +262,7 @@ extension SchedulingQueue {
             let bound = freeBounds[sizeClass]
             guard now + minimum.duration <= bound.until else { continue }
             func fits(_ size: ResourceVector, _ duration: Double) -> Bool {
-                let need = key.need(size)
+                let need = key.nodeAllocation(size)
                 guard now + duration <= bound.until, need.fits(bound.resources),
                     isWithinQuota(QueueEntry.accountCharge(size, gang: key.gang), duration, of: key.account, now: now),
                     licences.shortage(of: key.licences, duration: duration, now: now) == nil
@@ -318,12 +318,12 @@ extension SchedulingQueue {
         else { return nil }
         let set = sizeClass.map { sizeClasses[$0].candidateNodes } ?? pools[entry.pool].nodes
         if let gang = entry.gang {
-            let all = gangPlacements(for: gang, entry.need, entry.gpuQuery, among: set, now: now)
+            let all = gangPlacements(for: gang, entry.nodeAllocation, entry.gpuQuery, among: set, now: now)
             return all.first.map { SchedulingPass.Offer(entry: entry, nodes: $0, alternatives: Array(all.dropFirst())) }
         }
         var found: [Int] = []
         while let next = nextFittingNode(
-            for: entry.need,
+            for: entry.nodeAllocation,
             entry.gpuQuery,
             entry.isPreemptible,
             among: set,
@@ -348,11 +348,13 @@ extension SchedulingQueue {
         let from = entry.hasAdmittedDeadline ? min(start, entry.deadline - entry.expectedDuration) : start
         if entry.size.gpus > 0 {
             let ids = gpus(for: entry, on: nodeIndices, start: start, now: pass.now)
-            hold(ids, for: entry, on: nodeIndices, from: from, until: start + entry.duration)
+            holdGPUs(ids, for: entry, on: nodeIndices, from: from, until: start + entry.duration)
         }
         for node in nodeIndices {
-            nodes[node].book(Booking(nodes[node].clamped(entry.need), from: from, until: start + entry.duration))
-            pass.booked.append(SchedulingPass.Booked(job: entry.id, node: node, start: start))
+            nodes[node].book(
+                Booking(nodes[node].clamped(entry.nodeAllocation), from: from, until: start + entry.duration)
+            )
+            pass.bookings.append(SchedulingPass.BackfillBooking(job: entry.id, node: node, start: start))
         }
         bookQuota(entry, from: from, until: start + entry.duration, in: &pass)
         licences.book(entry.licences, from: from, until: start + entry.duration)
@@ -379,7 +381,7 @@ extension SchedulingQueue {
 
     private func earliestStart(for entry: QueueEntry, from: Double, now: Double) -> (nodes: [Int], start: Double)? {
         if let gang = entry.gang { return earliestStart(for: gang, entry, from: from, now: now) }
-        let need = entry.need
+        let need = entry.nodeAllocation
         let duration = entry.duration
         let isPreemptible = entry.isPreemptible
         let set = pools[entry.pool].nodes

@@ -11,8 +11,8 @@ package struct SchedulingQueue: Sendable {
     /// A group of users with one quota and one fair share.
     struct Account {
         var weight = 1.0
-        var used = Usage()
-        var held = ResourceVector()
+        var pastUsage = Usage()
+        var allocatedResources = ResourceVector()
         /// The moving average of the account's job run times, in seconds.
         var averageRunTime: Double?
         var hasQuota = false
@@ -30,7 +30,7 @@ package struct SchedulingQueue: Sendable {
         var nodes = NodeSet()
         var capacity = ResourceVector()
         /// The distinct node capacities, with unlimited CPU because a CPU request is capped to fit its node.
-        var kinds: [ResourceVector] = []
+        var distinctCapacities: [ResourceVector] = []
         /// The number of nodes of each kind.
         var nodeCounts: [NodeKind: Int] = [:]
     }
@@ -39,7 +39,7 @@ package struct SchedulingQueue: Sendable {
         var entry: QueueEntry
         var allocations: [(node: Int, resources: ResourceVector)]
         var end: Double
-        var since: Double
+        var startTime: Double
     }
 
     /// Where a waiting job is stored.
@@ -75,8 +75,8 @@ package struct SchedulingQueue: Sendable {
     var gpuMachines: [Int: Int] = [:]
     /// The GPU request of each pool.
     var gpuRequests: [Int: GPURequest] = [:]
-    private(set) var services = ServiceHoldings()
-    /// A sequence number for each node that was added with ``open(_:to:)``.
+    private(set) var services = ServiceAllocations()
+    /// A sequence number for each node that was added with ``openNode(_:to:)``.
     private(set) var openingOrder: [Int: Int] = [:]
     private(set) var pools: [Pool] = []
     private(set) var subqueues: [Subqueue] = []
@@ -115,7 +115,7 @@ package struct SchedulingQueue: Sendable {
             pool.capacity += kind
             pool.nodeCounts[nodeKind(node), default: 0] += 1
             kind.milliCPUs = ResourceVector.unlimited.milliCPUs
-            if kinds.insert(kind).inserted { pool.kinds.append(kind) }
+            if kinds.insert(kind).inserted { pool.distinctCapacities.append(kind) }
         }
         while pools.count <= number { pools.append(Pool()) }
         pools[number] = pool
@@ -125,7 +125,7 @@ package struct SchedulingQueue: Sendable {
     }
 
     /// Adds a node to the given pools without rebuilding them.
-    package mutating func open(_ node: Int, to numbers: [Int]) {
+    package mutating func openNode(_ node: Int, to numbers: [Int]) {
         serial += 1
         openingOrder[node] = serial
         var kind = nodes[node].capacity
@@ -134,7 +134,7 @@ package struct SchedulingQueue: Sendable {
             pools[number].nodes[node] = true
             pools[number].capacity += nodes[node].capacity
             pools[number].nodeCounts[nodeKind(node), default: 0] += 1
-            if !pools[number].kinds.contains(kind) { pools[number].kinds.append(kind) }
+            if !pools[number].distinctCapacities.contains(kind) { pools[number].distinctCapacities.append(kind) }
         }
         for sizeClass in sizeClasses.indices where pools[sizeClasses[sizeClass].key.pool].nodes[node] {
             sizeClasses[sizeClass].candidateNodes[node] = true
@@ -142,7 +142,7 @@ package struct SchedulingQueue: Sendable {
     }
 
     /// Removes a node from all pools, like a cordon; its running jobs stay.
-    package mutating func close(_ node: Int) {
+    package mutating func closeNode(_ node: Int) {
         for number in pools.indices where pools[number].nodes[node] {
             pools[number].nodes[node] = false
             pools[number].capacity -= nodes[node].capacity
@@ -155,7 +155,7 @@ package struct SchedulingQueue: Sendable {
     package func pools(with node: Int) -> [Int] { pools.indices.filter { pools[$0].nodes[node] } }
 
     /// Whether any job is waiting in the given pools.
-    package func hasWaiting(in numbers: [Int]) -> Bool {
+    package func hasWaitingJobs(in numbers: [Int]) -> Bool {
         sizeClasses.contains { $0.count > 0 && numbers.contains($0.key.pool) }
     }
 
@@ -172,7 +172,7 @@ package struct SchedulingQueue: Sendable {
     }
 
     /// Sets an account's past usage, already decayed by the half-life.
-    package mutating func setUsage(_ used: Usage, of account: Int) { accounts[account].used = used }
+    package mutating func setUsage(_ used: Usage, of account: Int) { accounts[account].pastUsage = used }
 
     /// Adds a finished job's run time to its account's average.
     package mutating func recordRunTime(_ seconds: Double, of account: Int) {
@@ -200,14 +200,16 @@ package struct SchedulingQueue: Sendable {
         var decay = (2 - exponent) / (2 + exponent)
         for _ in 0..<8 { decay *= decay }
         for index in accounts.indices {
-            accounts[index].used =
-                accounts[index].used * decay + Usage(accounts[index].held, for: meanLifetime * (1 - decay))
+            accounts[index].pastUsage =
+                accounts[index].pastUsage * decay
+                + Usage(accounts[index].allocatedResources, for: meanLifetime * (1 - decay))
         }
     }
 
     /// An account's usage of its dominant resource, divided by its weight; the lowest goes first.
     func dominantShare(of account: Int) -> Double {
-        (accounts[account].used + Usage(accounts[account].held, for: Self.usageLookahead)).dominantSeconds(of: capacity)
+        (accounts[account].pastUsage + Usage(accounts[account].allocatedResources, for: Self.usageLookahead))
+            .dominantSeconds(of: capacity)
             / accounts[account].weight
     }
 
@@ -240,7 +242,7 @@ package struct SchedulingQueue: Sendable {
             subqueues[subqueue].buckets.append(SizeBucket(sizeClass: sizeClass))
         }
         subqueues[subqueue].buckets[bucket].insert(entry)
-        subqueues[subqueue].tally(entry, times: 1)
+        subqueues[subqueue].updateTotals(entry, times: 1)
         positions[entry.id] = Position(subqueue: subqueue, bucket: bucket, rank: entry.rank)
         waitingCount += 1
     }
@@ -249,14 +251,14 @@ package struct SchedulingQueue: Sendable {
     ///
     /// A migrating job has two nodes, and a gang has one per member. `gpus` lists the job's devices on each node; if it
     /// is nil, the best free devices are chosen.
-    package mutating func run(_ entry: QueueEntry, on numbers: [Int], gpus: [[String]]? = nil, since: Double) {
+    package mutating func markRunning(_ entry: QueueEntry, on numbers: [Int], gpus: [[String]]? = nil, since: Double) {
         var entry = entry
         remove(entry.id)
         let duration = entry.neverEnds ? 100 * QueueEntry.unknownDuration : entry.duration
         let end = min(since + duration, entry.deadline > since + entry.expectedDuration ? entry.deadline : .infinity)
         if entry.size.gpus > 0 {
             let ids = gpus ?? self.gpus(for: entry, on: numbers, start: since, now: since)
-            entry.size.gpus = hold(
+            entry.size.gpus = holdGPUs(
                 ids,
                 for: entry,
                 on: numbers,
@@ -266,12 +268,12 @@ package struct SchedulingQueue: Sendable {
         }
         let run = RunningJob(
             entry: entry,
-            allocations: numbers.map { ($0, nodes[$0].clamped(entry.need)) },
+            allocations: numbers.map { ($0, nodes[$0].clamped(entry.nodeAllocation)) },
             end: end,
-            since: since
+            startTime: since
         )
         for (node, resources) in run.allocations { nodes[node].allocate(resources, until: end) }
-        accounts[entry.account].held += entry.accountCharge
+        accounts[entry.account].allocatedResources += entry.accountCharge
         if accounts[entry.account].hasQuota { accounts[entry.account].quota.allocate(entry.accountCharge, until: end) }
         licences.allocate(to: entry, until: end)
         if entry.neverEnds { services.add(run) }
@@ -286,12 +288,12 @@ package struct SchedulingQueue: Sendable {
                 admittedEntries.remove(at: admittedEntries.firstSortedIndex(where: { $0.rank >= position.rank }))
             }
             sizeClasses[subqueues[position.subqueue].buckets[position.bucket].sizeClass].count -= 1
-            subqueues[position.subqueue].tally(entry, times: -1)
+            subqueues[position.subqueue].updateTotals(entry, times: -1)
             waitingCount -= 1
         } else if let run = runningJobs.remove(id) {
             let account = run.entry.account
             let size = run.entry.accountCharge
-            accounts[account].held -= size
+            accounts[account].allocatedResources -= size
             licences.release(from: run.entry, allocatedUntil: run.end)
             if run.entry.neverEnds { services.remove(run) }
             if accounts[account].hasQuota { accounts[account].quota.release(size, allocatedUntil: run.end) }
@@ -317,13 +319,17 @@ package struct SchedulingQueue: Sendable {
     package func isRunning(_ id: JobID) -> Bool { runningJobs[id] != nil }
 
     private mutating func addToSizeClass(_ entry: QueueEntry) -> Int {
-        let key = SizeClass.Key(pool: entry.pool, magnitude: entry.need.magnitude, isPreemptible: entry.isPreemptible)
+        let key = SizeClass.Key(
+            pool: entry.pool,
+            magnitude: entry.nodeAllocation.magnitude,
+            isPreemptible: entry.isPreemptible
+        )
         let sizeClass = sizeClassIndices[key] ?? sizeClasses.count
         if sizeClass == sizeClasses.count {
             sizeClassIndices[key] = sizeClass
             sizeClasses.append(SizeClass(key: key))
         }
-        let need = entry.need
+        let need = entry.nodeAllocation
         let isFirst = sizeClasses[sizeClass].count == 0
         sizeClasses[sizeClass].minimum = isFirst ? need : need.elementwiseMin(sizeClasses[sizeClass].minimum)
         sizeClasses[sizeClass].maximum = isFirst ? need : need.elementwiseMax(sizeClasses[sizeClass].maximum)

@@ -24,8 +24,8 @@ struct Subqueue: Sendable {
             gang = entry.gang
         }
 
-        func need(_ size: ResourceVector) -> ResourceVector {
-            QueueEntry.need(size, holdsCPU: holdsCPU, isExclusive: isExclusive)
+        func nodeAllocation(_ size: ResourceVector) -> ResourceVector {
+            QueueEntry.nodeAllocation(size, holdsCPU: holdsCPU, isExclusive: isExclusive)
         }
     }
 
@@ -40,9 +40,9 @@ struct Subqueue: Sendable {
     init(key: Key) { self.key = key }
 
     /// Adds a job to the totals, or removes it if `times` is -1.
-    mutating func tally(_ entry: QueueEntry, times: Int) {
+    mutating func updateTotals(_ entry: QueueEntry, times: Int) {
         count += times
-        let usage = Usage(entry.load, for: Double(times))
+        let usage = Usage(entry.totalResources, for: Double(times))
         if entry.expectedDuration == QueueEntry.unknownDuration {
             unknownWorkRate += usage
         } else {

@@ -37,19 +37,19 @@ struct Timeline: Sendable {
     private(set) var capacity = ResourceVector()
     private(set) var free = ResourceVector()
     /// The resources that running jobs release when they end.
-    private var ends: [Change] = []
-    /// The last element of `ends`, stored inline so that a scan of all nodes avoids a cache miss for each.
-    private var lastEnd = Change.never
+    private var releases: [Change] = []
+    /// The last element of `releases`, stored inline so that a scan of all nodes avoids a cache miss for each.
+    private var lastRelease = Change.never
     /// A negative change at the start of each booking, and a positive one at its end.
     private var changes: [Change] = []
-    private var reserved: [Change] = []
+    private var reservationChanges: [Change] = []
 
     mutating func set(_ capacity: ResourceVector, reserved bookings: [Booking] = []) {
         free += capacity - self.capacity
         self.capacity = capacity
         changes = []
         for booking in bookings { book(booking) }
-        reserved = changes
+        reservationChanges = changes
     }
 
     func clamped(_ need: ResourceVector) -> ResourceVector { need.clamped(to: capacity) }
@@ -61,20 +61,25 @@ struct Timeline: Sendable {
     ///
     /// This quick test rules out most nodes.
     func isTooFull(for need: ResourceVector, before limit: Double) -> Bool {
-        lastEnd.time >= limit && !need.fits(capacity - lastEnd.resources)
+        lastRelease.time >= limit && !need.fits(capacity - lastRelease.resources)
     }
 
     mutating func allocate(_ resources: ResourceVector, until end: Double) {
         free -= resources
-        ends.insert(Change(time: end, resources: resources), at: ends.firstSortedIndex(where: { $0.time > end }))
-        lastEnd = ends.last ?? .never
+        releases.insert(
+            Change(time: end, resources: resources),
+            at: releases.firstSortedIndex(where: { $0.time > end })
+        )
+        lastRelease = releases.last ?? .never
     }
 
     mutating func release(_ resources: ResourceVector, allocatedUntil end: Double) {
         free += resources
-        let first = ends.firstSortedIndex(where: { $0.time >= end })
-        if let index = ends[first...].firstIndex(where: { $0.resources == resources }) { ends.remove(at: index) }
-        lastEnd = ends.last ?? .never
+        let first = releases.firstSortedIndex(where: { $0.time >= end })
+        if let index = releases[first...].firstIndex(where: { $0.resources == resources }) {
+            releases.remove(at: index)
+        }
+        lastRelease = releases.last ?? .never
     }
 
     mutating func book(_ booking: Booking) {
@@ -88,7 +93,7 @@ struct Timeline: Sendable {
     }
 
     /// Removes the backfill bookings and keeps the reservations.
-    mutating func clearBookings() { changes = reserved }
+    mutating func clearBookings() { changes = reservationChanges }
 
     /// The time until which a request fits, or minus infinity if it does not fit now.
     func freeUntil(for need: ResourceVector, isPreemptible: Bool = false, now: Double) -> Double {
@@ -116,8 +121,8 @@ struct Timeline: Sendable {
         var start: Double?
         let earliestEnd = now + Self.overdueDelay
         while true {
-            while time >= earliestEnd, endIndex < ends.count, ends[endIndex].time <= time {
-                resources += ends[endIndex].resources
+            while time >= earliestEnd, endIndex < releases.count, releases[endIndex].time <= time {
+                resources += releases[endIndex].resources
                 endIndex += 1
             }
             while changeIndex < changes.count, changes[changeIndex].time <= time {
@@ -131,7 +136,7 @@ struct Timeline: Sendable {
                 if let start, start + duration <= time { return (start, time) }
                 start = nil
             }
-            time = endIndex < ends.count ? max(earliestEnd, ends[endIndex].time) : .infinity
+            time = endIndex < releases.count ? max(earliestEnd, releases[endIndex].time) : .infinity
             if changeIndex < changes.count { time = min(time, changes[changeIndex].time) }
             if start == nil, time >= limit { return nil }
         }

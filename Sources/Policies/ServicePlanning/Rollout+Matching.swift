@@ -15,15 +15,15 @@ extension Rollout {
     /// The instances of a service, matched with its slots.
     struct Matching {
         /// The number of instances that should be available, not counting canaries.
-        var required = 0
+        var requiredCount = 0
         /// The instances that fill a slot, including sleeping ones.
-        var kept: [JobRecord] = []
+        var keptInstances: [JobRecord] = []
         /// The unretired instances without a slot, in the order in which to remove them.
         var surplus: [JobRecord] = []
         /// With `everyNode`, the instances on nodes that should have none.
         var misplaced: [JobRecord] = []
         /// The empty slots, in the order in which to fill them.
-        var missing: [Slot] = []
+        var emptySlots: [Slot] = []
         fileprivate var keptIDs: Set<JobID> = []
 
         func keeps(_ job: JobRecord) -> Bool { keptIDs.contains(job.id) }
@@ -34,12 +34,12 @@ extension Rollout {
         let targetNodes = targetNodes(of: candidates)
         let slots = slots(at: targetNodes, candidates)
         var freeSlots = slots.reduce(into: [Slot: Int]()) { $0[$1, default: 0] += 1 }
-        var matching = Matching(required: targetNodes.count)
+        var matching = Matching(requiredCount: targetNodes.count)
         for job in sortedByKeepPriority(candidates) {
             let slot = Slot(version: job.instance?.version ?? 0, node: boundNode(of: job))
             if freeSlots[slot, default: 0] > 0, !isDisplaced(job) {
                 freeSlots[slot, default: 0] -= 1
-                matching.kept.append(job)
+                matching.keptInstances.append(job)
                 matching.keptIDs.insert(job.id)
             } else if !job.isDormant {
                 matching.surplus.append(job)
@@ -47,22 +47,22 @@ extension Rollout {
         }
         for slot in slots where freeSlots[slot, default: 0] > 0 {
             freeSlots[slot, default: 0] -= 1
-            matching.missing.append(slot)
+            matching.emptySlots.append(slot)
         }
         matching.surplus.reverse()
         guard service.bounds == .everyNode else { return matching }
         // Keep an instance on every node: remove old instances first on nodes where a successor is available, and add
         // new instances first on nodes that have none.
-        let served = Set(matching.kept.filter(isAvailable).map(boundNode))
+        let served = Set(matching.keptInstances.filter(isAvailable).map(boundNode))
         let wanted = Set(targetNodes)
-        let occupied = Set((matching.kept + matching.surplus).map(boundNode))
+        let occupied = Set((matching.keptInstances + matching.surplus).map(boundNode))
         matching.misplaced = matching.surplus.filter { !wanted.contains(boundNode(of: $0)) }
         let rest = matching.surplus.filter { wanted.contains(boundNode(of: $0)) }
         matching.surplus =
             rest.filter { served.contains(boundNode(of: $0)) } + rest.filter { !served.contains(boundNode(of: $0)) }
-        matching.missing =
-            matching.missing.filter { !occupied.contains($0.node) }
-            + matching.missing.filter { occupied.contains($0.node) }
+        matching.emptySlots =
+            matching.emptySlots.filter { !occupied.contains($0.node) }
+            + matching.emptySlots.filter { occupied.contains($0.node) }
         return matching
     }
 
@@ -80,7 +80,8 @@ extension Rollout {
         let job = service.record.specification
         let occupied = Set(candidates.map(boundNode))
         return state.members.filter { node in
-            guard node.state == .active, !node.isDraining, UnschedulableReason.constraint(of: job, on: node) == nil
+            guard node.state == .active, !node.isDraining,
+                UnschedulableReason.violatedConstraint(of: job, on: node) == nil
             else { return false }
             // A cordon or a full disk only keeps new instances away.
             return occupied.contains(node.node)

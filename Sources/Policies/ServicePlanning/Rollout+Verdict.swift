@@ -9,15 +9,15 @@ extension Rollout {
     private static let leaderGrace = Duration.seconds(10)
 
     /// The command that ends the update's current phase, or nil if the phase continues.
-    func verdict(_ matching: Matching) -> ServiceCommand? {
+    func phaseTransition(_ matching: Matching) -> ServiceCommand? {
         guard let update = status.update else { return nil }
         let id = service.record.id
         let version = status.target
-        let new = matching.kept.filter { $0.instance?.version == version }
+        let new = matching.keptInstances.filter { $0.instance?.version == version }
         if update.phase != .paused, let failure = failure(of: update, new) {
             return .failUpdate(service: id, version: version, failure: failure, time: now)
         }
-        guard !matching.missing.contains(where: { $0.version == version }), new.allSatisfy(isAvailable) else {
+        guard !matching.emptySlots.contains(where: { $0.version == version }), new.allSatisfy(isAvailable) else {
             return nil
         }
         switch update.phase {
@@ -42,7 +42,7 @@ extension Rollout {
             }
             return .restarts(restarts, cause: job.notReadyReason)
         }
-        if now - load.since >= Self.leaderGrace {
+        if now - load.collectingSince >= Self.leaderGrace {
             let stuck = new.first {
                 !$0.isServing && now - max(update.progressed, $0.stateSince) >= timeout(of: $0)
             }
@@ -57,7 +57,7 @@ extension Rollout {
             }
         }
         // Do not judge a rollback by error rates, because the recent errors came from the version that it removes.
-        return update.isRollback || fallbackVersion == nil ? nil : errors()
+        return update.isRollback || fallbackVersion == nil ? nil : errorRateFailure()
     }
 
     /// How long a new instance may take to become ready.
@@ -70,7 +70,7 @@ extension Rollout {
     }
 
     /// Fails the update if the new version's error rate in the last minute is clearly above that of the other versions.
-    private func errors() -> UpdateFailure? {
+    private func errorRateFailure() -> UpdateFailure? {
         // Leave failed versions out of the baseline, because their errors would make the new version look acceptable.
         let failed: [Int?] = status.versions.filter { $0.failure != nil }.map(\.number)
         var new = ServiceLoad.Counts()

@@ -42,11 +42,11 @@ struct Rollout {
         let matching = matchInstances()
         // These commands change the target version or the update's phase, which invalidates the matching. Such a
         // command is therefore the only step of its pass.
-        if !service.isRemoving, let verdict = verdict(matching) ?? restartForSecret() { return [verdict] }
-        let retired = retirements(matching)
+        if !service.isRemoving, let verdict = phaseTransition(matching) ?? restartForSecret() { return [verdict] }
+        let retired = instancesToRetire(matching)
         let instanceToSleep = retired.first { shouldSleep($0) }?.id
-        return matching.kept.compactMap(wakeCommand)
-            + additions(matching, retiring: retired)
+        return matching.keptInstances.compactMap(wakeCommand)
+            + addInstanceCommands(matching, retiring: retired)
             + retired.map {
                 .retireInstance(
                     job: $0.id,
@@ -65,7 +65,7 @@ struct Rollout {
         guard let instance = job.instance, !instance.isStopping,
             job.state.mayHaveContainer || instance.retirement?.purpose == .stop
         else { return nil }
-        guard instance.retirement == nil else { return stop(job) }
+        guard instance.retirement == nil else { return stopCommand(job) }
         return job.isReplaceable && isDisplaced(job) ? .retireInstance(job: job.id, purpose: .stop, time: now) : nil
     }
 
@@ -78,12 +78,13 @@ struct Rollout {
     // MARK: Retiring
 
     /// The surplus instances that can be retired now without leaving too few available.
-    private func retirements(_ matching: Matching) -> [JobRecord] {
+    private func instancesToRetire(_ matching: Matching) -> [JobRecord] {
         // Outside an update, an instance is retired only after its replacement is available, unless `surge` is 0.
-        let minimumAvailable = matching.required - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
-        var available = (matching.kept + matching.surplus).count(where: isAvailable)
+        let minimumAvailable =
+            matching.requiredCount - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
+        var available = (matching.keptInstances + matching.surplus).count(where: isAvailable)
         // Counts the surplus instances even if they are unavailable, since they may recover before their replacements.
-        var remaining = matching.kept.count(where: isAvailable) + matching.surplus.count
+        var remaining = matching.keptInstances.count(where: isAvailable) + matching.surplus.count
         return matching.misplaced
             + matching.surplus.filter { job in
                 // An instance that is being restored, migrated or checkpointed is put to sleep only when that has
@@ -132,19 +133,19 @@ struct Rollout {
         guard let instance = job.instance, !instance.isStopping else { return nil }
         let discard = ServiceCommand.retireInstance(job: job.id, purpose: .stop, time: now)
         // An instance that a user has stopped with a checkpoint cannot be woken.
-        guard job.isDormant else { return job.isAsleep ? discard : stop(job) }
+        guard job.isDormant else { return job.isAsleep ? discard : stopCommand(job) }
         // During an update, keep the stable version's checkpoint to serve the next request. That is unsafe if the two
         // versions may not overlap, or if the new version could change the files that the checkpoint relies on.
         let isFallback =
             status.update != nil && instance.version == fallbackVersion && !service.isRemoving
             && policy.surge > 0 && !job.specification.hasWritableStorage
-        if isIdle, isFallback || instance.version == status.target { return job.isAsleep ? nil : stop(job) }
+        if isIdle, isFallback || instance.version == status.target { return job.isAsleep ? nil : stopCommand(job) }
         return isFallback && status.desired > 0 && !service.instances.contains(where: \.isServing)
             ? wakeCommand(of: job) : discard
     }
 
     /// Stops a retired instance once its requests have finished.
-    private func stop(_ job: JobRecord) -> ServiceCommand? {
+    private func stopCommand(_ job: JobRecord) -> ServiceCommand? {
         guard let instance = job.instance, let since = instance.retirement?.since else { return nil }
         let command = ServiceCommand.stopInstance(job: job.id, time: now)
         // Only a running program can act on its stop signal.
@@ -154,7 +155,7 @@ struct Rollout {
             return command
         }
         if mustKeepMemory(job), job.state != .running || job.request != nil { return nil }
-        let proxies = service.settings.routes.isEmpty ? [] : nodes.ingress
+        let proxies = service.settings.routes.isEmpty ? [] : nodes.ingressNodes
         let isDrained = load.isDrained(job.id, of: service.record.id, on: proxies, since: since)
         // Do not put the instance to sleep until all proxies have confirmed the drain. A proxy could otherwise send a
         // request directly to the sleeping instance, and such a request does not wake it.
@@ -183,11 +184,11 @@ struct Rollout {
 
     // MARK: Adding
 
-    private func additions(_ matching: Matching, retiring retired: [JobRecord]) -> [ServiceCommand] {
+    private func addInstanceCommands(_ matching: Matching, retiring retired: [JobRecord]) -> [ServiceCommand] {
         guard service.mayAddInstances else { return [] }
         let leaving = service.instances.count { $0.instance?.retirement?.purpose == .stop } + retired.count
-        let staying = matching.kept + matching.surplus.filter { job in !retired.contains { $0.id == job.id } }
-        let limit = matching.kept.count + matching.missing.count + policy.surge
+        let staying = matching.keptInstances + matching.surplus.filter { job in !retired.contains { $0.id == job.id } }
+        let limit = matching.keptInstances.count + matching.emptySlots.count + policy.surge
         // With a `surge` of 0, old and new instances must never overlap, for example because they share a volume.
         // Otherwise, terminating and unreachable instances do not block their successors, up to twice the limit in
         // total.
@@ -195,7 +196,7 @@ struct Rollout {
             policy.surge == 0
             ? limit - service.instances.count
             : min(limit - staying.count { !isOnUnresponsiveNode($0) }, 2 * limit - staying.count - leaving)
-        return matching.missing.prefix(max(0, min(headroom, Self.batchLimit))).enumerated().map { offset, slot in
+        return matching.emptySlots.prefix(max(0, min(headroom, Self.batchLimit))).enumerated().map { offset, slot in
             .addInstance(
                 service: service.record.id,
                 index: status.lastInstance + 1 + offset,
@@ -233,7 +234,7 @@ struct Rollout {
         guard job.state == .running, job.request == nil, job.migration == nil,
             job.node.flatMap(state.node)?.isDraining == true
         else { return false }
-        return !MigrationPlan().migratesLive(job, among: nodes.views, now: now)
+        return !MigrationPlan().migratesLive(job, among: nodes.migrationTargets, now: now)
     }
 }
 

@@ -8,15 +8,15 @@ struct ServiceMetrics {
     /// With fewer, a longer period is used.
     private static let minimumRequests = 5
 
-    let desired: Int
+    let desiredCount: Int
     let guarantee: Double
     /// The largest guarantee that one instance may have, in vCPUs.
     let maximumVCPUs: Double
     /// The reason why the scaling target could not be met when it was last checked, if any.
     let limit: ScalingLimit?
-    let serving: Int
+    let servingCount: Int
     /// The number of desired instances that keep failing, and are not expected to become ready.
-    let stuck: Int
+    let stuckCount: Int
     let lastReady: Timestamp?
     let usages: [InstanceUsage]
     let traffic: ServiceLoad.Traffic
@@ -24,15 +24,15 @@ struct ServiceMetrics {
     init(_ service: ServiceView, load: ServiceLoad, now: Timestamp) {
         let id = service.record.id
         let resources = service.record.specification.resources
-        desired = service.status.desired
+        desiredCount = service.status.desired
         guarantee = service.status.guarantee.rawValue
         maximumVCPUs = min(resources.cpus, resources.cpuLimit ?? resources.cpus).rawValue
         let instances = service.instances.filter(\.isServing)
         limit = service.status.limit
-        serving = instances.count
+        servingCount = instances.count
         let timeout = service.settings.update.progressTimeout
         let failing = service.instances.count { Self.isStuck($0, startTimeout: timeout, now: now) }
-        stuck = min(failing, max(0, service.status.desired - instances.count))
+        stuckCount = min(failing, max(0, service.status.desired - instances.count))
         lastReady = instances.compactMap(\.instance?.readySince).max()
         usages = instances.compactMap { record in
             let age = now - (record.instance?.readySince ?? now)
@@ -54,14 +54,14 @@ struct ServiceMetrics {
     }
 
     /// The vCPUs that the busiest instance uses.
-    var peak: Double { usages.map(clamped).max() ?? 0 }
+    var peakVCPUs: Double { usages.map(clamped).max() ?? 0 }
     /// The vCPUs that all instances use.
-    var used: Double { usages.map(clamped).reduce(0, +) }
+    var usedVCPUs: Double { usages.map(clamped).reduce(0, +) }
 
     /// The CPU seconds that a request takes; nil with too few requests.
     var cpuPerRequest: Double? {
         guard traffic.requests >= Self.minimumRequests, traffic.seconds >= 1, !usages.isEmpty else { return nil }
-        return used * traffic.seconds / Double(traffic.requests)
+        return usedVCPUs * traffic.seconds / Double(traffic.requests)
     }
 
     /// Whether some instance uses most of its CPU allocation while that allocation is well below its guarantee.
@@ -80,14 +80,14 @@ struct LatencyModel {
     /// The CPU seconds that a request takes.
     var cpuPerRequest = 0.0
     /// The most vCPUs that an instance has used.
-    var peak = 0.0
+    var peakVCPUs = 0.0
     /// Whether busy instances have missed the latency target even with the largest CPU guarantee.
     var wasOverloaded = false
 
     /// The vCPUs that an instance can really use.
     ///
     /// A global lock in the program can keep this far below its CPU limit.
-    var ceiling: Double { wasOverloaded ? peak : .infinity }
+    var usableVCPUs: Double { wasOverloaded ? peakVCPUs : .infinity }
 }
 
 /// The instance count and CPU guarantee that a service's current load calls for, before stabilization and bounds.
@@ -101,7 +101,7 @@ struct ServiceDemand {
     private static let tolerance = 1.1
 
     /// The current value of the scaling metric.
-    private(set) var value = 0.0
+    private(set) var metricValue = 0.0
     private(set) var guarantee: Double
     private(set) var instances = 1
     /// Whether the target is missed.
@@ -113,9 +113,9 @@ struct ServiceDemand {
 
     init(_ metrics: ServiceMetrics, target: ScalingTarget?, model: inout LatencyModel) {
         // Leave 50 % of headroom above the busiest instance.
-        guarantee = 1.5 * metrics.peak
+        guarantee = 1.5 * metrics.peakVCPUs
         switch target ?? .cpuUse(Self.defaultCPUUse) {
-        case .cpuUse(let fraction): scaleToLoad(metrics.used / metrics.maximumVCPUs, target: fraction, metrics)
+        case .cpuUse(let fraction): scaleToLoad(metrics.usedVCPUs / metrics.maximumVCPUs, target: fraction, metrics)
         case .requestsInFlight(let count): scaleToLoad(metrics.traffic.meanInFlight, target: count, metrics)
         case .latency(let limit, let percentile):
             scaleToLatency(limit.inSeconds, percentile: percentile, metrics, &model)
@@ -126,16 +126,16 @@ struct ServiceDemand {
 
     /// Sets the instance count that keeps each instance's part of a total load at the target.
     private mutating func scaleToLoad(_ total: Double, target: Double, _ metrics: ServiceMetrics) {
-        let servingCount = max(1, metrics.serving)
-        value = total / Double(servingCount)
+        let servingCount = max(1, metrics.servingCount)
+        metricValue = total / Double(servingCount)
         instances = Self.count(total / target)
-        missesTarget = value > Self.tolerance * target
+        missesTarget = metricValue > Self.tolerance * target
         if metrics.isStarved {
             missesTarget = true
             limit = .noCapacity
             instances = max(instances, servingCount + 1)
         }
-        if missesTarget { instances += metrics.stuck }
+        if missesTarget { instances += metrics.stuckCount }
     }
 
     private mutating func scaleToLatency(
@@ -144,11 +144,11 @@ struct ServiceDemand {
         _ metrics: ServiceMetrics,
         _ model: inout LatencyModel
     ) {
-        value = metrics.traffic.latency(percentile: percentile) ?? 0
-        model.peak = max(model.peak, metrics.peak)
+        metricValue = metrics.traffic.latency(percentile: percentile) ?? 0
+        model.peakVCPUs = max(model.peakVCPUs, metrics.peakVCPUs)
         // A request cannot have used more CPU than its duration allows; the rest is background work.
         if let cpuPerRequest = metrics.cpuPerRequest {
-            model.cpuPerRequest = min(cpuPerRequest, value * metrics.maximumVCPUs)
+            model.cpuPerRequest = min(cpuPerRequest, metricValue * metrics.maximumVCPUs)
         }
         // In an M/M/1 queue, a percentile of the response time is -ln(1 - p) * cost / (CPU given - CPU used).
         let headroom = Self.tailFactor(percentile) * model.cpuPerRequest / objective
@@ -158,20 +158,21 @@ struct ServiceDemand {
             0.6 * metrics.maximumVCPUs,
             max(0.25 * metrics.maximumVCPUs, metrics.maximumVCPUs - headroom)
         )
-        instances = Self.count(metrics.used / min(targetUsage, 0.7 * model.ceiling))
+        instances = Self.count(metrics.usedVCPUs / min(targetUsage, 0.7 * model.usableVCPUs))
 
         let slowRequests = metrics.traffic.latencies.reduce(0) {
             Double($1.key) > objective * 1000 ? $0 + $1.value : $0
         }
-        missesTarget = value > objective && slowRequests >= 2 && metrics.serving > 0
+        missesTarget = metricValue > objective && slowRequests >= 2 && metrics.servingCount > 0
         guard missesTarget else { return }
         // A thread that uses 0.85 vCPUs or more counts as saturated.
         let busiestThreadUsage = metrics.usages.compactMap(\.busiestThread?.rawValue).max() ?? 0
-        let isBusy = metrics.peak >= 0.5 * min(1, metrics.maximumVCPUs) || metrics.usages.contains { $0.pressure > 0.2 }
+        let isBusy =
+            metrics.peakVCPUs >= 0.5 * min(1, metrics.maximumVCPUs) || metrics.usages.contains { $0.pressure > 0.2 }
         if metrics.isStarved {
             limit = .noCapacity
         } else if model.cpuPerRequest >= objective,
-            metrics.peak < 0.85 || busiestThreadUsage >= 0.85 && metrics.traffic.meanInFlight < 2
+            metrics.peakVCPUs < 0.85 || busiestThreadUsage >= 0.85 && metrics.traffic.meanInFlight < 2
         {
             // A single request already exceeds the latency target, without any queueing.
             limit = .singleThread
@@ -179,7 +180,7 @@ struct ServiceDemand {
             limit = .notCPUBound
         } else {
             if metrics.guarantee >= metrics.maximumVCPUs {
-                model.peak = max(model.peak, 0.5 * min(1, metrics.maximumVCPUs))
+                model.peakVCPUs = max(model.peakVCPUs, 0.5 * min(1, metrics.maximumVCPUs))
                 model.wasOverloaded = true
             }
             if busiestThreadUsage >= 0.85, metrics.maximumVCPUs > 1.1 { limitAtMaximum = .singleThread }
@@ -187,9 +188,11 @@ struct ServiceDemand {
         // If even the largest CPU guarantee did not help, lower the guarantee so that deadline jobs get the unused CPU.
         let cause = limit ?? limitAtMaximum
         let isFutile = cause == metrics.limit && (cause == .notCPUBound || cause == .singleThread)
-        guarantee = isFutile ? min(guarantee, max(1, 1.2 * metrics.peak)) : metrics.maximumVCPUs
+        guarantee = isFutile ? min(guarantee, max(1, 1.2 * metrics.peakVCPUs)) : metrics.maximumVCPUs
         let scalingOutHelps = limit == nil || limit == .noCapacity
-        instances = scalingOutHelps ? max(instances + metrics.stuck, max(metrics.desired, 1) + 1) : metrics.desired
+        instances =
+            scalingOutHelps
+            ? max(instances + metrics.stuckCount, max(metrics.desiredCount, 1) + 1) : metrics.desiredCount
     }
 
     /// Approximates -ln(1 - p) from above, since pure modules have no C library.

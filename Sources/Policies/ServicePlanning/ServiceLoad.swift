@@ -59,13 +59,13 @@ package struct ServiceLoad: Sendable {
     /// The time at which this leader began to collect reports.
     ///
     /// It has no earlier data.
-    package let since: Timestamp
+    package let collectingSince: Timestamp
     private var proxies: [NodeID: (time: Timestamp, services: [JobID: ProxyTraffic])] = [:]
     private var history: [JobID: [(time: Timestamp, traffic: Traffic)]] = [:]
     private var usages: [JobID: [(time: Timestamp, usage: InstanceUsage)]] = [:]
     private var activity: [JobID: Timestamp] = [:]
 
-    package init(since: Timestamp) { self.since = since }
+    package init(collectingSince: Timestamp) { self.collectingSince = collectingSince }
 
     /// Adds a report, and returns whether it calls for an immediate reconcile pass.
     ///
@@ -130,7 +130,7 @@ package struct ServiceLoad: Sendable {
 
     /// The traffic of a service in the last `window`, which is at most ``retention``.
     package func traffic(of service: JobID, within window: Duration, now: Timestamp) -> Traffic {
-        var sum = Traffic(seconds: max(.zero, min(window, Self.retention, now - since)).inSeconds)
+        var sum = Traffic(seconds: max(.zero, min(window, Self.retention, now - collectingSince)).inSeconds)
         for entry in (history[service] ?? []).reversed() {
             guard now - entry.time < window else { break }
             sum.add(entry.traffic)
@@ -145,12 +145,12 @@ package struct ServiceLoad: Sendable {
     }
 
     /// Requests that wait in the proxies for an instance now.
-    package func waiting(for service: JobID) -> Int {
+    package func waitingRequests(for service: JobID) -> Int {
         proxies.values.reduce(0) { $0 + min(max(0, $1.services[service]?.waiting ?? 0), 1 << 30) }
     }
 
-    /// When a service last had a request; ``since`` if this leader has seen none.
-    package func lastActivity(of service: JobID) -> Timestamp { activity[service] ?? since }
+    /// When a service last had a request; ``collectingSince`` if this leader has seen none.
+    package func lastActivity(of service: JobID) -> Timestamp { activity[service] ?? collectingSince }
 
     /// The mean use of an instance in the last `window`; nil if its node has reported none.
     package func usage(of instance: JobID, within window: Duration, now: Timestamp) -> InstanceUsage? {

@@ -23,7 +23,7 @@ package struct ServicePlanner: Sendable {
         let unresponsive = suspectSince.filter { now - $0.value >= Self.suspectTimeout }.keys
         let nodes = ServiceNodes(state, suspects: suspects, unresponsive: Set(unresponsive), now: now)
         var commands: [ServiceCommand] = []
-        lazy var called = state.calledServices
+        lazy var called = state.warmFunctionServices
         for var service in state.services {
             let hasRoutes = !service.settings.routes.isEmpty
             // Keep one instance of a service that has no route and is not called by a function, because no request
@@ -54,23 +54,24 @@ struct ServiceNodes {
     /// Nodes that have been suspect for so long that their instances are replaced.
     let unresponsive: Set<NodeID>
     /// The nodes whose proxies must drain an instance before it is stopped.
-    let ingress: [NodeID]
+    let ingressNodes: [NodeID]
     /// Whether an ingress node is suspect or lost, so that its proxy may serve requests that are not reported.
     let hasUnresponsiveIngress: Bool
     /// The instances that conflict with a reservation and cannot migrate.
     let reservedInstances: Set<JobID>
     /// Where instances could migrate to; empty unless a node is being drained.
-    let views: [NodeView]
+    let migrationTargets: [NodeView]
 
     init(_ state: ClusterState, suspects: Set<NodeID>, unresponsive: Set<NodeID>, now: Timestamp) {
         self.suspects = suspects
         self.unresponsive = unresponsive
         let active = state.members.filter { $0.state == .active }
-        ingress = active.filter(\.isIngress).map(\.node)
+        ingressNodes = active.filter(\.isIngress).map(\.node)
         hasUnresponsiveIngress = state.nodes.contains {
             $0.isIngress && ($0.state == .lost || $0.state == .active && suspects.contains($0.node))
         }
         reservedInstances = ReservationPlan.instancesToReplace(state, suspects: suspects, now: now)
-        views = active.contains(where: \.isDraining) ? NodeView.all(of: state, suspects: suspects, now: now) : []
+        migrationTargets =
+            active.contains(where: \.isDraining) ? NodeView.all(of: state, suspects: suspects, now: now) : []
     }
 }

@@ -12,7 +12,7 @@ package struct ServiceScaler: Sendable {
     /// The stabilization window for lowering a guarantee.
     static let guaranteeDelay = Duration.seconds(30)
     /// The stabilization window for removing instances.
-    static let instanceDelay = Duration.seconds(60)
+    static let scaleDownDelay = Duration.seconds(60)
     /// The minimum time for which a ``ScalingLimit`` stays reported, so that changes do not flood the service's
     /// history.
     private static let limitDelay = Duration.seconds(10)
@@ -25,8 +25,8 @@ package struct ServiceScaler: Sendable {
         var lastSeen: Timestamp
         var model = LatencyModel()
         var targetMissedSince: Timestamp?
-        var guarantee = Surplus()
-        var instances = Surplus()
+        var guarantee = SurplusTracker()
+        var instances = SurplusTracker()
         var limitChanged: Timestamp
         /// The last time that the load was unknown or a work space was busy.
         ///
@@ -35,7 +35,7 @@ package struct ServiceScaler: Sendable {
     }
 
     /// Tracks how long supply has exceeded need.
-    private struct Surplus {
+    private struct SurplusTracker {
         private var since: Timestamp?
         private var peak = 0.0
 
@@ -71,13 +71,13 @@ package struct ServiceScaler: Sendable {
     ) -> ServiceCommand? {
         let id = service.record.id
         let status = service.status
-        if states[id] == nil { states = states.filter { now - $0.value.lastSeen < Self.instanceDelay } }
+        if states[id] == nil { states = states.filter { now - $0.value.lastSeen < Self.scaleDownDelay } }
         var state = states[id] ?? ServiceState(lastSeen: now, limitChanged: now)
         state.lastSeen = now
         defer { states[id] = state }
         if !isLoadKnown {
             state.lastBusy = now
-            state.instances = Surplus()
+            state.instances = SurplusTracker()
         }
         if service.instances.contains(where: { Self.isWorking($0, load: load, now: now) }) { state.lastBusy = now }
 
@@ -85,12 +85,12 @@ package struct ServiceScaler: Sendable {
         let demand = ServiceDemand(metrics, target: service.settings.target, model: &state.model)
         var guarantee = Self.guarantee(for: demand, metrics, &state, now: now)
         var (desired, limit) = Self.instances(of: service, demand, metrics, &state, now: now)
-        var cause = ServiceCommand.ScalingCause.measured(demand.value)
+        var cause = ServiceCommand.ScalingCause.measured(demand.metricValue)
         if case .range(0, let maximum) = service.bounds {
             if status.desired == 0 {
                 // Count requests in flight too: an otherwise idle proxy reports a long-lived connection, such as a
                 // WebSocket, only after the connection's instance has been retired.
-                let hasRequests = load.waiting(for: id) + load.inFlight(of: id) > 0
+                let hasRequests = load.waitingRequests(for: id) + load.inFlight(of: id) > 0
                 // The service may only have seemed idle because a proxy's agent stopped reporting.
                 let staysAwake = !isLoadKnown && service.instances.contains { $0.state.mayHaveContainer }
                 desired = min(maximum, hasRequests || staysAwake ? 1 : 0)
@@ -104,7 +104,7 @@ package struct ServiceScaler: Sendable {
         if desired > 0, desired < status.desired {
             // The remaining instances take over the load at once.
             guarantee = min(metrics.maximumVCPUs, guarantee * Double(status.desired) / Double(desired))
-            state.guarantee = Surplus()
+            state.guarantee = SurplusTracker()
         }
         guard desired != status.desired || guarantee != metrics.guarantee || limit != status.limit else { return nil }
         if limit != status.limit { state.limitChanged = now }
@@ -161,15 +161,15 @@ package struct ServiceScaler: Sendable {
 
         state.targetMissedSince = demand.missesTarget ? state.targetMissedSince ?? now : nil
         let isSurplus =
-            !demand.missesTarget && metrics.serving > 0 && demand.instances < desired && status.update == nil
+            !demand.missesTarget && metrics.servingCount > 0 && demand.instances < desired && status.update == nil
         let need = Double(demand.instances)
-        if let peak = state.instances.stabilizedNeed(need: need, isSurplus: isSurplus, for: instanceDelay, now: now) {
+        if let peak = state.instances.stabilizedNeed(need: need, isSurplus: isSurplus, for: scaleDownDelay, now: now) {
             desired = max(minimumCount, Int(peak), (desired + 1) / 2)
         }
         let mayChangeLimit = status.limit == nil || now - state.limitChanged >= limitDelay
         guard let since = state.targetMissedSince else { return (desired, mayChangeLimit ? nil : status.limit) }
         // Wait until the instances that were just added have had an effect.
-        let isComplete = metrics.serving >= max(1, status.desired - metrics.stuck)
+        let isComplete = metrics.servingCount >= max(1, status.desired - metrics.stuckCount)
         guard isComplete, now - max(since, metrics.lastReady ?? since) >= scaleUpDelay else {
             return (desired, status.limit)
         }
@@ -193,7 +193,7 @@ package struct ServiceScaler: Sendable {
     /// A service that is starting or updating is never idle.
     private static func isIdle(_ service: ServiceView, load: ServiceLoad, since: Timestamp?, now: Timestamp) -> Bool {
         let id = service.record.id
-        guard service.status.update == nil, load.inFlight(of: id) == 0, load.waiting(for: id) == 0,
+        guard service.status.update == nil, load.inFlight(of: id) == 0, load.waitingRequests(for: id) == 0,
             let ready = service.instances.compactMap(\.instance?.readySince).max()
         else { return false }
         let failed = service.instances.compactMap(\.instance?.sleepFailed).max() ?? ready

@@ -61,7 +61,9 @@ package struct SpreadPlan: Sendable {
                     && (node.site == source.site || onSite[node.site, default: 0] < onSite[source.site, default: 0])
             }
             let names = Set(destinations.map(\.node) + [source.node])
-            guard let node = plan.choose(job, among: views.filter { names.contains($0.record.node) }, now: now).to,
+            guard
+                let node = plan.choose(job, among: views.filter { names.contains($0.record.node) }, now: now)
+                    .destination,
                 !plan.isBusy(source.node, state), !plan.isBusy(node, state)
             else { continue }
             let reason =

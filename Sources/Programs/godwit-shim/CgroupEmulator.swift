@@ -12,7 +12,7 @@ final class CgroupEmulator: Sendable {
     /// The named pipe that makes the thread read `control` at once.
     private let wakePipe: Int32
     /// A perf counter of CPU time; negative if perf_event_open(2) is denied, in which case only /proc is used.
-    private let counter: Int32
+    private let perfCounter: Int32
     private let isEnding = Atomic(false)
     private let thread = Atomic<UInt>(0)
 
@@ -20,7 +20,7 @@ final class CgroupEmulator: Sendable {
     init?() {
         let file = unsafe godwit_open("control", O_RDWR | O_CLOEXEC, 0)
         guard file >= 0 else { return nil }
-        counter = godwit_task_clock()
+        perfCounter = godwit_task_clock()
         _ = unsafe mkfifo("control.bell", 0o600)
         self.file = file
         wakePipe = unsafe godwit_open("control.bell", O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)
@@ -103,7 +103,7 @@ final class CgroupEmulator: Sendable {
                     if table.stop() { self[GODWIT_FROZEN] = freeze } else { pause = Self.stoppingInterval }
                 }
                 isStopped = true
-            } else if memoryGuard?.mustHold(using: self[GODWIT_MEMORY]) == true {
+            } else if memoryGuard?.mustFreeze(using: self[GODWIT_MEMORY]) == true {
                 if !table.stop(), runtime != nil { pause = Self.stoppingInterval }
                 isStopped = true
             } else if budget < 0 {
@@ -148,7 +148,7 @@ final class CgroupEmulator: Sendable {
     /// The CPU time of all descendants, including exited ones, in microseconds.
     private var perfCPUTime: Int64 {
         var count: Int64 = 0
-        guard counter >= 0, unsafe read(counter, &count, 8) == 8 else { return 0 }
+        guard perfCounter >= 0, unsafe read(perfCounter, &count, 8) == 8 else { return 0 }
         return (count - nanoseconds(CLOCK_PROCESS_CPUTIME_ID)) / 1000
     }
 

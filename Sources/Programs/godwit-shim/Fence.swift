@@ -32,21 +32,21 @@ final class Fence: Sendable {
     private let phase = Atomic(Phase.starting)
     private let killed = Atomic(false)
     /// Becomes readable when ``mustKill`` has become true, and stays so.
-    let event: Int32
-    /// The write end of the pipe behind ``event``.
+    let eventDescriptor: Int32
+    /// The write end of the pipe behind ``eventDescriptor``.
     private let wakePipe: Int32
 
     /// Starts enforcing the lease; nil if the container has none.
     ///
     /// An already expired lease sets ``mustKill`` immediately.
     init?(_ specification: ShimSpecification, emulator: CgroupEmulator?) {
-        guard let lease = specification.lease else { return nil }
+        guard let lease = specification.leaseFile else { return nil }
         path = lease
-        processes = specification.processes
+        processes = specification.processListFile
         freezer = Freezer(specification, emulator: emulator)
         var ends: (Int32, Int32) = (-1, -1)
         guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else { fail("cannot make a pipe: error \(errno)") }
-        event = ends.0
+        eventDescriptor = ends.0
         wakePipe = ends.1
         var initialLease = Lease(boot: bootID())
         if initialLease.isExpired(at: bootNanoseconds(), file: read) {
@@ -102,7 +102,7 @@ final class Fence: Sendable {
         // Retry until the marker exists, because the agent thaws only marked containers.
         while true {
             guard freezer.freeze() else { return false }
-            let isMarked = freezer.mark()
+            let isMarked = freezer.createMarker()
             usleep(Self.repeatMicroseconds)
             if isMarked { return true }
         }
@@ -114,13 +114,13 @@ private struct Freezer {
     let file: String?
     /// Freezes a container that has no cgroup.
     let emulator: CgroupEmulator?
-    let markFile: String
+    let markerFile: String
 
     init?(_ specification: ShimSpecification, emulator: CgroupEmulator?) {
-        guard let mark = specification.leaseMark else { return nil }
-        file = specification.freezer
+        guard let mark = specification.leaseMarkerFile else { return nil }
+        file = specification.freezerFile
         self.emulator = emulator
-        markFile = mark
+        markerFile = mark
     }
 
     func freeze() -> Bool {
@@ -132,8 +132,8 @@ private struct Freezer {
     /// Creates the marker file.
     ///
     /// It is created after the freeze and removed by the agent before the thaw, so no frozen container stays unmarked.
-    func mark() -> Bool {
-        let descriptor = unsafe godwit_open(markFile, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+    func createMarker() -> Bool {
+        let descriptor = unsafe godwit_open(markerFile, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         if descriptor >= 0 { close(descriptor) }
         return descriptor >= 0
     }

@@ -8,7 +8,7 @@ internal import CPOSIX
 /// `MemoryReservation` in the module Containers describes.
 final class MemoryGuard: Sendable {
     /// The nanoseconds after which a freeze that may expire ends, unless the agent extends it.
-    private static let holdLimit: Int64 = 30_000_000_000
+    private static let freezeTimeout: Int64 = 30_000_000_000
     /// The assumed maximum allocation rate in bytes per microsecond, from which the sampling interval is computed.
     private static let assumedRate: Int64 = 16_000
     /// The `memory.stat` keys for memory that the kernel cannot reclaim; the first two include shared memory.
@@ -34,14 +34,14 @@ final class MemoryGuard: Sendable {
     var reservation: Int64 { self[GODWIT_MEMORY_LIMIT] }
 
     /// Reports memory usage above the reservation to the agent, and returns whether the container must be frozen.
-    func mustHold(using used: Int64) -> Bool {
+    func mustFreeze(using used: Int64) -> Bool {
         let reservation = reservation
         guard used > reservation, !isCRIUAttached else { return false }
         let now = nanoseconds(CLOCK_MONOTONIC)
         let reported = self[GODWIT_MEMORY]
         if reported <= reservation { self[GODWIT_FREEZE] = now }
         if used > reported { self[GODWIT_MEMORY] = used }
-        return now - self[GODWIT_FREEZE] < Self.holdLimit || !Self.exists("memory-hold-expires")
+        return now - self[GODWIT_FREEZE] < Self.freezeTimeout || !Self.exists("memory-hold-expires")
     }
 
     /// Whether CRIU is dumping or restoring the container, according to the agent's marker files.
@@ -55,8 +55,8 @@ final class MemoryGuard: Sendable {
 
     /// Starts a thread that samples the cgroup, more often as its use nears the reservation.
     func start(_ specification: ShimSpecification) {
-        guard let statistics = specification.memoryStatistics, let freezer = specification.freezer else { return }
-        let leaseMark = specification.leaseMark
+        guard let statistics = specification.memoryStatFile, let freezer = specification.freezerFile else { return }
+        let leaseMark = specification.leaseMarkerFile
         startThread { [self] in
             while true {
                 let used = Self.unreclaimableBytes(in: statistics)
@@ -75,7 +75,7 @@ final class MemoryGuard: Sendable {
         // Read the freezer before the marker files. If CRIU has thawed the cgroup for a dump, the dump's marker already
         // exists, so the check below sees it and does not freeze the cgroup again.
         let wasFrozen = freezer.isSet
-        if mustHold(using: used) {
+        if mustFreeze(using: used) {
             if !wasFrozen, freezer.set(true) { self[GODWIT_FROZEN] = 1 }
         } else if self[GODWIT_FROZEN] != 0, !isCRIUAttached, leaseMark.map({ Self.exists($0) }) != true {
             if freezer.set(false) { self[GODWIT_FROZEN] = 0 }

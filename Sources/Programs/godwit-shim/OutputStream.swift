@@ -12,7 +12,7 @@ struct OutputStream {
     /// The pipe's end, or -1 when it has been closed.
     private(set) var descriptor: Int32
     /// The start of a line whose end has not come yet.
-    private var pending: [UInt8] = []
+    private var partialLine: [UInt8] = []
     private var lastRead: Int64 = 0
     /// Whether the current line has a carriage return, as a progress bar does, so that it is logged without buffering.
     private var isRedrawn = false
@@ -41,32 +41,32 @@ struct OutputStream {
         while start < count {
             let end = buffer[start..<count].firstIndex(of: UInt8(ascii: "\n")) ?? count
             var from = start
-            while pending.count + end - from > Self.lineLimit {
-                let cut = from + Self.lineLimit - pending.count
-                pending += buffer[from..<cut]
-                batch.append(pending[...], isPartial: true)
-                pending.removeAll(keepingCapacity: true)
+            while partialLine.count + end - from > Self.lineLimit {
+                let cut = from + Self.lineLimit - partialLine.count
+                partialLine += buffer[from..<cut]
+                batch.append(partialLine[...], isPartial: true)
+                partialLine.removeAll(keepingCapacity: true)
                 from = cut
             }
             if end < count {
                 isRedrawn = false
-                if pending.isEmpty {
+                if partialLine.isEmpty {
                     batch.append(buffer[from..<end], isPartial: false)
                 } else {
-                    pending += buffer[from..<end]
-                    batch.append(pending[...], isPartial: false)
-                    pending.removeAll(keepingCapacity: true)
+                    partialLine += buffer[from..<end]
+                    batch.append(partialLine[...], isPartial: false)
+                    partialLine.removeAll(keepingCapacity: true)
                 }
             } else {
-                pending += buffer[from..<end]
+                partialLine += buffer[from..<end]
                 isRedrawn = isRedrawn || buffer[from..<end].contains(UInt8(ascii: "\r"))
             }
             start = end + 1
         }
         // A progress bar may not end its line for hours.
         if isRedrawn {
-            batch.append(pending[...], isPartial: true)
-            pending.removeAll(keepingCapacity: true)
+            batch.append(partialLine[...], isPartial: true)
+            partialLine.removeAll(keepingCapacity: true)
         }
         log.write(batch)
         return true
@@ -92,13 +92,13 @@ struct OutputStream {
     }
 
     mutating func endLine(in log: inout LogWriter, isPartial: Bool = false) {
-        if pending.isEmpty, !isRedrawn { return }
+        if partialLine.isEmpty, !isRedrawn { return }
         isRedrawn = false
         // A partial line keeps the time at which it was read, because its continuation may already have been logged on
         // another node.
         var batch = LogBatch(stream: name, nanoseconds: isPartial ? lastRead : wallClockNanoseconds())
-        batch.append(pending[...], isPartial: isPartial)
-        pending = []
+        batch.append(partialLine[...], isPartial: isPartial)
+        partialLine = []
         log.write(batch)
     }
 }

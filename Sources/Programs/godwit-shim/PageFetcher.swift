@@ -18,7 +18,7 @@ struct PageFetcher {
 
     private let process: pid_t
     /// Becomes readable when ``handleEvents()`` should be called.
-    let events: Int32
+    let eventDescriptor: Int32
     private var isHeldAtExit = false
     private var hasEnded = false
     /// Whether the daemon exited before all pages had arrived, so that the container must be killed.
@@ -44,7 +44,7 @@ struct PageFetcher {
         close(Self.pageServerDescriptor)
         guard let child = child.pid else { return nil }
         process = child
-        self.events = events
+        self.eventDescriptor = events
         // Trace the daemon before it manages any memory, so that no exit is missed.
         guard godwit_trace_exit(process) == 0, waitUntilReady(ends.0) else {
             close(ends.0)
@@ -61,7 +61,7 @@ struct PageFetcher {
             if left <= 0 { return false }
             var waits = [
                 pollfd(fd: pipe, events: Int16(POLLIN), revents: 0),
-                pollfd(fd: events, events: Int16(POLLIN), revents: 0),
+                pollfd(fd: eventDescriptor, events: Int16(POLLIN), revents: 0),
             ]
             _ = unsafe poll(&waits, 2, Int32(left))
             handleEvents()
@@ -74,7 +74,7 @@ struct PageFetcher {
 
     /// Handles the daemon's pending ptrace stops and its exit.
     mutating func handleEvents() {
-        godwit_clear_child_events(events)
+        godwit_clear_child_events(eventDescriptor)
         var status: Int32 = 0
         while !hasEnded, !isHeldAtExit {
             let found = unsafe waitpid(process, &status, WNOHANG)

@@ -9,7 +9,7 @@ struct Shim {
     ///
     /// All the container's processes are gone by then, so the pipes normally close at once. The limit keeps the shim
     /// from hanging if a descriptor was passed out of the container.
-    private static let drainLimit: Int64 = 1000
+    private static let drainMilliseconds: Int64 = 1000
 
     private let specification: ShimSpecification
     private var log: LogWriter
@@ -23,7 +23,7 @@ struct Shim {
     private var fetcher: PageFetcher?
     /// Passes array tasks to a reused container; nil for other containers.
     private var relay: TaskRelay?
-    private var alarm = Alarm()
+    private var alarm = TimeLimitAlarm()
     private var shutdown = ShutdownNotice()
 
     init(_ specification: ShimSpecification) {
@@ -51,7 +51,7 @@ struct Shim {
         let initPID: pid_t
         var runtime: pid_t?
         if let processFile = specification.processFile {
-            let lockWarmer = CgroupLockWarmer(before: specification.processes)
+            let lockWarmer = CgroupLockWarmer(before: specification.processListFile)
             let start = wait(for: startRuntime())
             lockWarmer.end()
             if start.isFenced || start.status != 0 && fence?.mustKill == true { return finishFencedStart() }
@@ -67,7 +67,7 @@ struct Shim {
         emulator?.start(runtime: runtime)
         MemoryGuard()?.start(specification)
         fence?.markRunning()
-        announce(initPID)
+        announceInit(initPID)
         var end = wait(for: initPID)
         let moment = wallClockNanoseconds()
         emulator?.finish()
@@ -138,7 +138,7 @@ struct Shim {
     ///
     /// There is no fsync, because a PID is meaningless after a reboot. The process is not reaped yet, so its start time
     /// is readable even if it has exited.
-    private func announce(_ initPID: pid_t) {
+    private func announceInit(_ initPID: pid_t) {
         let start = startTime(of: initPID)
         let record = "process \(initPID) \(start)\nat \(wallClockNanoseconds())\n"
         replaceFile("init", from: "init.new", with: Array(record.utf8), durably: false)
@@ -245,7 +245,7 @@ struct Shim {
     }
 
     /// Sends SIGKILL to the container's processes; true if there were none.
-    private func killContainer() -> Bool { specification.processes.map { killProcesses(listedIn: $0) } ?? true }
+    private func killContainer() -> Bool { specification.processListFile.map { killProcesses(listedIn: $0) } ?? true }
 
     /// Recovers the wait status of the job's program from that of godwit-init.
     ///
@@ -262,11 +262,13 @@ struct Shim {
         var pollDescriptors = streams.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
         pollDescriptors.append(pollfd(fd: pidfd, events: Int16(POLLIN), revents: 0))
         pollDescriptors.append(pollfd(fd: recorder?.flushRequest ?? -1, events: Int16(POLLIN), revents: 0))
-        pollDescriptors.append(pollfd(fd: fence?.event ?? -1, events: Int16(POLLIN), revents: 0))
-        pollDescriptors.append(pollfd(fd: pidfd >= 0 ? fetcher?.events ?? -1 : -1, events: Int16(POLLIN), revents: 0))
-        pollDescriptors.append(pollfd(fd: relay?.event ?? -1, events: Int16(POLLIN), revents: 0))
-        pollDescriptors.append(pollfd(fd: shutdown.event, events: Int16(POLLIN), revents: 0))
-        pollDescriptors.append(pollfd(fd: alarm.event, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: fence?.eventDescriptor ?? -1, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(
+            pollfd(fd: pidfd >= 0 ? fetcher?.eventDescriptor ?? -1 : -1, events: Int16(POLLIN), revents: 0)
+        )
+        pollDescriptors.append(pollfd(fd: relay?.eventDescriptor ?? -1, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: shutdown.eventDescriptor, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: alarm.eventDescriptor, events: Int16(POLLIN), revents: 0))
         let ready = unsafe poll(&pollDescriptors, nfds_t(pollDescriptors.count), timeout)
         if ready <= 0 { return false }
         if pollDescriptors.last?.revents != 0 { alarm.handleEvent() }
@@ -306,7 +308,7 @@ struct Shim {
     }
 
     private mutating func drain() {
-        let end = monotonicMilliseconds() + Self.drainLimit
+        let end = monotonicMilliseconds() + Self.drainMilliseconds
         while streams.contains(where: { $0.isOpen }) {
             let left = end - monotonicMilliseconds()
             if left <= 0 { break }
@@ -338,7 +340,7 @@ struct Shim {
         let record = """
             ended \(ending)
             at \(moment)
-            oom-kills \(memoryKills())
+            oom-kills \(oomKillCount())
             lines-dropped \(log.droppedLineCount)
             \(end.isFenced ? "fenced yes\n" : "")\(end.hasLostPages ? "pages lost\n" : "")\(shutdown.isRecent ? "shutdown yes\n" : "")
             """
@@ -349,9 +351,9 @@ struct Shim {
         }
     }
 
-    private func memoryKills() -> Int {
+    private func oomKillCount() -> Int {
         if let emulator { return Int(emulator[GODWIT_MEMORY_KILLS]) }
-        guard let path = specification.memoryEvents, let text = readFile(path, limit: 4096) else { return 0 }
+        guard let path = specification.memoryEventsFile, let text = readFile(path, limit: 4096) else { return 0 }
         for line in text.split(separator: UInt8(ascii: "\n")) {
             let words = line.split(separator: UInt8(ascii: " "))
             if words.count == 2, words[0].elementsEqual("oom_kill".utf8) {

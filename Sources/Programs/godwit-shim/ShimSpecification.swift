@@ -15,21 +15,21 @@ struct ShimSpecification {
     /// The byte limit of the ``StreamRecorder``; nil if output goes only to the log.
     var streamBytes: Int?
     /// The cgroup file that counts `oom_kill`, if there is one.
-    var memoryEvents: String?
+    var memoryEventsFile: String?
     /// The cgroup's `memory.stat`, if the container has a ``MemoryGuard``.
-    var memoryStatistics: String?
+    var memoryStatFile: String?
     /// The file with the expiry of the node's lease; nil if the container may keep running without a lease.
-    var lease: String?
+    var leaseFile: String?
     /// The cgroup file that freezes the container (`cgroup.freeze` or `freezer.state`).
-    var freezer: String?
+    var freezerFile: String?
     /// The marker file to create when the container is frozen because the lease expired.
-    var leaseMark: String?
+    var leaseMarkerFile: String?
     /// The command of the page daemon; empty unless this is a post-copy restore.
     ///
     /// The daemon gets the page server socket as descriptor 4, and reports readiness on descriptor 5.
     var pagesCommand: [String] = []
     /// The file that lists the container's processes (cgroup.procs).
-    var processes: String?
+    var processListFile: String?
     /// Whether the container runs one task after another; see ``TaskRelay``.
     var relaysTasks = false
 
@@ -45,13 +45,13 @@ struct ShimSpecification {
             case "log-file-bytes": logFileBytes = max(4096, Int(value) ?? logFileBytes)
             case "log-file-count": logFileCount = max(1, Int(value) ?? logFileCount)
             case "stream-bytes": streamBytes = Int(value)
-            case "memory-events": memoryEvents = value
-            case "memory-statistics": memoryStatistics = value
-            case "lease": lease = value
-            case "freezer": freezer = value
-            case "lease-mark": leaseMark = value
+            case "memory-events": memoryEventsFile = value
+            case "memory-statistics": memoryStatFile = value
+            case "lease": leaseFile = value
+            case "freezer": freezerFile = value
+            case "lease-mark": leaseMarkerFile = value
             case "pages-command": pagesCommand.append(value)
-            case "processes": processes = value
+            case "processes": processListFile = value
             case "tasks": relaysTasks = true
             default: return nil
             }

@@ -12,8 +12,8 @@ struct ShutdownNotice {
     private static let validMilliseconds: Int64 = 120_000
 
     /// A signalfd that becomes readable when SIGTERM arrives.
-    let event: Int32
-    private var received: Int64?
+    let eventDescriptor: Int32
+    private var receivedAt: Int64?
 
     /// Blocks the signal, so that it does not end the shim.
     init() {
@@ -21,10 +21,10 @@ struct ShutdownNotice {
         unsafe sigemptyset(&signals)
         unsafe sigaddset(&signals, SIGTERM)
         unsafe pthread_sigmask(SIG_BLOCK, &signals, nil)
-        event = unsafe godwit_signalfd(&signals)
+        eventDescriptor = unsafe godwit_signalfd(&signals)
     }
 
-    var isRecent: Bool { received.map { monotonicMilliseconds() - $0 < Self.validMilliseconds } ?? false }
+    var isRecent: Bool { receivedAt.map { monotonicMilliseconds() - $0 < Self.validMilliseconds } ?? false }
 
-    mutating func handleEvent() { if readPipe(event) != nil { received = monotonicMilliseconds() } }
+    mutating func handleEvent() { if readPipe(eventDescriptor) != nil { receivedAt = monotonicMilliseconds() } }
 }

@@ -35,7 +35,7 @@ struct TaskRelay {
     var isBusy: Bool { if case .some = task { true } else { false } }
 
     /// The descriptor to poll, which becomes readable when a task arrives or the running task ends.
-    var event: Int32 { isBusy ? socket : requests }
+    var eventDescriptor: Int32 { isBusy ? socket : requests }
 
     /// Begins the task that the agent has sent, and returns its name.
     mutating func begin() -> String? {

@@ -87,11 +87,11 @@ struct GodwitWeb: AsyncParsableCommand {
             throw ValidationError("--ca, --certificate and --allow-plain-http are for a shared server, with --url")
         }
         if !local, identity != nil || open { throw ValidationError("--identity and --open are for --local") }
-        if let workspace, !local || !isLabel(workspace) {
+        if let workspace, !local || !isDNSLabel(workspace) {
             throw ValidationError("--workspace takes an ID, with --local")
         }
         if let labels = workspaceDomain?.split(separator: ".", omittingEmptySubsequences: false),
-            url?.hasPrefix("https://") != true || !labels.allSatisfy({ isLabel(String($0)) })
+            url?.hasPrefix("https://") != true || !labels.allSatisfy({ isDNSLabel(String($0)) })
         {
             throw ValidationError("--workspace-domain needs an https --url, and a name such as workspaces.example.net")
         }
@@ -113,11 +113,11 @@ struct GodwitWeb: AsyncParsableCommand {
 
     private func serve() async throws {
         let settings = try makeSettings()
-        let link = OwnerLink(opensBrowser: open, workspace: workspace)
+        let link = LoginLinkPrinter(opensBrowser: open, workspace: workspace)
         let server = WebServer(settings, show: link.show)
         if local { try await server.checkOwner() }
         let channel = try await startListening(for: server)
-        if case .everybody(let address) = settings.audience {
+        if case .shared(let address) = settings.audience {
             report("serving \(address.text)")
         } else if let address = channel.localAddress {
             link.setAddress(address)
@@ -133,22 +133,29 @@ struct GodwitWeb: AsyncParsableCommand {
             let agents = try (agent.isEmpty ? ["127.0.0.1"] : agent).flatMap { $0.split(separator: ",") }
                 .map { try AgentAddress($0, place: "--agent") }
             var cluster = try ClusterEndpoint(
-                authorities: readAuthorities(pem: FileSystem.read(ca), place: ca),
+                caCertificates: readAuthorities(pem: FileSystem.read(ca), source: ca),
                 agents: agents
             )
             cluster.revocations = .forServer(in: cluster.cluster)
             if cluster.revocations == nil {
                 report("agent certificates are not checked for revocation; set $STATE_DIRECTORY to a folder")
             }
-            settings = WebSettings(audience: .everybody(at: try .init(url)), cluster: cluster, pages: try pageFolder())
+            settings = WebSettings(
+                audience: .shared(at: try .init(url)),
+                cluster: cluster,
+                staticFilesFolder: try pageFolder()
+            )
         } else {
             let load: @Sendable () throws -> Credentials = { [identity, agent] in
                 try .load(identityPath: identity, agents: agent)
             }
             let credentials = try load()
-            var cluster = try ClusterEndpoint(authorities: credentials.identity.authorities, agents: credentials.agents)
+            var cluster = try ClusterEndpoint(
+                caCertificates: credentials.identity.authorities,
+                agents: credentials.agents
+            )
             cluster.revocations = credentials.revocations
-            settings = WebSettings(audience: .owner(load), cluster: cluster, pages: try pageFolder())
+            settings = WebSettings(audience: .owner(load), cluster: cluster, staticFilesFolder: try pageFolder())
         }
         settings.workspaceDomain = workspaceDomain
         // Default to /var/tmp, because /tmp is often a tmpfs and large uploads would then use memory.

@@ -32,9 +32,9 @@ struct CommandContext: Sendable {
     /// A second signal still ends it.
     var divertInterrupt: @Sendable (AsyncStream<ExitStatus>.Continuation) -> Void = { _ in }
     /// Prompts the user and reads one line; nil without a terminal.
-    var ask: @Sendable (String) -> String? = { _ in nil }
-    /// Like `ask`, but without echoing the input.
-    var askSecret: @Sendable (String) -> [UInt8]? = { _ in nil }
+    var prompt: @Sendable (String) -> String? = { _ in nil }
+    /// Like `prompt`, but without echoing the input.
+    var promptSecret: @Sendable (String) -> [UInt8]? = { _ in nil }
     /// Opens a file in the user's editor, and returns false if the editor fails.
     var edit: @Sendable (String) -> Bool = { _ in false }
 
@@ -56,15 +56,15 @@ struct CommandContext: Sendable {
             environmentNames: Array(ProcessInfo.processInfo.environment.keys),
             calendar: .local,
             readStandardInput: { try File.readStandardInput() },
-            connect: { try await ControlConnection.open($0, early: identity) },
+            connect: { try await ControlConnection.open($0, preloaded: identity) },
             onInterrupt: { Interruption.note.set(Terminal.sanitized($0)) },
             divertInterrupt: { receiver in Interruption.receiver.withLock { $0 = receiver } },
-            ask: { question in
+            prompt: { question in
                 guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else { return nil }
                 OutputChannel.standardError().write(question)
                 return readLine() ?? ""
             },
-            askSecret: { question in
+            promptSecret: { question in
                 var before = termios()
                 guard unsafe tcgetattr(STDIN_FILENO, &before) == 0 else { return nil }
                 var modes = before

@@ -18,7 +18,7 @@ struct ControlConnection: AgentConnection {
     let user: String?
 
     /// The time limit for connecting: DNS, TCP, TLS and the RPC handshake.
-    private static let connectLimit = Duration.seconds(10)
+    private static let connectTimeout = Duration.seconds(10)
 
     private static let hasWarned = Atomic(false)
 
@@ -36,9 +36,9 @@ struct ControlConnection: AgentConnection {
     }
 
     /// Connects to the first agent that answers.
-    static func open(_ request: ConnectionRequest, early: PreloadedIdentity) async throws -> any AgentConnection {
-        var loaded = try Self.credentials(for: request, early: early)
-        let limit = min(request.timeout ?? connectLimit, connectLimit)
+    static func open(_ request: ConnectionRequest, preloaded: PreloadedIdentity) async throws -> any AgentConnection {
+        var loaded = try Self.credentials(for: request, preloaded: preloaded)
+        let limit = min(request.timeout ?? connectTimeout, connectTimeout)
         // Fetching revocations must not use up the command's own timeout.
         loaded.revocations?.fetchTimeout = limit / 5
         let credentials = loaded
@@ -47,7 +47,7 @@ struct ControlConnection: AgentConnection {
             .unavailable,
             "no answer from \(names) within \(limit): is it the right address and port?"
         )
-        let client = try await translating {
+        let client = try await translatingErrors {
             try await withTimeout(limit, throwing: noAnswer) {
                 try await ControlClient.connect(
                     credentials,
@@ -65,9 +65,9 @@ struct ControlConnection: AgentConnection {
     }
 
     /// Reads the identity, and finds the agents.
-    static func credentials(for request: ConnectionRequest, early: PreloadedIdentity? = nil) throws -> Credentials {
+    static func credentials(for request: ConnectionRequest, preloaded: PreloadedIdentity? = nil) throws -> Credentials {
         do {
-            return try Credentials.load(identityPath: request.identity, agents: request.agents, early: early)
+            return try Credentials.load(identityPath: request.identity, agents: request.agents, early: preloaded)
         } catch let error as TLSError {
             throw CommandFailure(.failure, error.message)
         } catch let failure as RPCFailure {
@@ -76,17 +76,17 @@ struct ControlConnection: AgentConnection {
     }
 
     /// Converts RPC and TLS errors to `CommandFailure`.
-    private static func translating<Result>(_ body: () async throws -> Result) async throws -> Result {
+    private static func translatingErrors<Result>(_ body: () async throws -> Result) async throws -> Result {
         do { return try await body() } catch let failure as RPCFailure { throw CommandFailure(failure.wire) } catch let
             error as TLSError
         { throw CommandFailure(.forbidden, error.message) }
     }
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
-        let reply = try await Self.translating { try await client.call(method, request, timeout: timeout) }
+        let reply = try await Self.translatingErrors { try await client.call(method, request, timeout: timeout) }
         Self.warnIfStale(reply)
         // Refresh the cached revocations now, or the next command could connect to the agent that was just revoked.
-        if [.certificateRevoke, .nodeRemove].contains(method.facts.number) {
+        if [.certificateRevoke, .nodeRemove].contains(method.descriptor.number) {
             await revocations?.fetchRevocations(from: client.rpc)
         }
         return reply
@@ -97,7 +97,7 @@ struct ControlConnection: AgentConnection {
         _ request: Request,
         while receive: (Reply) throws -> Bool
     ) async throws {
-        try await Self.translating {
+        try await Self.translatingErrors {
             for try await reply in client.stream(method, request) {
                 Self.warnIfStale(reply)
                 guard try receive(reply) else { break }

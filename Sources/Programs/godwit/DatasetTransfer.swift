@@ -22,7 +22,7 @@ final class DatasetTransfer {
     private let context: CommandContext
     private var lastProgressAt: Double
     /// The file bytes transferred, summed over all attempts.
-    private var transferred: Int64 = 0
+    private var transferredBytes: Int64 = 0
     /// The bytes left to transfer when the latest attempt began.
     private var missingBytes = Int64.max
 
@@ -40,7 +40,7 @@ final class DatasetTransfer {
         guard FileSystem.status(path, followingLinks: true)?.kind == .folder else {
             throw CommandFailure(.failure, "\(path) is not a folder on this machine; for one on the nodes add --shared")
         }
-        let folder = try await convertingErrors { SourceFolder(try HeldFile(path)) }
+        let folder = try await convertingErrors { SourceFolder(try PathDescriptor(path)) }
         let manifest = try await convertingErrors { try folder.manifest { showProgress("reading", $0, of: $1) } }
         if let link = manifest.entries.first(where: Self.isEscapingLink) {
             throw CommandFailure(
@@ -71,8 +71,8 @@ final class DatasetTransfer {
             scan.allowWithdrawn = allowsWithdrawn
             try await agent.stream(.datasetScan, scan) {
                 digest = $0.manifest
-                transferred = Int64(clamping: $0.readBytes)
-                showProgress("reading", transferred, of: Int64(clamping: $0.totalBytes))
+                transferredBytes = Int64(clamping: $0.readBytes)
+                showProgress("reading", transferredBytes, of: Int64(clamping: $0.totalBytes))
             }
             return try await commit(digest, on: openReply.node, source: source, through: agent)
         }
@@ -102,10 +102,10 @@ final class DatasetTransfer {
             missingBytes = missing.size(in: manifest)
             read.files.bitmap = Data(missing.bitmap)
             read.files.offsetBytes = UInt64(missing.offset)
-            defer { transferred += writer.received }
+            defer { transferredBytes += writer.receivedBytes }
             try await agent.stream(.datasetDownload, read) {
                 try writer.append($0.data)
-                showProgress("receiving", writer.received, of: missingBytes)
+                showProgress("receiving", writer.receivedBytes, of: missingBytes)
             }
             try writer.finish()
             try TargetFolder.flush(target.root)
@@ -165,12 +165,12 @@ final class DatasetTransfer {
                 in: manifest
             )
             let reader = ContentReader(missing, of: manifest, in: folder)
-            let before = transferred
+            let before = transferredBytes
             missingBytes = missing.size(in: manifest)
             while let piece = try reader.next() {
                 try await call.send(.with { $0.data = piece })
-                transferred += Int64(piece.count)
-                showProgress("sending", transferred - before, of: missingBytes)
+                transferredBytes += Int64(piece.count)
+                showProgress("sending", transferredBytes - before, of: missingBytes)
             }
             call.finish()
         }
@@ -211,7 +211,7 @@ final class DatasetTransfer {
                         node = openReply.node
                         return try await body(agent, openReply)
                     }
-                    reply.transferredBytes = UInt64(transferred)
+                    reply.transferredBytes = UInt64(transferredBytes)
                     return reply
                 } catch {
                     if missingBytes < lowestMissingBytes {

@@ -5,12 +5,12 @@ import Glibc
 enum File {
     /// Reads a file of at most `limit` bytes.
     static func read(_ path: String, limit: Int = LocalFiles.documentLimitBytes) throws -> [UInt8] {
-        try CommandFailure.translating { try LocalFiles.read(path, limit: limit) }
+        try CommandFailure.translatingErrors { try LocalFiles.read(path, limit: limit) }
     }
 
     /// Reads standard input to its end.
     static func readStandardInput() throws -> [UInt8] {
-        try CommandFailure.translating { try LocalFiles.read(descriptor: STDIN_FILENO, name: "standard input") }
+        try CommandFailure.translatingErrors { try LocalFiles.read(descriptor: STDIN_FILENO, name: "standard input") }
     }
 
     /// Replaces a file atomically.

@@ -4,8 +4,8 @@ enum HelpText {
     private static let ownHeading = "OPTIONS:\n"
 
     /// Returns the help with its sections reordered and the global options collapsed in the usage line.
-    static func arranged(_ text: String) -> String {
-        guard text.hasSuffix("\n") else { return arranged(text + "\n") }
+    static func reordered(_ text: String) -> String {
+        guard text.hasSuffix("\n") else { return reordered(text + "\n") }
         var sections = sections(of: String(text.dropLast()))
         if let globalIndex = sections.firstIndex(where: { $0.hasPrefix(globalHeading) }),
             let ownIndex = sections.firstIndex(where: { $0.hasPrefix(ownHeading) }), globalIndex < ownIndex

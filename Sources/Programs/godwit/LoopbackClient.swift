@@ -16,7 +16,7 @@ extension LoopbackClient {
     }
 
     /// Whether the client's socket belongs to this process's user or to root.
-    var isOwn: Bool {
+    var isSameUserOrRoot: Bool {
         // Read each socket table up to twice, because reading is not atomic and can miss a row.
         for file in ["tcp", "tcp6", "tcp", "tcp6"] {
             guard let table = try? FileSystem.readText("/proc/net/\(file)", limit: 64 << 20), let user = user(in: table)

@@ -30,13 +30,13 @@ final class OutputChannel: Sendable {
     func write(_ text: String) { try? send(text) }
 
     /// Writes text with terminal escape sequences, ignoring a closed output.
-    func write(_ drawing: Drawing) { try? send(drawing) }
+    func write(_ drawing: TerminalOutput) { try? send(drawing) }
 
     /// Writes text; throws if the output is closed.
     func send(_ text: String) throws { try writeOrThrow(Array((isTerminal ? Terminal.sanitized(text) : text).utf8)) }
 
     /// Writes text with terminal escape sequences; throws if the output is closed.
-    func send(_ drawing: Drawing) throws { try writeOrThrow(Array(drawing.text.utf8)) }
+    func send(_ drawing: TerminalOutput) throws { try writeOrThrow(Array(drawing.text.utf8)) }
 
     /// Writes untrusted bytes, such as a job's log; throws if the output is closed.
     func send(_ bytes: [UInt8]) throws {

@@ -42,7 +42,7 @@ enum Program {
         defer { for channel in [context.output, context.diagnostics] { channel.finish() } }
         if let slurm = SlurmProgram(arguments) { return await slurm.run(in: context) }
         // Parse before the first `await`, which has to wait for another thread to start.
-        let command = direct(normalized(arguments))
+        let command = parseSubcommand(normalized(arguments))
         return await RawText.$isEnabled.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
             await $hasTerminator.withValue(arguments.contains("--")) { await run(command, arguments, in: context) }
         }
@@ -80,7 +80,7 @@ enum Program {
             // A closed pipe, as in `godwit job list | head -1`, is not an error.
             return .success
         } catch {
-            return finish(error, in: context)
+            return reportParserError(error, in: context)
         }
     }
 
@@ -88,7 +88,7 @@ enum Program {
     ///
     /// This fast path avoids building the tree of all commands. Anything that fails here is parsed again through the
     /// tree, which produces the error message.
-    private static func direct(_ arguments: [String]) -> (any GodwitCommand)? {
+    private static func parseSubcommand(_ arguments: [String]) -> (any GodwitCommand)? {
         guard var found = Godwit.commands.first(where: { $0.key == arguments.first })?.value else { return nil }
         var rest = arguments.dropFirst()
         while let word = rest.first,
@@ -102,10 +102,10 @@ enum Program {
     }
 
     /// Prints the help or usage error that ArgumentParser threw, and returns the exit status.
-    private static func finish(_ error: any Error, in context: CommandContext) -> ExitStatus {
+    private static func reportParserError(_ error: any Error, in context: CommandContext) -> ExitStatus {
         if Godwit.exitCode(for: error) == .success {
             let text = Godwit.fullMessage(for: error, columns: context.output.width.map { min($0, 120) } ?? 100)
-            context.output.write(HelpText.arranged(text))
+            context.output.write(HelpText.reordered(text))
             return .success
         }
         let message = oneLine(Godwit.message(for: error))

@@ -33,9 +33,9 @@ struct RemoteCommand: Sendable {
     }
 
     /// Forwards a stream to the program's input in a separate task, because a read cannot be cancelled.
-    func feed(from input: BlockingStream?, thenClosing closes: Bool = true) {
+    func sendInput(from input: BlockingStream?, thenClosing closes: Bool = true) {
         Task(name: "command.input") {
-            // Send errors are ignored here, because `status` gets the same failure from the reply stream.
+            // Send errors are ignored here, because `waitForExit` gets the same failure from the reply stream.
             while let bytes = await input?.read(), (try? await call.send(.with { $0.data = Data(bytes) })) == true {}
             // On a terminal, Ctrl-D signals the end of input.
             if closes { call.finish() } else if input != nil { _ = try? await call.send(.with { $0.data = Data([4]) }) }
@@ -43,7 +43,7 @@ struct RemoteCommand: Sendable {
     }
 
     /// Sends the program's whole input.
-    func feed(_ bytes: [UInt8]) async throws {
+    func sendInput(_ bytes: [UInt8]) async throws {
         let pieceSize = 16 << 10
         for start in stride(from: 0, to: bytes.count, by: pieceSize) {
             _ = try await call.send(.with { $0.data = Data(bytes[start...].prefix(pieceSize)) })
@@ -54,7 +54,7 @@ struct RemoteCommand: Sendable {
     func resize(to size: TerminalSize) async throws { try await call.send(Self.message(size)) }
 
     /// Forwards the program's output, and returns its exit code.
-    func status(
+    func waitForExit(
         output: ([UInt8]) async throws -> Void,
         errors: ([UInt8]) throws -> Void
     ) async throws -> Int32 {

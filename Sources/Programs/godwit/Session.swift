@@ -25,11 +25,11 @@ struct Session: Sendable {
         let terminal = tty && interactive ? RawTerminal() : nil
         defer { terminal?.restore() }
         let input = interactive ? BlockingStream(OwnedDescriptor(owning: dup(STDIN_FILENO))) : nil
-        command.feed(from: input, thenClosing: !tty)
+        command.sendInput(from: input, thenClosing: !tty)
         return try await withThrowingTaskGroup(of: ExitStatus?.self) { tasks in
             tasks.addTask(name: "exec.output") { try await attach(to: command, in: context) }
             tasks.addTask(name: "exec.interruption") { await interruptions?.first { _ in true } }
-            if let size { tasks.addTask(name: "exec.window") { try await follow(size, for: command) } }
+            if let size { tasks.addTask(name: "exec.window") { try await forwardResizes(size, for: command) } }
             defer { tasks.cancelAll() }
             while let result = try await tasks.next() { if let result { return result } }
             return .interrupted
@@ -40,7 +40,7 @@ struct Session: Sendable {
         try await RawText.$isEnabled.withValue(tty || isRaw) {
             defer { context.output.finish() }
             return ExitStatus(
-                rawValue: try await command.status {
+                rawValue: try await command.waitForExit {
                     try context.output.send($0)
                 } errors: {
                     try? context.diagnostics.send($0)
@@ -50,7 +50,7 @@ struct Session: Sendable {
     }
 
     /// Sends changes of the terminal's size to the program.
-    private func follow(_ first: TerminalSize, for command: RemoteCommand) async throws -> ExitStatus? {
+    private func forwardResizes(_ first: TerminalSize, for command: RemoteCommand) async throws -> ExitStatus? {
         var lastSize = first
         while true {
             try await Task.sleep(for: .milliseconds(250))

@@ -26,10 +26,10 @@ enum TimeArgument: Sendable {
         switch self {
         case .ago(let duration): return context.now() - duration.inSeconds
         case .written(let written):
-            if let moment = written.moment { return moment.seconds }
-            switch context.calendar.occurrence(ofLocalTime: written.clock.seconds) {
+            if let moment = written.timestamp { return moment.seconds }
+            switch context.calendar.occurrence(ofLocalTime: written.localTime.seconds) {
             case .once(let minutes), .never(let minutes, _), .twice(let minutes, _):
-                return written.clock.seconds - Double(minutes * 60)
+                return written.localTime.seconds - Double(minutes * 60)
             }
         }
     }

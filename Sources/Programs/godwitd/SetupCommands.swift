@@ -68,7 +68,7 @@ struct InitCommand: AsyncParsableCommand {
     @OptionGroup var setup: SetupArguments
 
     func validate() throws {
-        for (option, name) in [("--cluster", cluster), ("--site", site), ("--admin", admin)] where !isLabel(name) {
+        for (option, name) in [("--cluster", cluster), ("--site", site), ("--admin", admin)] where !isDNSLabel(name) {
             throw ValidationError("\(option) takes 1 to 63 of a-z, 0-9 and -, not beginning or ending with -")
         }
     }

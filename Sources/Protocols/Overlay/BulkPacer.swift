@@ -37,7 +37,7 @@ package struct BulkPacer: Sendable {
 
     /// Adjusts the rate to the queueing delay; call it once per heartbeat.
     package mutating func adjustRate(queueing: Duration, now: Duration) {
-        measuredRate = 0.7 * measuredRate + 0.3 * Double(sentBytes) / LinkHealth.period.inSeconds
+        measuredRate = 0.7 * measuredRate + 0.3 * Double(sentBytes) / LinkHealth.heartbeatInterval.inSeconds
         sentBytes = 0
         if queueing <= Self.tolerableQueueing {
             uncongestedCount += 1
@@ -49,7 +49,7 @@ package struct BulkPacer: Sendable {
             throttledRate = max(Self.rateRange.lowerBound, 0.7 * min(measuredRate, throttledRate ?? measuredRate))
             // Do not throttle again before `nextThrottling`: until then, the measured delay reflects the old rate.
             uncongestedCount = 0
-            nextThrottling = now + queueing + LinkHealth.period * 3
+            nextThrottling = now + queueing + LinkHealth.heartbeatInterval * 3
         }
     }
 }

@@ -33,7 +33,11 @@ package struct DialPlan: Sendable {
     }
 
     /// The nodes that a node should dial now.
-    package func wanted(by own: OverlayNode, linked: Set<OverlayNode>, hasRoute: (NodeID) -> Bool) -> [OverlayNode] {
+    package func nodesToDial(
+        from own: OverlayNode,
+        linked: Set<OverlayNode>,
+        hasRoute: (NodeID) -> Bool
+    ) -> [OverlayNode] {
         let dialsOtherSites = dialsOtherSites(own)
         let wantsMoreLinks = wantsMoreLinks(own, linked: linked)
         return borderNodes.filter { other in
@@ -45,7 +49,7 @@ package struct DialPlan: Sendable {
     }
 
     /// The backoff after failed connections, which stays short while there is no other route to the node.
-    package static func pause(afterFailures count: Int, hasRoute: Bool) -> Duration {
+    package static func backoff(afterFailures count: Int, hasRoute: Bool) -> Duration {
         Backoff(first: .milliseconds(100), maximum: .seconds(hasRoute ? 30 : 1)).delay(attempt: count + 1)
     }
 }

@@ -1,7 +1,7 @@
 /// The round trip, queueing delay and liveness of a link, measured by heartbeats on a monotonic clock.
 package struct LinkHealth: Sendable {
     /// The heartbeat interval.
-    package static let period = Duration.milliseconds(100)
+    package static let heartbeatInterval = Duration.milliseconds(100)
     /// The number of heartbeats over which the minimum round trip is taken.
     ///
     /// Older samples expire because network paths change.
@@ -27,7 +27,7 @@ package struct LinkHealth: Sendable {
     package mutating func discountStall(_ time: Duration, now: Duration) { lastArrival = min(now, lastArrival + time) }
 
     /// Records the round trip of one heartbeat.
-    package mutating func measured(_ time: Duration) {
+    package mutating func recordRoundTrip(_ time: Duration) {
         recentRoundTrips = recentRoundTrips.suffix(2) + [time]
         sampleCount += 1
         longestSilence = longestSilence * 99 / 100
@@ -41,7 +41,7 @@ package struct LinkHealth: Sendable {
     package var roundTrip: Duration? { minimumRoundTrips.map { min($0.now, $0.before) } }
 
     /// The queueing delay: the shortest of the last three round trips, minus `roundTrip`.
-    package var queueing: Duration { (recentRoundTrips.min() ?? .zero) - (roundTrip ?? .zero) }
+    package var queueingDelay: Duration { (recentRoundTrips.min() ?? .zero) - (roundTrip ?? .zero) }
 
     /// Whether data has arrived recently enough; `silenceLimit` must allow for one TCP retransmission.
     ///

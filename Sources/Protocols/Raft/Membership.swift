@@ -47,7 +47,7 @@ package struct Membership: Sendable, Equatable {
     package var isEmpty: Bool { voters.isEmpty && learners.isEmpty && outgoingVoters.isEmpty }
 
     /// Whether `id` is the only member of the group.
-    package func isOnly(_ id: RaftMemberID) -> Bool { !isJoint && learners.isEmpty && voters == [id] }
+    package func isSoleMember(_ id: RaftMemberID) -> Bool { !isJoint && learners.isEmpty && voters == [id] }
 
     /// All voters and learners, sorted.
     package var members: [RaftMemberID] { Set(voters).union(outgoingVoters).union(learners).sorted() }

@@ -118,10 +118,10 @@ extension Membership {
     func encode(into bytes: inout [UInt8]) {
         bytes.append(leavesAutomatically ? 1 : 0)
         for list in [voters, outgoingVoters, learners, nextLearners] {
-            if list.count < Self.longCount {
+            if list.count < Self.longCountMarker {
                 bytes.append(UInt8(list.count))
             } else {
-                bytes.append(UInt8(Self.longCount))
+                bytes.append(UInt8(Self.longCountMarker))
                 bytes.appendInteger(UInt16(list.count))
             }
             for id in list { bytes.appendInteger(id.rawValue) }
@@ -129,7 +129,7 @@ extension Membership {
     }
 
     /// The escape byte for list lengths: a length of 255 or more is encoded as this byte and a 16-bit length.
-    private static var longCount: Int { 255 }
+    private static var longCountMarker: Int { 255 }
 
     static func decode(_ bytes: Span<UInt8>, at offset: inout Int) throws(DecodeError) -> Membership {
         var membership = Membership()
@@ -148,9 +148,9 @@ extension Membership {
         at offset: inout Int
     ) throws(DecodeError) -> [RaftMemberID] {
         var count = Int(try bytes.readInteger(UInt8.self, at: &offset))
-        if count == longCount {
+        if count == longCountMarker {
             count = Int(try bytes.readInteger(UInt16.self, at: &offset))
-            guard count >= longCount else { throw .invalid(field: field, value: UInt64(count)) }
+            guard count >= longCountMarker else { throw .invalid(field: field, value: UInt64(count)) }
         }
         guard count <= memberLimit else { throw .tooLong(field: field, count: count, limit: memberLimit) }
         var list: [RaftMemberID] = []

@@ -33,5 +33,5 @@ struct PlantedBugs: OptionSet, Sendable {
     /// Learners count towards check-quorum and the lease.
     static let countsLearners = PlantedBugs(rawValue: 1 << 13)
     /// Marks that a test has planted a bug in the node's caller, so the node must not trap on a broken invariant.
-    static let ofShell = PlantedBugs(rawValue: 1 << 15)
+    static let inCaller = PlantedBugs(rawValue: 1 << 15)
 }

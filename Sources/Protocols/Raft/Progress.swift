@@ -16,9 +16,9 @@ struct Progress: Sendable {
     struct Transfer: Sendable {
         let snapshot: Snapshot
         /// The length of the snapshot prefix that the follower has received.
-        var acknowledged = 0
+        var acknowledgedBytes = 0
         /// Bytes that were sent.
-        var sent = 0
+        var sentBytes = 0
         /// Whether any chunk was sent, which `sent` cannot show because an empty snapshot is sent as one empty chunk.
         var hasBegun = false
         /// When the follower last made progress.
@@ -31,7 +31,7 @@ struct Progress: Sendable {
     /// Whether the follower is a voter in the current membership.
     var isVoter: Bool
     /// When the follower began to count for check-quorum, so that a new voter gets a full timeout to reply.
-    var countsSince: ContinuousClock.Instant
+    var quorumMemberSince: ContinuousClock.Instant
     /// The highest index known to match the leader's log and be on the follower's disk, "matchIndex".
     var match: LogIndex = 0
     /// The number of the leader's latest heartbeat broadcast (round) when `match` last advanced.
@@ -51,26 +51,26 @@ struct Progress: Sendable {
     var roundStart: ContinuousClock.Instant?
     var roundTrip = RoundTrip()
     /// When the follower was last heard from.
-    var contact: ContinuousClock.Instant
+    var lastContact: ContinuousClock.Instant
     /// When a learner last sent the leader a request outside Raft, plus its announced delay until the next request.
     var requestAt: ContinuousClock.Instant?
     /// The time from which the follower's silence is measured.
-    var heardUntil: ContinuousClock.Instant { max(contact, requestAt ?? contact) }
+    var silentSince: ContinuousClock.Instant { max(lastContact, requestAt ?? lastContact) }
     /// The heartbeat round and time at which the follower was last sent an update.
     private(set) var updateRound: UInt64 = 0
     private(set) var updatedAt: ContinuousClock.Instant
     /// Whether to send an empty append, which the follower rejects if an earlier append was lost.
-    var needsCheck = false
+    var needsEmptyAppend = false
     /// The index of the entry that removed the follower, which still receives that entry but no longer votes.
     var removedBy: LogIndex?
 
-    init(id: RaftMemberID, isVoter: Bool, next: LogIndex, contact: ContinuousClock.Instant) {
+    init(id: RaftMemberID, isVoter: Bool, next: LogIndex, lastContact: ContinuousClock.Instant) {
         self.id = id
         self.isVoter = isVoter
         self.next = next
-        self.contact = contact
-        countsSince = contact
-        updatedAt = contact
+        self.lastContact = lastContact
+        quorumMemberSince = lastContact
+        updatedAt = lastContact
     }
 
     var isReplicating: Bool {
@@ -92,7 +92,7 @@ struct Progress: Sendable {
     /// Whether the follower has acknowledged the whole log and every update.
     func isUpToDate(at lastIndex: LogIndex) -> Bool { isReplicating && match >= lastIndex && round > updateRound }
 
-    mutating func noteSent(through index: LogIndex, byteCount: Int) {
+    mutating func recordSent(through index: LogIndex, byteCount: Int) {
         next = index + 1
         inflight.append((index, byteCount))
         inflightByteCount += byteCount
@@ -115,7 +115,7 @@ struct Progress: Sendable {
     }
 
     /// Discards the follower's acknowledgements after it has lost entries.
-    mutating func forget(next: LogIndex) {
+    mutating func resetMatch(next: LogIndex) {
         match = 0
         matchRound = 0
         sentCommit = 0
@@ -140,7 +140,7 @@ struct Progress: Sendable {
         self.state = state
         inflight.removeAll(keepingCapacity: true)
         inflightByteCount = 0
-        needsCheck = false
+        needsEmptyAppend = false
     }
 }
 

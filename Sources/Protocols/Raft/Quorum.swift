@@ -8,8 +8,8 @@ package enum VoteResult: Sendable, Equatable {
 /// An empty set never blocks a decision, so the joint consensus rules also work when there are no outgoing voters.
 package enum Quorum {
     /// The largest value that a majority of the voters has reached; nil when there are no voters.
-    package static func agreed<Value: Comparable>(
-        by voters: [RaftMemberID],
+    package static func quorumValue<Value: Comparable>(
+        of voters: [RaftMemberID],
         _ value: (RaftMemberID) -> Value
     ) -> Value? {
         guard !voters.isEmpty else { return nil }
@@ -43,9 +43,9 @@ extension Membership {
     /// 4.3).
     ///
     /// - Returns: nil when there are no voters.
-    package func agreed<Value: Comparable>(_ value: (RaftMemberID) -> Value) -> Value? {
-        let incoming = Quorum.agreed(by: voters, value)
-        guard isJoint, let outgoing = Quorum.agreed(by: outgoingVoters, value) else { return incoming }
+    package func quorumValue<Value: Comparable>(_ value: (RaftMemberID) -> Value) -> Value? {
+        let incoming = Quorum.quorumValue(of: voters, value)
+        guard isJoint, let outgoing = Quorum.quorumValue(of: outgoingVoters, value) else { return incoming }
         return incoming.map { min($0, outgoing) } ?? outgoing
     }
 

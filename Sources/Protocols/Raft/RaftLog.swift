@@ -11,7 +11,7 @@ struct RaftLog: Sendable {
     /// The last entry that was given to the caller to persist.
     private(set) var lastHandedOut: LogIndex
     /// The last entry that the caller has persisted.
-    private(set) var persisted: LogIndex
+    private(set) var persistedIndex: LogIndex
     /// Bytes of all entries, as `Entry.byteCount` counts them.
     private(set) var byteCount: Int
 
@@ -21,7 +21,7 @@ struct RaftLog: Sendable {
         self.entries = entries
         byteCount = entries.reduce(0) { $0 + $1.byteCount }
         lastHandedOut = entries.last?.index ?? offset
-        persisted = lastHandedOut
+        persistedIndex = lastHandedOut
     }
 
     var lastIndex: LogIndex { offset + LogIndex(entries.count) }
@@ -74,7 +74,7 @@ struct RaftLog: Sendable {
         byteCount -= entries[first...].reduce(0) { $0 + $1.byteCount }
         entries.removeSubrange(first...)
         lastHandedOut = min(lastHandedOut, index - 1)
-        persisted = min(persisted, index - 1)
+        persistedIndex = min(persistedIndex, index - 1)
     }
 
     /// Discards all entries up to and including `index`.
@@ -94,7 +94,7 @@ struct RaftLog: Sendable {
         offsetTerm = metadata.term
         byteCount = 0
         lastHandedOut = metadata.index
-        persisted = min(persisted, metadata.index)
+        persistedIndex = min(persistedIndex, metadata.index)
     }
 
     /// Returns the entries that have not been handed out for persisting yet.
@@ -106,8 +106,8 @@ struct RaftLog: Sendable {
     }
 
     /// Records that the log is durable up to an entry, unless that entry has been replaced since.
-    mutating func notePersisted(_ index: LogIndex, term: Term) {
-        if self.term(at: index) == term { persisted = max(persisted, index) }
+    mutating func markPersisted(_ index: LogIndex, term: Term) {
+        if self.term(at: index) == term { persistedIndex = max(persistedIndex, index) }
     }
 
     private func position(_ index: LogIndex) -> Int {

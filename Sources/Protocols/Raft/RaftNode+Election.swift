@@ -7,9 +7,9 @@ extension RaftNode {
     /// - Returns: false if this member is not a voter, is the leader, has recently heard from a leader, or has a
     ///   stalled disk.
     @discardableResult
-    package mutating func standForElection(now: Instant) -> Bool {
+    package mutating func startElection(now: Instant) -> Bool {
         self.now = max(self.now, now)
-        guard mayCampaign, !hearsFromLeader, !isDiskStalled else { return false }
+        guard mayCampaign, !hasRecentLeaderContact, !isDiskStalled else { return false }
         campaign(.preVote)
         return true
     }
@@ -53,7 +53,7 @@ extension RaftNode {
         // (thesis, section 4.2.3).
         let mayVote: Bool
         if request.kind == .preVote {
-            mayVote = message.term > term && !hearsFromLeader
+            mayVote = message.term > term && !hasRecentLeaderContact
         } else {
             mayVote =
                 hardState.vote == message.from || (hardState.vote == nil && leader == nil)

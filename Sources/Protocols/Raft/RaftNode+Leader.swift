@@ -10,7 +10,7 @@ extension RaftNode {
         var heartbeatDeadline: Instant
         var quiescence: Quiescence
         /// The number of heartbeat intervals so far, used to stagger the learners' heartbeats.
-        var heartbeats: UInt64 = 0
+        var heartbeatCount: UInt64 = 0
         /// The last index and commit index when appends were last flushed to all followers.
         var flushed: (lastIndex: LogIndex, commitIndex: LogIndex)?
         /// The members that have replied since the last flush, and so may be ready for more entries.
@@ -84,7 +84,9 @@ extension RaftNode {
         let others = membership.members.filter { $0 != id }
         state = .leader(
             Leader(
-                progress: others.map { Progress(id: $0, isVoter: membership.isVoter($0), next: first, contact: now) },
+                progress: others.map {
+                    Progress(id: $0, isVoter: membership.isVoter($0), next: first, lastContact: now)
+                },
                 firstIndex: first,
                 heartbeatDeadline: now + configuration.heartbeatInterval,
                 quiescence: Quiescence(lastIndex: first, busyAt: now, wokeAt: now),
@@ -100,7 +102,7 @@ extension RaftNode {
 
     /// Fails the pending reads.
     mutating func abandonLeadership() {
-        reads += asLeader.reads.map { ReadAnswer(context: $0.context, index: nil) }
+        reads += asLeader.reads.map { ReadIndexResult(context: $0.context, index: nil) }
         asLeader.reads = []
     }
 
@@ -119,7 +121,7 @@ extension RaftNode {
         asLeader.heartbeatDeadline =
             now + (isQuiescent ? configuration.learnerHeartbeatInterval : configuration.heartbeatInterval)
         beginRound()
-        asLeader.heartbeats += 1
+        asLeader.heartbeatCount += 1
         asLeader.flushed = nil
         asLeader.snapshotReceivers = asLeader.progress.count { !$0.isVoter && $0.receivesSnapshot && isAlive($0) }
         let learnerStride = configuration.learnerHeartbeatStride
@@ -136,21 +138,22 @@ extension RaftNode {
     private func isHeartbeatDue(_ progress: Progress, _ learnerStride: UInt64) -> Bool {
         if progress.isVoter { return true }
         if asLeader.quiescence.isQuiescent { return !needsNoHeartbeat(progress) }
-        if asLeader.heartbeats % learnerStride == progress.id.rawValue % learnerStride { return true }
+        if asLeader.heartbeatCount % learnerStride == progress.id.rawValue % learnerStride { return true }
         guard isAlive(progress), !progress.isUpToDate(at: log.lastIndex) else { return false }
         // Under load the reply to the next append confirms the update, so no heartbeat is needed.
         return progress.match < log.lastIndex || progress.updatedAt + configuration.heartbeatInterval * 2 <= now
     }
 
     /// When this leader last heard from a quorum.
-    var quorumContact: Instant {
+    var lastQuorumContact: Instant {
         let leader = asLeader
         func contact(_ voter: RaftMemberID) -> Instant {
             if voter == id { return now }
-            return leader.progress(of: voter).map { max($0.contact, $0.countsSince) } ?? .distantPast(before: now)
+            return leader.progress(of: voter).map { max($0.lastContact, $0.quorumMemberSince) }
+                ?? .distantPast(before: now)
         }
-        if plantedBugs.contains(.countsLearners) { return Quorum.agreed(by: membership.members, contact) ?? now }
-        return membership.agreed(contact) ?? now
+        if plantedBugs.contains(.countsLearners) { return Quorum.quorumValue(of: membership.members, contact) ?? now }
+        return membership.quorumValue(contact) ?? now
     }
 
     // MARK: Rounds of heartbeats
@@ -190,8 +193,8 @@ extension RaftNode {
     }
 
     /// Records that a member answered a message of this term.
-    mutating func noteContact(at position: Int, round: UInt64) {
-        asLeader.progress[position].contact = now
+    mutating func recordContact(at position: Int, round: UInt64) {
+        asLeader.progress[position].lastContact = now
         let newest = asLeader.round
         guard round > asLeader.progress[position].round, round <= newest else { return }
         let age = Int(newest - round)
@@ -205,7 +208,7 @@ extension RaftNode {
     /// Records a heartbeat's round trip.
     ///
     /// Appends are not measured, because they may be sent long after their round began.
-    mutating func noteRoundTrip(of round: UInt64, at position: Int) {
+    mutating func recordRoundTrip(of round: UInt64, at position: Int) {
         guard round <= asLeader.round, asLeader.round - round < asLeader.roundStarts.count else { return }
         let time = now - asLeader.roundStarts[asLeader.roundStarts.count - 1 - Int(asLeader.round - round)]
         asLeader.progress[position].roundTrip.add(time)
@@ -221,7 +224,7 @@ extension RaftNode {
             if previousIndex <= progress.match, round > progress.matchRound, !progress.receivesSnapshot {
                 // The follower has lost an entry that it had acknowledged, so its disk was restored from a backup.
                 let agreed = log.lastIndex(upTo: min(hintIndex, previousIndex), termAtMost: hintTerm)
-                return asLeader.progress[position].forget(next: agreed + 1)
+                return asLeader.progress[position].resetMatch(next: agreed + 1)
             }
             receiveRejection(previousIndex: previousIndex, hintIndex: hintIndex, hintTerm: hintTerm, at: position)
         }
@@ -277,7 +280,8 @@ extension RaftNode {
     mutating func receiveHeartbeatResponse(at position: Int) {
         switch asLeader.progress[position].state {
         case .probe: asLeader.progress[position].state = .probe(isPaused: false)
-        case .replicate: asLeader.progress[position].needsCheck = asLeader.progress[position].match < log.lastIndex
+        case .replicate:
+            asLeader.progress[position].needsEmptyAppend = asLeader.progress[position].match < log.lastIndex
         case .snapshot: break
         }
         if asLeader.transfer?.target == asLeader.progress[position].id {
@@ -292,13 +296,13 @@ extension RaftNode {
     /// currentTerm: set commitIndex = N" (Raft, figure 2; section 5.4.2 tells why the term matters).
     mutating func advanceLeaderCommit() {
         let leader = asLeader
-        let own = plantedBugs.contains(.countsItselfEarly) ? log.lastIndex : log.persisted
+        let own = plantedBugs.contains(.countsItselfEarly) ? log.lastIndex : log.persistedIndex
         func match(_ voter: RaftMemberID) -> LogIndex {
             voter == id ? own : leader.progress(of: voter)?.match ?? 0
         }
         let agreed =
             plantedBugs.contains(.ignoresOutgoingVoters)
-            ? Quorum.agreed(by: membership.voters, match) : membership.agreed(match)
+            ? Quorum.quorumValue(of: membership.voters, match) : membership.quorumValue(match)
         guard let agreed, agreed > commitIndex else { return }
         guard log.term(at: agreed) == term || plantedBugs.contains(.commitsOldTermByCounting) else { return }
         for entry in log.slice(commitIndex + 1...agreed, byteLimit: .max) where entry.term == term {

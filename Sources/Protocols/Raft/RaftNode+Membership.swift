@@ -39,7 +39,7 @@ extension RaftNode {
         for position in progress.indices {
             let member = progress[position].id
             let isVoter = next.isVoter(progress[position].id)
-            if isVoter, !progress[position].isVoter { progress[position].countsSince = now }
+            if isVoter, !progress[position].isVoter { progress[position].quorumMemberSince = now }
             progress[position].isVoter = isVoter
             if isVoter || next.contains(member) {
                 progress[position].removedBy = nil
@@ -50,7 +50,7 @@ extension RaftNode {
         let known = Set(progress.map(\.id))
         for member in next.members where member != id && !known.contains(member) {
             progress.append(
-                Progress(id: member, isVoter: next.isVoter(member), next: entry.index, contact: now)
+                Progress(id: member, isVoter: next.isVoter(member), next: entry.index, lastContact: now)
             )
         }
         progress.sort { $0.id < $1.id }
@@ -84,7 +84,7 @@ extension RaftNode {
         asLeader.progress.removeAll { progress in
             guard let removal = progress.removedBy, removal <= commit else { return false }
             return (progress.match >= removal && progress.sentCommit >= removal)
-                || progress.contact + silenceLimit <= now
+                || progress.lastContact + silenceLimit <= now
         }
     }
 

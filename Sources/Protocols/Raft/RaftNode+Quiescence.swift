@@ -27,7 +27,7 @@ extension RaftNode {
         let quiescence = asLeader.quiescence
         let since =
             quiescence.isQuiescent
-            ? quorumContact + configuration.quiescenceSlack : max(quorumContact, quiescence.wokeAt)
+            ? lastQuorumContact + configuration.quiescenceSlack : max(lastQuorumContact, quiescence.wokeAt)
         return since + configuration.electionTimeout
     }
 
@@ -107,7 +107,7 @@ extension RaftNode {
             return
         }
         asLeader.progress[position].requestAt = self.now + pause
-        asLeader.progress[position].contact = self.now
+        asLeader.progress[position].lastContact = self.now
     }
 
     // MARK: Followers and learners

@@ -32,10 +32,10 @@ extension RaftNode {
     /// Requests the read index for a linearizable read, which arrives in `Ready.reads`.
     ///
     /// - Parameters:
-    ///   - context: the caller's ID for the read, which is returned in the `ReadAnswer`.
+    ///   - context: the caller's ID for the read, which is returned in the `ReadIndexResult`.
     ///   - mode: how leadership is confirmed.
     ///   - now: a clock reading taken after the request arrived; an earlier one could hide an expired lease.
-    /// - Throws: `ReadError` if the read is refused; no `ReadAnswer` follows.
+    /// - Throws: `ReadError` if the read is refused; no `ReadIndexResult` follows.
     package mutating func requestRead(
         _ context: UInt64,
         mode: ReadMode,
@@ -45,7 +45,7 @@ extension RaftNode {
         guard isLeader else { throw .notLeader(leader) }
         let knowsCommit = commitIndex >= asLeader.firstIndex || plantedBugs.contains(.readsBeforeFirstCommit)
         if knowsCommit, (mode != .quorum && holdsLease) || plantedBugs.contains(.readsWithoutQuorum) {
-            reads.append(ReadAnswer(context: context, index: commitIndex))
+            reads.append(ReadIndexResult(context: context, index: commitIndex))
             return
         }
         guard asLeader.reads.count < configuration.readLimit else { throw .busy }
@@ -70,7 +70,7 @@ extension RaftNode {
         }
         let start =
             plantedBugs.contains(.countsLearners)
-            ? Quorum.agreed(by: membership.members, roundStart) : membership.agreed(roundStart)
+            ? Quorum.quorumValue(of: membership.members, roundStart) : membership.quorumValue(roundStart)
         guard let start else { return false }
         // Use the initial election timeout, because a restarted voter may not know yet that the timeout was extended.
         return now < start + initialConfiguration.electionTimeout - configuration.leaseMargin
@@ -90,12 +90,12 @@ extension RaftNode {
         let leader = asLeader
         guard !leader.reads.isEmpty else { return }
         let agreed =
-            membership.agreed { voter in
+            membership.quorumValue { voter in
                 voter == id ? leader.round : leader.progress(of: voter)?.round ?? 0
             } ?? 0
         let confirmed = leader.reads.prefix { $0.round <= agreed && $0.index != nil }
         guard !confirmed.isEmpty else { return }
         asLeader.reads.removeFirst(confirmed.count)
-        reads += confirmed.map { ReadAnswer(context: $0.context, index: $0.index) }
+        reads += confirmed.map { ReadIndexResult(context: $0.context, index: $0.index) }
     }
 }

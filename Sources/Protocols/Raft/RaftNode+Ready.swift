@@ -8,14 +8,14 @@ extension RaftNode {
         var ready = Ready(number: lastReadyNumber + 1)
         ready.snapshot = pendingSnapshot
         ready.entries = log.takeEntriesToPersist()
-        let hasNewTermOrVote = hardState.term != handedHardState.term || hardState.vote != handedHardState.vote
+        let hasNewTermOrVote = hardState.term != lastReadyHardState.term || hardState.vote != lastReadyHardState.vote
         // A change of only the commit index is not persisted, because the leader resends it after a restart.
-        if hasNewTermOrVote || ((ready.snapshot != nil || !ready.entries.isEmpty) && hardState != handedHardState) {
+        if hasNewTermOrVote || ((ready.snapshot != nil || !ready.entries.isEmpty) && hardState != lastReadyHardState) {
             ready.hardState = hardState
             // Never store a commit index beyond the durable log. If a crash saved that index but not the new entries,
             // the restarted member would treat the old entries that they were meant to replace as committed.
-            ready.hardState?.commit = min(hardState.commit, log.persisted)
-            handedHardState = hardState
+            ready.hardState?.commit = min(hardState.commit, log.persistedIndex)
+            lastReadyHardState = hardState
         }
         ready.immediateMessages = immediateMessages
         ready.messages = messages
@@ -29,16 +29,16 @@ extension RaftNode {
         guard hasWork || !ready.committed.isEmpty || !ready.reads.isEmpty else { return nil }
         lastReadyNumber = ready.number
         if ready.needsPersisting {
-            beingPersisted.append((ready.number, log.lastIndex, log.lastTerm, term, now))
+            pendingWrites.append((ready.number, log.lastIndex, log.lastTerm, term, now))
         }
         return ready
     }
 
     /// Returns the next batch of committed entries, or none until the previous batch has been applied.
     private mutating func takeCommitted() -> [Entry] {
-        guard appliedIndex >= handedForApply, handedForApply < commitIndex else { return [] }
-        let entries = Array(log.slice(handedForApply + 1...commitIndex, byteLimit: configuration.applyByteLimit))
-        handedForApply = entries.last?.index ?? handedForApply
+        guard appliedIndex >= applyingIndex, applyingIndex < commitIndex else { return [] }
+        let entries = Array(log.slice(applyingIndex + 1...commitIndex, byteLimit: configuration.applyByteLimit))
+        applyingIndex = entries.last?.index ?? applyingIndex
         return entries
     }
 
@@ -47,11 +47,11 @@ extension RaftNode {
     /// Never call this after a failed sync. The disk's content is then unknown, and the member must restart.
     package mutating func persisted(_ number: UInt64, now: Instant) {
         self.now = max(self.now, now)
-        guard let last = beingPersisted.last(where: { $0.number <= number }) else { return }
-        for done in beingPersisted where done.number <= number {
-            log.notePersisted(done.lastIndex, term: done.lastTerm)
+        guard let last = pendingWrites.last(where: { $0.number <= number }) else { return }
+        for done in pendingWrites where done.number <= number {
+            log.markPersisted(done.lastIndex, term: done.lastTerm)
         }
-        beingPersisted.removeAll { $0.number <= number }
+        pendingWrites.removeAll { $0.number <= number }
         persistedTerm = max(persistedTerm, last.term)
         if isLeader { advanceLeaderCommit() }
     }
@@ -60,7 +60,7 @@ extension RaftNode {
     ///
     /// - Precondition: `ready()` has returned those entries.
     package mutating func applied(through index: LogIndex) {
-        precondition(index <= handedForApply, "entry \(index) was applied, but only \(handedForApply) was handed out")
+        precondition(index <= applyingIndex, "entry \(index) was applied, but only \(applyingIndex) was handed out")
         appliedIndex = max(appliedIndex, index)
     }
 }

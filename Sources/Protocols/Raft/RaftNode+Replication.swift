@@ -40,7 +40,7 @@ extension RaftNode {
             case .replicate:
                 guard log.term(at: progress.next - 1) != nil else { return beginSnapshot(to: position) }
                 let hasEntries = progress.next <= log.lastIndex && !progress.isWindowFull(configuration)
-                guard hasEntries || progress.needsCheck else { return sendCommitIndex(at: position) }
+                guard hasEntries || progress.needsEmptyAppend else { return sendCommitIndex(at: position) }
                 sendAppend(to: position, isEmpty: !hasEntries)
                 if !hasEntries { return }
             case .snapshot(let transfer): return continueSnapshot(transfer, to: position)
@@ -70,11 +70,11 @@ extension RaftNode {
             entries: entries
         )
         asLeader.progress[position].sentCommit = min(commitIndex, previous + LogIndex(entries.count))
-        asLeader.progress[position].needsCheck = false
+        asLeader.progress[position].needsEmptyAppend = false
         asLeader.progress[position].recordUpdate(round: asLeader.round, at: now)
         if progress.isReplicating, let last = entries.last {
             let byteCount = entries.reduce(0) { $0 + $1.byteCount }
-            asLeader.progress[position].noteSent(through: last.index, byteCount: byteCount)
+            asLeader.progress[position].recordSent(through: last.index, byteCount: byteCount)
         }
         sendImmediately(.append(append), to: progress.id)
     }

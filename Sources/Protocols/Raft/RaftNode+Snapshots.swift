@@ -64,7 +64,7 @@ extension RaftNode {
     func isAlive(_ progress: Progress) -> Bool {
         let silenceLimit =
             configuration.electionTimeout + (asLeader.quiescence.isQuiescent ? configuration.quiescenceSlack : .zero)
-        return progress.heardUntil
+        return progress.silentSince
             + (progress.isVoter ? silenceLimit : max(silenceLimit, configuration.learnerHeartbeatInterval * 3))
             > now
     }
@@ -88,22 +88,24 @@ extension RaftNode {
         if transfer.progressAt + configuration.electionTimeout <= now {
             // A chunk or its reply was lost, so resend from the last acknowledged byte.
             guard isAlive(asLeader.progress[position]) else { return }
-            transfer.sent = transfer.acknowledged
+            transfer.sentBytes = transfer.acknowledgedBytes
             transfer.hasBegun = false
             transfer.progressAt = now
         }
         let window = configuration.snapshotWindow * configuration.snapshotChunkBytes
-        while !transfer.hasBegun || (transfer.sent < data.count && transfer.sent - transfer.acknowledged < window) {
-            let end = min(data.count, transfer.sent + configuration.snapshotChunkBytes)
+        while !transfer.hasBegun
+            || (transfer.sentBytes < data.count && transfer.sentBytes - transfer.acknowledgedBytes < window)
+        {
+            let end = min(data.count, transfer.sentBytes + configuration.snapshotChunkBytes)
             let chunk = SnapshotChunk(
                 metadata: transfer.snapshot.metadata,
                 totalByteCount: UInt64(data.count),
-                offset: UInt64(transfer.sent),
-                bytes: Array(data[transfer.sent..<end]),
+                offset: UInt64(transfer.sentBytes),
+                bytes: Array(data[transfer.sentBytes..<end]),
                 round: asLeader.round
             )
             sendImmediately(.snapshotChunk(chunk), to: asLeader.progress[position].id)
-            transfer.sent = end
+            transfer.sentBytes = end
             transfer.hasBegun = true
             asLeader.progress[position].recordUpdate(round: asLeader.round, at: now)
         }
@@ -115,14 +117,14 @@ extension RaftNode {
             transfer.snapshot.metadata.index == index, byteCount <= UInt64(transfer.snapshot.data.count)
         else { return }
         let received = Int(byteCount)
-        if received > transfer.acknowledged {
-            transfer.acknowledged = received
-            transfer.sent = max(transfer.sent, received)
+        if received > transfer.acknowledgedBytes {
+            transfer.acknowledgedBytes = received
+            transfer.sentBytes = max(transfer.sentBytes, received)
             transfer.progressAt = now
-        } else if received < transfer.acknowledged {
+        } else if received < transfer.acknowledgedBytes {
             // The follower restarted and lost its partial snapshot.
-            transfer.acknowledged = received
-            transfer.sent = received
+            transfer.acknowledgedBytes = received
+            transfer.sentBytes = received
             transfer.hasBegun = false
         }
         asLeader.progress[position].state = .snapshot(transfer)
@@ -138,24 +140,28 @@ extension RaftNode {
         if metadata.index <= commitIndex || log.term(at: metadata.index) == metadata.term {
             // This log already holds what the snapshot replaces.
             advanceCommit(to: metadata.index)
-            incoming = nil
+            incomingSnapshot = nil
             let outcome = AppendOutcome.matches(metadata.index)
             return send(.appendResponse(round: chunk.round, outcome: outcome), to: sender)
         }
-        if incoming?.metadata != metadata || incoming?.sender != sender
-            || incoming?.totalByteCount != chunk.totalByteCount
+        if incomingSnapshot?.metadata != metadata || incomingSnapshot?.sender != sender
+            || incomingSnapshot?.totalByteCount != chunk.totalByteCount
         {
-            incoming = IncomingSnapshot(metadata: metadata, totalByteCount: chunk.totalByteCount, sender: sender)
+            incomingSnapshot = IncomingSnapshot(
+                metadata: metadata,
+                totalByteCount: chunk.totalByteCount,
+                sender: sender
+            )
         }
-        guard var partialSnapshot = incoming else { return }
-        incoming = nil
+        guard var partialSnapshot = incomingSnapshot else { return }
+        incomingSnapshot = nil
         if chunk.offset == UInt64(partialSnapshot.data.count) { partialSnapshot.data += chunk.bytes }
         let received = UInt64(partialSnapshot.data.count)
         if received == partialSnapshot.totalByteCount {
             install(Snapshot(metadata: metadata, data: partialSnapshot.data))
             send(.appendResponse(round: chunk.round, outcome: .matches(metadata.index)), to: sender)
         } else {
-            incoming = partialSnapshot
+            incomingSnapshot = partialSnapshot
             let body = Message.Body.snapshotResponse(index: metadata.index, byteCount: received, round: chunk.round)
             send(body, to: sender)
         }
@@ -174,6 +180,6 @@ extension RaftNode {
             memberships = [(metadata.index, metadata.membership)]
         }
         advanceCommit(to: metadata.index)
-        handedForApply = metadata.index
+        applyingIndex = metadata.index
     }
 }

@@ -6,7 +6,7 @@ extension RaftNode {
     ///
     /// On the leader, this is when a quorum last replied. On other members it is when the leader's last message
     /// arrived; the leader's own contact with a quorum may be up to one election timeout older.
-    package var lastLeaderContact: Instant? { isLeader ? quorumContact : leaderContact }
+    package var lastLeaderContact: Instant? { isLeader ? lastQuorumContact : leaderContact }
 
     /// The time from which the leader counts as silent.
     ///
@@ -23,8 +23,8 @@ extension RaftNode {
             PeerStatus(
                 id: $0.id,
                 match: $0.match,
-                contact: $0.contact,
-                heardUntil: $0.heardUntil,
+                lastContact: $0.lastContact,
+                silentSince: $0.silentSince,
                 receivesSnapshot: $0.receivesSnapshot,
                 roundTrip: $0.roundTrip.shortest
             )
@@ -40,9 +40,9 @@ package struct PeerStatus: Sendable, Equatable {
     /// When the member last replied.
     ///
     /// Until its first reply, this is when it was added or when this leader was elected.
-    package var contact: ContinuousClock.Instant
+    package var lastContact: ContinuousClock.Instant
     /// The time from which the member counts as silent: its last contact, or the end of a pause that it announced.
-    package var heardUntil: ContinuousClock.Instant
+    package var silentSince: ContinuousClock.Instant
     /// Whether it is being sent a snapshot.
     package var receivesSnapshot: Bool
     /// The minimum recent round-trip time to the member; nil until it has answered three heartbeats.

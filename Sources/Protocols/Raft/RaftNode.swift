@@ -59,19 +59,19 @@ package struct RaftNode: Sendable {
 
     // The work handed to the shell, and how much of it the shell has acknowledged.
     var lastReadyNumber: UInt64 = 0
-    var handedHardState: HardState
+    var lastReadyHardState: HardState
     var persistedTerm: Term
-    var beingPersisted: [(number: UInt64, lastIndex: LogIndex, lastTerm: Term, term: Term, since: Instant)] = []
-    var handedForApply: LogIndex
+    var pendingWrites: [(number: UInt64, lastIndex: LogIndex, lastTerm: Term, term: Term, since: Instant)] = []
+    var applyingIndex: LogIndex
     /// The last entry that the shell has reported as applied.
     package internal(set) var appliedIndex: LogIndex
 
     // The output collected for the next `Ready`.
     var immediateMessages: [Message] = []
     var messages: [Message] = []
-    var reads: [ReadAnswer] = []
+    var reads: [ReadIndexResult] = []
     var pendingSnapshot: Snapshot?
-    var incoming: IncomingSnapshot?
+    var incomingSnapshot: IncomingSnapshot?
 
     var plantedBugs: PlantedBugs = []
 
@@ -114,9 +114,9 @@ package struct RaftNode: Sendable {
         }
         // The stored commit index may be ahead of the stored entries.
         hardState.commit = min(max(hardState.commit, appliedIndex), log.lastIndex)
-        handedHardState = hardState
+        lastReadyHardState = hardState
         persistedTerm = hardState.term
-        handedForApply = appliedIndex
+        applyingIndex = appliedIndex
         generator = SeededGenerator(seed: seed)
         self.now = now
         electionDeadline = now
@@ -205,7 +205,7 @@ extension RaftNode {
 
     /// Whether a write has exceeded `persistTimeout`.
     var isDiskStalled: Bool {
-        guard let oldest = beingPersisted.first else { return false }
+        guard let oldest = pendingWrites.first else { return false }
         // No member can replace a sole voter, so it waits 20 times as long: enough for a busy disk, but not a hung
         // disk.
         let isOnlyVoter = membership.voters.count == 1 && !membership.isJoint
@@ -267,7 +267,7 @@ extension RaftNode {
         if message.term > term {
             guard followNewerTerm(of: message) else { return }
         } else if message.term < term {
-            answerOlderTerm(of: message)
+            replyToStaleTerm(of: message)
             return
         }
         switch message.body {
@@ -285,7 +285,7 @@ extension RaftNode {
             receiveAsLeader(from: message.from, round: round) { $0.receive(outcome, of: round, at: $1) }
         case .heartbeatResponse(let round):
             receiveAsLeader(from: message.from, round: round) {
-                $0.noteRoundTrip(of: round, at: $1)
+                $0.recordRoundTrip(of: round, at: $1)
                 $0.receiveHeartbeatResponse(at: $1)
             }
         case .snapshotResponse(let index, let byteCount, let round):
@@ -302,7 +302,7 @@ extension RaftNode {
         case .voteRequest(let request):
             // "If a server receives a RequestVote request within the minimum election timeout of hearing from a current
             // leader, it does not update its term or grant its vote" (thesis, section 4.2.3).
-            if request.kind != .transfer, hearsFromLeader { return false }
+            if request.kind != .transfer, hasRecentLeaderContact { return false }
             if request.kind != .preVote { becomeFollower(term: message.term, leader: nil) }
             if request.kind == .transfer { transferTerm = term }
         // Drop pre-votes that were granted for a different campaign.
@@ -315,7 +315,7 @@ extension RaftNode {
     }
 
     /// Replies to a stale leader or candidate, so that it learns the current term.
-    private mutating func answerOlderTerm(of message: Message) {
+    private mutating func replyToStaleTerm(of message: Message) {
         switch message.body {
         case .append, .heartbeat, .quiescentHeartbeat, .snapshotChunk:
             // A leader that missed an election steps down when it sees the newer term (Raft, section 5.1).
@@ -330,7 +330,7 @@ extension RaftNode {
     ///
     /// This is a separate function so that its copy of the leader's state is released before the caller modifies that
     /// state, which avoids copy-on-write.
-    private func leaderPosition(of member: RaftMemberID) -> Int? {
+    private func progressIndex(of member: RaftMemberID) -> Int? {
         guard case .leader(let leader) = state else { return nil }
         return leader.position(of: member)
     }
@@ -340,9 +340,9 @@ extension RaftNode {
         round: UInt64,
         _ body: (inout RaftNode, Int) -> Void
     ) {
-        guard let position = leaderPosition(of: sender) else { return }
+        guard let position = progressIndex(of: sender) else { return }
         asLeader.repliedMembers.append(sender)
-        noteContact(at: position, round: round)
+        recordContact(at: position, round: round)
         body(&self, position)
     }
 }
@@ -351,7 +351,7 @@ extension RaftNode {
 
 extension RaftNode {
     /// Whether this member is the leader or has recently heard from the leader, in which case it refuses to vote.
-    var hearsFromLeader: Bool {
+    var hasRecentLeaderContact: Bool {
         if isLeader { return true }
         guard let leaderContact else { return false }
         return now < leaderContact + configuration.electionTimeout

@@ -21,14 +21,14 @@ package struct Ready: Sendable, Equatable {
     package var messages: [Message] = []
     /// Committed entries to apply, which continue after the previous batch or `snapshot`; each is returned once.
     package var committed: [Entry] = []
-    package var reads: [ReadAnswer] = []
+    package var reads: [ReadIndexResult] = []
 
     /// Whether there is something to persist; it must be synced before `persisted` is called.
     package var needsPersisting: Bool { snapshot != nil || hardState != nil || !entries.isEmpty }
 }
 
 /// The answer to `RaftNode.requestRead`.
-package struct ReadAnswer: Sendable, Equatable {
+package struct ReadIndexResult: Sendable, Equatable {
     /// The caller's ID for the read.
     package var context: UInt64
     /// The index that must be applied before the read is served.

@@ -1,7 +1,7 @@
 import ClusterModel
 
 /// A node as one agent sees it, combined from all gossip pools.
-package struct SeenMember: Sendable, Hashable {
+package struct ObservedMember: Sendable, Hashable {
     /// The member as its own pool sees it.
     package var member: Member
     /// The pool that this information comes from.
@@ -37,17 +37,17 @@ package struct PoolSnapshot: Sendable {
     /// If several pools list a node, the entry is chosen by these rules, in order. Prefer a pool that the node has not
     /// left. Prefer a site's pool to the common pool, because it probes more often and over a shorter distance. Prefer
     /// a pool that this agent belongs to over information relayed from other pools.
-    package static func combined(_ snapshots: [PoolSnapshot]) -> [SeenMember] {
+    package static func combined(_ snapshots: [PoolSnapshot]) -> [ObservedMember] {
         let home = snapshots.map(\.pool).max() ?? .common
-        var best: [MemberKey: SeenMember] = [:]
+        var best: [MemberKey: ObservedMember] = [:]
         var nodes: [PoolName: Set<NodeID>] = [:]
         var common: Set<NodeID> = []
         func take(_ member: Member, _ pool: PoolName, isDirect: Bool) {
             if member.status != .left { nodes[pool, default: []].insert(member.node) }
             if pool == .common, member.status.isLive { common.insert(member.node) }
-            let seen = SeenMember(member: member, pool: pool, isDirect: isDirect, isReachable: true)
+            let seen = ObservedMember(member: member, pool: pool, isDirect: isDirect, isReachable: true)
             guard let known = best[member.key] else { return best[member.key] = seen }
-            if seen.rank > known.rank { best[member.key] = seen }
+            if seen.precedence > known.precedence { best[member.key] = seen }
         }
         let direct = Set(snapshots.map(\.pool))
         for snapshot in snapshots {
@@ -66,9 +66,9 @@ package struct PoolSnapshot: Sendable {
     }
 }
 
-extension SeenMember {
+extension ObservedMember {
     /// The precedence among several entries for one node; the highest wins.
-    fileprivate var rank: Int {
+    fileprivate var precedence: Int {
         (member.status == .left ? 0 : 4) + (pool == .common ? 0 : 2) + (isDirect ? 1 : 0)
     }
 }

@@ -326,7 +326,7 @@ extension Span<UInt8> {
         guard count <= GossipLimits.nameByteCount else {
             throw .tooLong(field: "name", count: count, limit: GossipLimits.nameByteCount)
         }
-        guard let name = String(validating: try readBytes(count, at: &offset), as: UTF8.self), isLabel(name) else {
+        guard let name = String(validating: try readBytes(count, at: &offset), as: UTF8.self), isDNSLabel(name) else {
             throw .notText(field: "name")
         }
         let endpoint = try readEndpoint(at: &offset)

@@ -29,7 +29,7 @@ package struct LocalHealth: Sendable, Equatable {
     }
 
     /// Updates the score.
-    package mutating func note(_ evidence: Evidence) {
+    package mutating func record(_ evidence: Evidence) {
         let change =
             switch evidence {
             case .probeSucceeded: -1

@@ -25,7 +25,7 @@ package struct MemberTable: Sendable {
     /// The exclusive or of the live members' fingerprints, for each 256th of the key space.
     private(set) var buckets = [UInt64](repeating: 0, count: bucketCount)
     /// The exclusive or of all buckets.
-    private(set) var root: UInt64 = 0
+    private(set) var rootFingerprint: UInt64 = 0
     /// The members that changed since this set was cleared; nil if changes are not tracked.
     var changes: Set<MemberKey>?
 
@@ -110,7 +110,7 @@ package struct MemberTable: Sendable {
     private mutating func updateSummaries(for member: Member, before: Member?) {
         let change = member.fingerprint ^ (before?.fingerprint ?? 0)
         buckets[Self.bucket(of: member.key)] ^= change
-        root ^= change
+        rootFingerprint ^= change
         liveCount += (member.status.isLive ? 1 : 0) - (before?.status.isLive == true ? 1 : 0)
         if change != 0 || member.status != before?.status { changes?.insert(member.key) }
         guard member.status != before?.status else { return }

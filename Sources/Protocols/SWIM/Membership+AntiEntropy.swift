@@ -24,7 +24,7 @@ extension Membership {
         guard generation == compareGeneration, state != .left else { return }
         let isConverged = equalViewsInRow >= Self.convergenceCount
         let period = isConverged ? timings.antiEntropyPeriod : timings.fastAntiEntropyPeriod
-        after(period / 2 + random(period), .compareViews(generation: generation))
+        setTimer(period / 2 + randomDelay(period), .compareViews(generation: generation))
         // Views are expected to differ while updates are spreading, so the comparison is deferred.
         if !memberUpdates.isEmpty || !factUpdates.isEmpty, deferredComparisons < 3 {
             deferredComparisons += 1
@@ -33,22 +33,22 @@ extension Membership {
         deferredComparisons = 0
         guard let peer = members.randomLiveMember(besides: [key], using: &generator) else { return }
         send([digest], to: peer.endpoint)
-        if let others = poolDigest() { sendAlone(others, to: peer.endpoint) }
+        if let others = poolDigest() { sendSeparately(others, to: peer.endpoint) }
     }
 
-    private var digest: GossipMessage { .digest(root: members.root, liveCount: UInt32(members.liveCount)) }
+    private var digest: GossipMessage { .digest(root: members.rootFingerprint, liveCount: UInt32(members.liveCount)) }
 
     mutating func compare(root: UInt64, liveCount: UInt32, reply: inout Reply) {
-        guard root != members.root || liveCount != UInt32(members.liveCount) else {
+        guard root != members.rootFingerprint || liveCount != UInt32(members.liveCount) else {
             return reply.messages.append(.viewsAreEqual)
         }
-        noteDifference()
+        recordViewDifference()
         reply.messages.append(.buckets(members.buckets.map { UInt32(truncatingIfNeeded: $0) }))
     }
 
-    mutating func noteEqualViews() { equalViewsInRow = min(equalViewsInRow + 1, Self.convergenceCount) }
+    mutating func recordEqualViews() { equalViewsInRow = min(equalViewsInRow + 1, Self.convergenceCount) }
 
-    private mutating func noteDifference() {
+    private mutating func recordViewDifference() {
         statistics.differences += 1
         let wasConverged = equalViewsInRow >= Self.convergenceCount
         equalViewsInRow = 0
@@ -60,8 +60,8 @@ extension Membership {
     mutating func speedUpAntiEntropy() {
         equalViewsInRow = 0
         compareGeneration &+= 1
-        after(
-            timings.fastAntiEntropyPeriod / 2 + random(timings.fastAntiEntropyPeriod),
+        setTimer(
+            timings.fastAntiEntropyPeriod / 2 + randomDelay(timings.fastAntiEntropyPeriod),
             .compareViews(generation: compareGeneration)
         )
     }
@@ -72,8 +72,8 @@ extension Membership {
         where bucket != UInt32(truncatingIfNeeded: members.buckets[index]) {
             differing.insert(index)
         }
-        guard !differing.isEmpty else { return noteEqualViews() }
-        noteDifference()
+        guard !differing.isEmpty else { return recordEqualViews() }
+        recordViewDifference()
         guard exchanges.allSatisfy({ $0.tag != nil }) else { return }
         begin(exchangeOf: differing, with: source, isJoin: false)
     }
@@ -86,7 +86,7 @@ extension Membership {
             sender: key,
             buckets: buckets,
             // A joining node sends only its own entry, because the members that it remembers may be long out of date.
-            entries: isJoin ? [entry(own)] : entries(in: buckets, unknownTo: [:])
+            entries: isJoin ? [entry(localMember)] : entries(in: buckets, unknownTo: [:])
         )
         begin(Exchange(id: nextSequence(), isJoin: isJoin), request, with: endpoint)
     }
@@ -94,7 +94,7 @@ extension Membership {
     mutating func begin(_ exchange: Exchange, _ request: MemberExchange, with endpoint: MemberEndpoint) {
         exchanges.append(exchange)
         statistics.exchanges += 1
-        after(configuration.exchangeTimeout.wholeNanoseconds, .giveUpExchange(exchange.id))
+        setTimer(configuration.exchangeTimeout.wholeNanoseconds, .giveUpExchange(exchange.id))
         let bytes = request.encoded(limit: configuration.exchangeByteLimit)
         effects.append(.exchange(exchange.id, request: bytes, endpoint: endpoint))
     }
@@ -113,7 +113,7 @@ extension Membership {
         in buckets: BucketSet,
         unknownTo peer: [MemberKey: MemberExchange.Entry]
     ) -> [MemberExchange.Entry] {
-        var found = [entry(own)]
+        var found = [entry(localMember)]
         for bucket in 0..<MemberTable.bucketCount where buckets.contains(bucket) {
             for member in members.members(inBucket: bucket) where member.key != key {
                 let theirs = peer[member.key]
@@ -199,7 +199,7 @@ extension Membership {
             switch entry.status {
             // Exchanges do not spread suspicions; the members that raised them resolve them.
             case .alive, .suspect: handleAlive(entry.member, shouldGossip: shouldGossip)
-            case .dead, .left: mergeEnded(entry, key: target, from: exchange.sender)
+            case .dead, .left: mergeTombstone(entry, key: target, from: exchange.sender)
             }
         }
     }
@@ -208,7 +208,7 @@ extension Membership {
     ///
     /// A single peer's report of a death is not trusted, because after a partition each side considers the other dead.
     /// The report is therefore treated as a fully confirmed suspicion, which the member can still refute.
-    private mutating func mergeEnded(_ entry: MemberExchange.Entry, key target: MemberKey, from sender: MemberKey) {
+    private mutating func mergeTombstone(_ entry: MemberExchange.Entry, key target: MemberKey, from sender: MemberKey) {
         let incarnation = entry.member.incarnation
         if target == key { return refuteAccusation(incarnation) }
         guard let member = members[target] else { return storeTombstone(entry) }
@@ -246,7 +246,7 @@ extension Membership {
     mutating func scheduleReconnect() {
         guard !isReconnectScheduled, !members.deadKeys.isEmpty else { return }
         isReconnectScheduled = true
-        after(timings.reconnectPeriod / 2 + random(timings.reconnectPeriod), .reconnect)
+        setTimer(timings.reconnectPeriod / 2 + randomDelay(timings.reconnectPeriod), .reconnect)
     }
 
     /// Contacts a random dead member; if it is alive, it refutes its death and compares views.

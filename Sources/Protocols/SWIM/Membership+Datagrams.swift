@@ -48,7 +48,7 @@ extension Membership {
         case .digest(let root, let liveCount):
             reply.sawRequest = true
             compare(root: root, liveCount: liveCount, reply: &reply)
-        case .viewsAreEqual: noteEqualViews()
+        case .viewsAreEqual: recordEqualViews()
         case .buckets(let buckets): compareBuckets(buckets, from: reply.source)
         case .poolEntry(let poolEntry): mergePoolEntry(poolEntry)
         case .poolDigest(let fingerprints, let isWhole): compare(fingerprints, isWhole: isWhole, reply: &reply)
@@ -61,7 +61,7 @@ extension Membership {
     ///
     /// If this node considers the sender suspect, dead or left, the reply says so, because only the sender can refute
     /// that. This is Lifeguard's buddy system (section IV-C), applied to replies as well as to probes.
-    mutating func answer(_ reply: inout Reply) {
+    mutating func sendReply(_ reply: inout Reply) {
         if reply.mustRefute, state != .leaving, state != .left {
             reply.messages.insert(.alive(refutation), at: 0)
         }
@@ -74,7 +74,7 @@ extension Membership {
 
     /// This node's entry without its metadata (facts), which anti-entropy delivers if the receiver lacks it.
     private var refutation: GossipEntry {
-        let own = own
+        let own = localMember
         return GossipEntry(node: own.node, endpoint: own.endpoint, incarnation: own.incarnation)
     }
 
@@ -100,7 +100,7 @@ extension Membership {
     /// Sends a message about other gossip pools in a separate datagram.
     ///
     /// Older releases drop any datagram that contains such a message, so other messages in it would be lost.
-    mutating func sendAlone(_ message: GossipMessage, to endpoint: MemberEndpoint) {
+    mutating func sendSeparately(_ message: GossipMessage, to endpoint: MemberEndpoint) {
         emit(GossipDatagram(sender: key, messages: [message]).encoded(), to: endpoint)
     }
 
@@ -139,7 +139,7 @@ extension Membership {
     // MARK: Gossip
 
     /// Queues an update and schedules a gossip round.
-    mutating func spread(_ message: GossipMessage, about key: MemberKey) {
+    mutating func disseminate(_ message: GossipMessage, about key: MemberKey) {
         switch message {
         case .facts: factUpdates.add(message, about: key)
         case .poolEntry: poolUpdates.add(message, about: key)
@@ -148,7 +148,7 @@ extension Membership {
         guard !gossipIsDue else { return }
         gossipIsDue = true
         // Jitter keeps members that received an update at the same time from all forwarding it at the same time.
-        after(timings.gossipDelay / 2 + random(timings.gossipDelay / 2 + 1), .gossip)
+        setTimer(timings.gossipDelay / 2 + randomDelay(timings.gossipDelay / 2 + 1), .gossip)
     }
 
     /// Sends the pending updates, if any, to a few random members.
@@ -178,7 +178,7 @@ extension Membership {
         if members.liveCount < 2 { dropPendingUpdates() }
         if hasPendingUpdates {
             gossipIsDue = true
-            after(timings.gossipPeriod, .gossip)
+            setTimer(timings.gossipPeriod, .gossip)
         } else if state == .leaving {
             endLeave()
         }

@@ -1,7 +1,7 @@
 /// Joining and leaving a pool.
 extension Membership {
     /// The number of seeds contacted in each attempt.
-    private static let seedsAtOnce = 3
+    private static let seedsPerAttempt = 3
 
     /// Joins a pool through these seed addresses, skipping this node's own.
     ///
@@ -11,7 +11,7 @@ extension Membership {
     package mutating func join(seeds: [MemberEndpoint], now: ContinuousClock.Instant) {
         advance(to: now)
         guard state == .idle || state == .running else { return }
-        let address = own.endpoint
+        let address = localMember.endpoint
         self.seeds = seeds.reduce(into: []) { list, seed in
             if seed != address, !list.contains(seed) { list.append(seed) }
         }
@@ -34,8 +34,8 @@ extension Membership {
         state = .joining(attempt: attempt + 1)
         // Abandon the unanswered exchanges of the previous attempt.
         exchanges.removeAll(where: \.isJoin)
-        for offset in 0..<min(Self.seedsAtOnce, seeds.count) {
-            let index = (attempt * Self.seedsAtOnce + offset) % seeds.count
+        for offset in 0..<min(Self.seedsPerAttempt, seeds.count) {
+            let index = (attempt * Self.seedsPerAttempt + offset) % seeds.count
             begin(exchangeOf: .all, with: seeds[index], isJoin: true)
         }
         let pause = min(
@@ -43,7 +43,7 @@ extension Membership {
             configuration.joinBackoffLimit.wholeNanoseconds
         )
         // Add up to 25 % jitter, so that nodes that start together do not keep retrying together.
-        after(pause + random(pause / 4), .tryToJoin(generation: generation))
+        setTimer(pause + randomDelay(pause / 4), .tryToJoin(generation: generation))
     }
 
     mutating func finishJoin() {
@@ -51,7 +51,7 @@ extension Membership {
         state = .running
         joinGeneration &+= 1
         report(.joinSucceeded(memberCount: members.liveCount))
-        spread(.alive(GossipEntry(own)), about: key)
+        disseminate(.alive(GossipEntry(localMember)), about: key)
         // The seed's member table may be incomplete when many nodes join at once, so run anti-entropy more often.
         speedUpAntiEntropy()
     }
@@ -63,11 +63,11 @@ extension Membership {
         let wasAlone = members.liveCount < 2
         state = .leaving
         joinGeneration &+= 1
-        let incarnation = own.incarnation
+        let incarnation = localMember.incarnation
         members.update(key) { $0.status = .left }
         guard !wasAlone else { return endLeave() }
-        spread(.left(key, incarnation), about: key)
-        after(configuration.leaveTimeout.wholeNanoseconds, .endLeave)
+        disseminate(.left(key, incarnation), about: key)
+        setTimer(configuration.leaveTimeout.wholeNanoseconds, .endLeave)
     }
 
     mutating func endLeave() {

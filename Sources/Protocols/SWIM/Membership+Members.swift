@@ -28,7 +28,7 @@ extension Membership {
             if entry.facts.version > $0.facts.version { $0.facts = entry.facts }
         }
         revive(member, entry.incarnation)
-        if shouldGossip, let updated = members[target] { spread(.alive(GossipEntry(updated)), about: target) }
+        if shouldGossip, let updated = members[target] { disseminate(.alive(GossipEntry(updated)), about: target) }
         if entry.facts.version > member.facts.version, let updated = members[target] {
             report(.changed(updated, .factsChanged))
         }
@@ -48,14 +48,14 @@ extension Membership {
         member.changedAt = clock
         insert(member)
         report(.changed(member, .joined))
-        if shouldGossip { spread(.alive(entry), about: member.key) }
+        if shouldGossip { disseminate(.alive(entry), about: member.key) }
     }
 
     /// Adds a new member to the table without gossiping it.
     mutating func insert(_ member: Member) {
         members.insert(member)
         if let slot = members.slot(of: member.key) { probeOrder.insert(slot, using: &generator) }
-        if member.status.isLive { noteRingChange(at: member.key) }
+        if member.status.isLive { handleRingChange(at: member.key) }
     }
 
     /// Picks the oldest of 8 randomly sampled members that have left or, if none has left, that are dead.
@@ -77,7 +77,7 @@ extension Membership {
 
     /// Handles an entry with this node's name, from an earlier run or from a conflicting node.
     private mutating func handleOwnEntry(_ entry: GossipEntry) {
-        let own = own
+        let own = localMember
         guard state != .leaving, state != .left, entry.node == own.node else { return }
         if entry.endpoint != own.endpoint, entry.incarnation >= own.incarnation {
             report(.nameConflict(own, claimant: entry.endpoint))
@@ -86,14 +86,14 @@ extension Membership {
             || entry.facts.version == own.facts.version && entry.facts != own.facts
         {
             members.update(key) { $0.facts.version = entry.facts.version + 1 }
-            spread(.facts(key, self.own.facts), about: key)
+            disseminate(.facts(key, self.localMember.facts), about: key)
         }
         guard
             entry.incarnation > own.incarnation
                 || entry.incarnation == own.incarnation && entry.endpoint != own.endpoint
         else { return }
         members.update(key) { $0.incarnation = entry.incarnation.next }
-        spread(.alive(GossipEntry(self.own)), about: key)
+        disseminate(.alive(GossipEntry(self.localMember)), about: key)
     }
 
     // MARK: Facts
@@ -102,9 +102,9 @@ extension Membership {
         guard target != key, facts.bytes.count <= configuration.factsByteLimit, let member = members[target],
             member.status.isLive, facts.version > member.facts.version
         else { return }
-        change(target, nil) { $0.facts = facts }
+        updateMember(target, nil) { $0.facts = facts }
         if let updated = members[target] { report(.changed(updated, .factsChanged)) }
-        spread(.facts(target, facts), about: target)
+        disseminate(.facts(target, facts), about: target)
     }
 
     /// Gossips new metadata (facts) about this node.
@@ -115,7 +115,7 @@ extension Membership {
     package mutating func publish(facts: [UInt8], now: ContinuousClock.Instant) -> Bool {
         advance(to: now)
         guard facts.count <= configuration.factsByteLimit else { return false }
-        guard facts != (pendingFacts ?? own.facts.bytes) else { return true }
+        guard facts != (pendingFacts ?? localMember.facts.bytes) else { return true }
         let isScheduled = pendingFacts != nil
         pendingFacts = facts
         let next = factsPublishedAt == .min ? clock : factsPublishedAt + factsPeriod
@@ -137,6 +137,6 @@ extension Membership {
         pendingFacts = nil
         factsPublishedAt = clock
         members.update(key) { $0.facts = NodeFacts(version: min($0.facts.version + 1, .max - 1), bytes: bytes) }
-        spread(.facts(key, own.facts), about: key)
+        disseminate(.facts(key, localMember.facts), about: key)
     }
 }

@@ -7,7 +7,7 @@ import ClusterModel
 /// depend on their route or order.
 extension Membership {
     /// The most pools whose bucket fingerprints are sent in reply to one digest.
-    private static let differingLimit = 3
+    private static let differingPoolLimit = 3
     /// The most concurrent exchanges about other pools.
     private static let exchangeLimit = 4
     /// The most changes that are gossiped at once; larger batches, as when two pools meet, are left to anti-entropy.
@@ -106,7 +106,7 @@ extension Membership {
         guard member.node == update.node else { return }
         let isLater =
             update.incarnation > member.incarnation
-            || update.incarnation == member.incarnation && poolEntry.entry.status.order > member.status.order
+            || update.incarnation == member.incarnation && poolEntry.entry.status.precedence > member.status.precedence
         let hasFacts =
             update.facts.version > member.facts.version
             && (acceptsSameFacts || update.facts.bytes != member.facts.bytes)
@@ -164,7 +164,7 @@ extension Membership {
         if isBridging { otherPoolChanges[pool, default: []].insert(key) }
         guard shouldGossip, let member = otherPoolTables[pool]?[key] else { return }
         // The key combines member and pool, so that each pair has its own pending update.
-        spread(
+        disseminate(
             .poolEntry(PoolEntry(pool: pool, entry: entry(member))),
             about: MemberKey(rawValue: mixed(key.rawValue ^ pool.hash))
         )
@@ -190,10 +190,10 @@ extension Membership {
     mutating func poolDigest() -> GossipMessage? {
         guard !otherPoolTables.isEmpty else { return nil }
         let pools = otherPoolTables.sorted { $0.key < $1.key }
-        let start = pools.count > GossipLimits.digestCount ? Int(random(Int64(pools.count))) : 0
+        let start = pools.count > GossipLimits.digestCount ? Int(randomDelay(Int64(pools.count))) : 0
         let chosen = (0..<min(pools.count, GossipLimits.digestCount)).map { pools[(start + $0) % pools.count] }
         return .poolDigest(
-            chosen.map { PoolFingerprint(tag: $0.key.tag, root: $0.value.root) },
+            chosen.map { PoolFingerprint(tag: $0.key.tag, root: $0.value.rootFingerprint) },
             isWhole: chosen.count == pools.count
         )
     }
@@ -204,22 +204,24 @@ extension Membership {
         let none = [UInt64](repeating: 0, count: MemberTable.bucketCount)
         for fingerprint in fingerprints where fingerprint.tag != pool.tag {
             let table = otherPoolTables.first { $0.key.tag == fingerprint.tag }?.value
-            if table?.root ?? 0 != fingerprint.root { differing.append((fingerprint.tag, table?.buckets ?? none)) }
+            if table?.rootFingerprint ?? 0 != fingerprint.root {
+                differing.append((fingerprint.tag, table?.buckets ?? none))
+            }
         }
         if isWhole {
             let senderTags = Set(fingerprints.map(\.tag))
             for (pool, table) in otherPoolTables.sorted(by: { $0.key < $1.key })
-            where !senderTags.contains(pool.tag) && table.root != 0 {
+            where !senderTags.contains(pool.tag) && table.rootFingerprint != 0 {
                 differing.append((pool.tag, table.buckets))
             }
         }
         guard !differing.isEmpty else { return }
         statistics.differences += 1
         // Start at a random pool, so that a pool whose tables never converge does not starve the others.
-        let start = Int(random(Int64(differing.count)))
-        for offset in 0..<min(differing.count, Self.differingLimit) {
+        let start = Int(randomDelay(Int64(differing.count)))
+        for offset in 0..<min(differing.count, Self.differingPoolLimit) {
             let (tag, buckets) = differing[(start + offset) % differing.count]
-            sendAlone(.poolBuckets(tag: tag, buckets.map { UInt32(truncatingIfNeeded: $0) }), to: reply.source)
+            sendSeparately(.poolBuckets(tag: tag, buckets.map { UInt32(truncatingIfNeeded: $0) }), to: reply.source)
         }
     }
 
@@ -256,7 +258,8 @@ extension Membership {
             for member in table.members(inBucket: bucket) {
                 let isNewer = peer[member.key].map { theirs in
                     member.incarnation > theirs.member.incarnation
-                        || member.incarnation == theirs.member.incarnation && member.status.order > theirs.status.order
+                        || member.incarnation == theirs.member.incarnation
+                            && member.status.precedence > theirs.status.precedence
                         || member.facts.version > theirs.member.facts.version
                 }
                 if isNewer ?? true { found.append(PoolEntry(pool: pool, entry: entry(member))) }
@@ -286,7 +289,7 @@ extension Membership {
 
 extension MemberStatus {
     /// The precedence of statuses with the same incarnation, where the higher value wins.
-    var order: UInt8 {
+    var precedence: UInt8 {
         switch self {
         case .alive: 0
         case .suspect: 1

@@ -35,11 +35,11 @@ extension Membership {
     private var isAlert: Bool { clock < alertUntil }
 
     /// Probes the nearest subject or, while alert, each subject in turn, spread evenly over the protocol period.
-    mutating func observeNext() {
+    mutating func probeNextSubject() {
         guard state != .left else { return }
         let period = timings.protocolPeriod * Int64(health.multiplier)
         guard let nearest = subjects.first else {
-            after(period, .observe)
+            setTimer(period, .observe)
             if configuration.observerCount == 0 { probeNextInOrder(repeats: false) }
             return
         }
@@ -47,10 +47,10 @@ extension Membership {
         guard isAlert else {
             // Send half as many probes as when alert. They are evenly spaced, so the subject goes unprobed for no
             // longer than it would with several unsynchronized observers.
-            after(min(period, 2 * share), .observe)
+            setTimer(min(period, 2 * share), .observe)
             return probe(nearest)
         }
-        after(share, .observe)
+        setTimer(share, .observe)
         nextSubject = (nextSubject + 1) % subjects.count
         probe(subjects[nextSubject])
     }
@@ -58,7 +58,7 @@ extension Membership {
     /// Starts probing all subjects, because their nearer observers may have failed or may need a suspicion confirmed.
     private mutating func becomeAlert() {
         if !isAlert {
-            for subject in subjects { after(random(timings.gossipPeriod), .observeNow(subject)) }
+            for subject in subjects { setTimer(randomDelay(timings.gossipPeriod), .observeNow(subject)) }
         }
         alertUntil = clock + Self.alertPeriods * timings.protocolPeriod
     }
@@ -67,8 +67,8 @@ extension Membership {
     mutating func probeNextInOrder(repeats: Bool = true) {
         guard state != .left else { return }
         if repeats {
-            after(timings.roundRobinPeriod * Int64(health.multiplier), .roundRobin)
-            // Without observers, `observeNext` already does this once per protocol period.
+            setTimer(timings.roundRobinPeriod * Int64(health.multiplier), .roundRobin)
+            // Without observers, `probeNextSubject` already does this once per protocol period.
             guard configuration.observerCount > 0 else { return }
         }
         // Skip at most 16 members that are not live; if no target is found, wait for the next period.
@@ -86,7 +86,7 @@ extension Membership {
     }
 
     /// Recomputes the observed members after `changed` has joined, left or changed its status.
-    mutating func noteRingChange(at changed: MemberKey) {
+    mutating func handleRingChange(at changed: MemberKey) {
         guard configuration.observerCount > 0, state != .left else { return }
         // A change matters only if it is in the ring between the farthest subject and this node.
         if subjects.count >= configuration.observerCount, let farthest = subjects.last,
@@ -103,7 +103,7 @@ extension Membership {
         subjects = members.subjects(of: key, count: configuration.observerCount)
         for subject in subjects where !before.contains(subject) && clock > 0 {
             // Probe a new subject soon, because it may have failed together with its previous observer.
-            after(random(timings.gossipPeriod), .observeNow(subject))
+            setTimer(randomDelay(timings.gossipPeriod), .observeNow(subject))
         }
     }
 
@@ -118,7 +118,7 @@ extension Membership {
         statistics.probes += 1
         sendProbe(probe, to: member)
         let wait = timings.probeTimeout * Int64(health.multiplier)
-        after(wait, .probeIndirectly(sequence: probe.sequence))
+        setTimer(wait, .probeIndirectly(sequence: probe.sequence))
     }
 
     /// Sends a probe, and tells a suspected member of the suspicion (the buddy system; Lifeguard, section IV-C).
@@ -158,7 +158,7 @@ extension Membership {
         }
         sendProbe(probes[index], to: target)
         effects.append(.probeStream(sequence, node: target.node, endpoint: target.endpoint))
-        after(timings.indirectProbeTimeout * Int64(health.multiplier), .giveUpProbe(sequence: sequence))
+        setTimer(timings.indirectProbeTimeout * Int64(health.multiplier), .giveUpProbe(sequence: sequence))
     }
 
     /// Suspects the target after all probes have failed.
@@ -166,7 +166,7 @@ extension Membership {
         guard let index = probes.firstIndex(where: { $0.sequence == sequence }) else { return }
         let probe = probes.remove(at: index)
         statistics.probesFailed += 1
-        health.note(.probeFailed(helpers: probe.helpers.count, nacks: probe.nacks.count))
+        health.record(.probeFailed(helpers: probe.helpers.count, nacks: probe.nacks.count))
         accuse(probe.target)
     }
 
@@ -175,7 +175,7 @@ extension Membership {
             let probe = probes[index]
             guard sender == probe.target || probe.helpers.contains(sender) else { return }
             probes.remove(at: index)
-            health.note(.probeSucceeded)
+            health.record(.probeSucceeded)
         } else if let relay = relays[sequence], relay.target == sender {
             relays[sequence] = nil
             send([.ack(sequence: relay.requesterSequence)], to: relay.requester)
@@ -194,7 +194,7 @@ extension Membership {
         advance(to: now)
         guard let index = probes.firstIndex(where: { $0.sequence == sequence }) else { return }
         probes.remove(at: index)
-        health.note(.probeSucceeded)
+        health.record(.probeSucceeded)
     }
 
     // MARK: On behalf of others
@@ -210,8 +210,8 @@ extension Membership {
         relays[own] = Relay(target: target, requester: requester, requesterSequence: originalSequence)
         send([.probe(sequence: own, target: UInt32(truncatingIfNeeded: target.rawValue))], to: endpoint)
         // Send the nack at 80 % of the requester's timeout, before it gives up (Lifeguard, section IV-A).
-        after(timings.indirectProbeTimeout * 8 / 10, .nack(sequence: own))
-        after(timings.indirectProbeTimeout * Int64(configuration.localHealthLimit + 1), .forgetRelay(sequence: own))
+        setTimer(timings.indirectProbeTimeout * 8 / 10, .nack(sequence: own))
+        setTimer(timings.indirectProbeTimeout * Int64(configuration.localHealthLimit + 1), .forgetRelay(sequence: own))
     }
 
     mutating func sendNack(sequence: UInt32) {

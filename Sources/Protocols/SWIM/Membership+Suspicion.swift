@@ -17,11 +17,11 @@ extension Membership {
     /// Suspects a member that this node could not reach.
     mutating func accuse(_ target: MemberKey) {
         guard let member = members[target], member.status.isLive else { return }
-        let isNew = suspicions[target]?.isOurs != true
+        let isNew = suspicions[target]?.hasOwnProbeFailed != true
         suspect(member, member.incarnation, accusers: [key])
         guard isNew, suspicions[target] != nil else { return }
-        suspicions[target]?.isOurs = true
-        scheduleEnd(of: target)
+        suspicions[target]?.hasOwnProbeFailed = true
+        scheduleSuspicionTimeout(of: target)
         if let stamp = suspicions[target]?.stamp { remindSuspect(target, stamp: stamp) }
         // Tells the other observers directly, so that their confirmations shorten the suspicion sooner.
         guard let message = accusation(of: target) else { return }
@@ -40,8 +40,8 @@ extension Membership {
         suspect(member, incarnation, accusers: accusers)
         guard isReportedDead, suspicions[target]?.isReportedDead == false else { return }
         suspicions[target]?.isReportedDead = true
-        scheduleEnd(of: target)
-        after(random(timings.gossipPeriod), .observeNow(target))
+        scheduleSuspicionTimeout(of: target)
+        setTimer(randomDelay(timings.gossipPeriod), .observeNow(target))
     }
 
     private mutating func suspect(_ member: Member, _ incarnation: MemberIncarnation, accusers: [MemberKey]) {
@@ -55,19 +55,19 @@ extension Membership {
         guard suspicions[target]?.add(accusers, limit: limit) == true || !isKnown else { return }
         if !isKnown {
             statistics.suspicions += 1
-            change(target, member.status == .suspect ? nil : .suspected) {
+            updateMember(target, member.status == .suspect ? nil : .suspected) {
                 $0.incarnation = incarnation
                 $0.status = .suspect
             }
         }
-        scheduleEnd(of: target)
-        if let accusation = accusation(of: target) { spread(accusation, about: target) }
+        scheduleSuspicionTimeout(of: target)
+        if let accusation = accusation(of: target) { disseminate(accusation, about: target) }
     }
 
     /// Schedules the current end of a suspicion; outdated timers are harmless, because each checks the time again.
-    private mutating func scheduleEnd(of target: MemberKey) {
+    private mutating func scheduleSuspicionTimeout(of target: MemberKey) {
         guard let suspicion = suspicions[target] else { return }
-        timers.add(.suspicionEnds(target, stamp: suspicion.stamp), at: max(clock, end(of: suspicion)))
+        timers.add(.suspicionEnds(target, stamp: suspicion.stamp), at: max(clock, expiryTime(of: suspicion)))
     }
 
     /// The time at which a suspect is declared dead.
@@ -76,19 +76,19 @@ extension Membership {
     /// an unhealthy node waits longer unless others confirm the suspicion. Second, a node that knows of the suspicion
     /// only through gossip also waits for as long as gossip takes to spread. That leaves the decision to the nodes
     /// whose probes failed, which are the first to receive a refutation.
-    func end(of suspicion: Suspicion) -> Int64 {
+    func expiryTime(of suspicion: Suspicion) -> Int64 {
         let minimum = suspicionMinimum
         let others = members.liveCount - 2
         let requiredConfirmations = min(configuration.suspicionConfirmationCount, max(0, others))
         let confirmations = suspicion.isReportedDead ? requiredConfirmations : suspicion.accusers.count - 1
-        let multiplier = suspicion.isOurs ? health.multiplier : 1
+        let multiplier = suspicion.hasOwnProbeFailed ? health.multiplier : 1
         let length = Scaling.suspicionNanoseconds(
             minimum: minimum,
             maximum: Int64(Double(minimum) * configuration.suspicionMaximumMultiplier) * Int64(multiplier),
             confirmations: confirmations,
             wanted: requiredConfirmations
         )
-        let grace = suspicion.isOurs ? 0 : minimum + timings.gossipPeriod * Int64(transmitLimit)
+        let grace = suspicion.hasOwnProbeFailed ? 0 : minimum + timings.gossipPeriod * Int64(transmitLimit)
         return suspicion.startedAt + length + grace
     }
 
@@ -108,7 +108,7 @@ extension Membership {
         guard let suspicion = suspicions[target], suspicion.stamp == stamp, state != .left,
             members[target]?.status == .suspect
         else { return }
-        let end = end(of: suspicion)
+        let end = expiryTime(of: suspicion)
         // The pool's size or this node's health may have changed since the timer was set.
         guard end <= clock else { return timers.add(.suspicionEnds(target, stamp: stamp), at: end) }
         statistics.verdicts += 1
@@ -125,7 +125,7 @@ extension Membership {
         send([accusation], to: member.endpoint)
         let step = suspicionMinimum / Self.remindersInMinimum
         let wait = suspicion.reminderCount < Int(Self.remindersInMinimum) ? step : step << 3
-        after(wait, .remindSuspect(target, stamp: stamp))
+        setTimer(wait, .remindSuspect(target, stamp: stamp))
     }
 
     // MARK: Dead and departed members
@@ -141,24 +141,29 @@ extension Membership {
     }
 
     private mutating func declareDead(_ target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
-        end(target, incarnation, as: .dead, age: 0)
+        markDeadOrLeft(target, incarnation, as: .dead, age: 0)
         hasNewDeath = true
-        spread(.dead(target, incarnation, accuser: accuser), about: target)
+        disseminate(.dead(target, incarnation, accuser: accuser), about: target)
     }
 
     mutating func handleLeave(of target: MemberKey, _ incarnation: MemberIncarnation, age: Int64 = 0) {
         guard let member = members[target], incarnation >= member.incarnation, member.status != .left else { return }
         // A member that is already dead in this incarnation stays dead.
         guard member.status.isLive || incarnation > member.incarnation else { return }
-        end(target, incarnation, as: .left, age: age)
-        spread(.left(target, incarnation), about: target)
+        markDeadOrLeft(target, incarnation, as: .left, age: age)
+        disseminate(.left(target, incarnation), about: target)
     }
 
     /// Marks a member as dead or left.
-    mutating func end(_ target: MemberKey, _ incarnation: MemberIncarnation, as status: MemberStatus, age: Int64) {
+    mutating func markDeadOrLeft(
+        _ target: MemberKey,
+        _ incarnation: MemberIncarnation,
+        as status: MemberStatus,
+        age: Int64
+    ) {
         suspicions[target] = nil
         probes.removeAll { $0.target == target }
-        change(target, status == .dead ? .died : .left) {
+        updateMember(target, status == .dead ? .died : .left) {
             $0.status = status
             $0.incarnation = incarnation
         }
@@ -167,9 +172,9 @@ extension Membership {
     }
 
     /// Removes expired tombstones; it runs 64 times per retention period.
-    mutating func sweep() {
+    mutating func removeExpiredTombstones() {
         let retention = configuration.deadRetention.wholeNanoseconds
-        after(retention / 64, .sweep)
+        setTimer(retention / 64, .sweep)
         sweepOtherPools()
         for target in (members.deadKeys + members.leftKeys).sorted() {
             guard let member = members[target], clock - member.changedAt >= retention else { continue }
@@ -191,13 +196,13 @@ extension Membership {
 
     /// Refutes a claim that this node is suspect, dead or left by raising its incarnation (SWIM, section 4.2).
     mutating func refuteAccusation(_ incarnation: MemberIncarnation) {
-        let own = own
+        let own = localMember
         guard incarnation >= own.incarnation, state != .leaving, state != .left else { return }
         members.update(key) { $0.incarnation = incarnation.next }
-        health.note(.refutedSuspicion)
+        health.record(.refutedSuspicion)
         statistics.refutations += 1
         report(.refutedAccusation(incarnation.next))
-        spread(.alive(GossipEntry(self.own)), about: key)
+        disseminate(.alive(GossipEntry(self.localMember)), about: key)
     }
 
     /// Marks a member as alive with a higher incarnation.
@@ -209,7 +214,7 @@ extension Membership {
             case .suspect: .refuted
             case .dead, .left: .returned
             }
-        change(member.key, reportedChange) {
+        updateMember(member.key, reportedChange) {
             $0.status = .alive
             $0.incarnation = incarnation
         }
@@ -218,7 +223,7 @@ extension Membership {
     /// Updates a member and reports the change.
     ///
     /// A new status also updates `changedAt` and the set of members that this node observes.
-    mutating func change(_ target: MemberKey, _ reportedChange: MemberChange?, _ body: (inout Member) -> Void) {
+    mutating func updateMember(_ target: MemberKey, _ reportedChange: MemberChange?, _ body: (inout Member) -> Void) {
         let moment = clock
         let before = members[target]?.status
         members.update(target) {
@@ -227,6 +232,6 @@ extension Membership {
         }
         guard let member = members[target] else { return }
         if let reportedChange { report(.changed(member, reportedChange)) }
-        if member.status != before, target != key { noteRingChange(at: target) }
+        if member.status != before, target != key { handleRingChange(at: target) }
     }
 }

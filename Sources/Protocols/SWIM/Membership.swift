@@ -118,7 +118,7 @@ package struct Membership: Sendable {
         now: ContinuousClock.Instant
     ) throws(MembershipConfigurationError) {
         try configuration.validate()
-        guard isLabel(node.rawValue) else {
+        guard isDNSLabel(node.rawValue) else {
             throw MembershipConfigurationError(field: "node", description: "'\(node)' is not a DNS label")
         }
         self.configuration = configuration
@@ -155,11 +155,11 @@ package struct Membership: Sendable {
 
     /// When `tick` must be called next.
     package var deadline: ContinuousClock.Instant? {
-        timers.first.map { origin + .nanoseconds($0 + stallTime) }
+        timers.nextDeadline.map { origin + .nanoseconds($0 + stallTime) }
     }
 
     /// This node as others should see it.
-    package var own: Member {
+    package var localMember: Member {
         guard let own = members[key] else { preconditionFailure("a membership without itself: \(key)") }
         return own
     }
@@ -206,7 +206,7 @@ package struct Membership: Sendable {
         guard datagram.sender != key else { return }
         var reply = Reply(source: source, sender: datagram.sender)
         for message in datagram.messages { handle(message, reply: &reply) }
-        answer(&reply)
+        sendReply(&reply)
     }
 
     /// Advances the local time, without the time for which the process was stalled.
@@ -217,18 +217,18 @@ package struct Membership: Sendable {
         let elapsed = (now - origin).wholeNanoseconds - stallTime
         guard elapsed > clock else { return }
         clock = elapsed
-        guard let due = timers.first, clock - due > timings.stallThreshold else { return }
+        guard let due = timers.nextDeadline, clock - due > timings.stallThreshold else { return }
         let late = clock - due
         stallTime += late
         clock -= late
-        health.note(.stalled)
+        health.record(.stalled)
         statistics.stalls += 1
         report(.stalled(.nanoseconds(late)))
     }
 
     private mutating func fire(_ timer: Timer) {
         switch timer {
-        case .observe: observeNext()
+        case .observe: probeNextSubject()
         case .observeNow(let key): probeIfLive(key)
         case .roundRobin: probeNextInOrder()
         case .probeIndirectly(let sequence): probeIndirectly(sequence: sequence)
@@ -240,7 +240,7 @@ package struct Membership: Sendable {
         case .gossip: gossip()
         case .compareViews(let generation): compareViews(generation: generation)
         case .reconnect: reconnect()
-        case .sweep: sweep()
+        case .sweep: removeExpiredTombstones()
         case .tryToJoin(let generation): tryToJoin(generation: generation)
         case .giveUpExchange(let id): abandonExchange(id)
         case .endLeave: endLeave()
@@ -251,10 +251,10 @@ package struct Membership: Sendable {
     /// Starts the timers without waiting for a join, so that members remembered from an earlier run are probed at once.
     private mutating func startTimers() {
         refreshSubjects()
-        timers.add(.observe, at: random(timings.protocolPeriod))
-        timers.add(.roundRobin, at: random(timings.roundRobinPeriod))
-        timers.add(.compareViews(generation: compareGeneration), at: random(timings.antiEntropyPeriod))
-        after(configuration.deadRetention.wholeNanoseconds / 64, .sweep)
+        timers.add(.observe, at: randomDelay(timings.protocolPeriod))
+        timers.add(.roundRobin, at: randomDelay(timings.roundRobinPeriod))
+        timers.add(.compareViews(generation: compareGeneration), at: randomDelay(timings.antiEntropyPeriod))
+        setTimer(configuration.deadRetention.wholeNanoseconds / 64, .sweep)
         scheduleReconnect()
     }
 
@@ -262,10 +262,10 @@ package struct Membership: Sendable {
 
     mutating func report(_ event: MembershipEvent) { effects.append(.report(event)) }
 
-    mutating func after(_ nanoseconds: Int64, _ timer: Timer) { timers.add(timer, at: clock + nanoseconds) }
+    mutating func setTimer(_ nanoseconds: Int64, _ timer: Timer) { timers.add(timer, at: clock + nanoseconds) }
 
     /// A random time in `0..<limit`.
-    mutating func random(_ limit: Int64) -> Int64 { Int64(generator.unit() * Double(limit)) }
+    mutating func randomDelay(_ limit: Int64) -> Int64 { Int64(generator.unit() * Double(limit)) }
 
     mutating func nextSequence() -> UInt32 {
         sequence &+= 1

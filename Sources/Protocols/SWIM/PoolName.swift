@@ -9,7 +9,7 @@ package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible
 
     /// The pool of this name; nil when it is neither empty nor a DNS label.
     package init?(rawValue: String) {
-        guard rawValue.isEmpty || isLabel(rawValue) else { return nil }
+        guard rawValue.isEmpty || isDNSLabel(rawValue) else { return nil }
         self.rawValue = rawValue
     }
 
@@ -17,7 +17,7 @@ package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible
     ///
     /// - Precondition: the site's name is a DNS label, which is true of every valid site name.
     package init(_ site: SiteID) {
-        precondition(isLabel(site.rawValue), "'\(site)' is not a DNS label")
+        precondition(isDNSLabel(site.rawValue), "'\(site)' is not a DNS label")
         rawValue = site.rawValue
     }
 

@@ -21,7 +21,7 @@ package struct PoolPlan: Sendable, Equatable {
     }
 
     /// The pool that detects this node's failure.
-    package let home: PoolName
+    package let homePool: PoolName
     /// Whether this node is a gateway in both its site's pool and the common pool.
     package let isGateway: Bool
     /// The members of each non-empty pool, in the order of the input list.
@@ -43,7 +43,7 @@ package struct PoolPlan: Sendable, Equatable {
             commonSites.insert(node.site)
             if home(node) != .common { members[.common, default: []].append(node.node) }
         }
-        self.home = home(own)
+        self.homePool = home(own)
         isGateway = own.isGateway && home(own) != .common
         self.members = members
         commonSpansSites = commonSites.count > 1
@@ -52,8 +52,8 @@ package struct PoolPlan: Sendable, Equatable {
     /// Whether this node must bridge in place of its site's gateways, because none of them is alive.
     ///
     /// The alive member with the lowest key then joins the common pool. `view` has the members of the home pool.
-    package func mustStandIn(own: MemberKey, view: [Member], gateways: Set<NodeID>) -> Bool {
-        guard home != .common, !isGateway else { return false }
+    package func mustActAsBridge(own: MemberKey, view: [Member], gateways: Set<NodeID>) -> Bool {
+        guard homePool != .common, !isGateway else { return false }
         let aliveMembers = view.filter { $0.status == .alive }
         guard !aliveMembers.contains(where: { gateways.contains($0.node) }) else { return false }
         return aliveMembers.map(\.key).min() == own

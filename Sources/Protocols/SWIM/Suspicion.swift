@@ -10,7 +10,7 @@ struct Suspicion: Sendable {
     /// At most K + 1 are kept, where K is the number of confirmations that reduces the timeout to its minimum.
     private(set) var accusers: [MemberKey] = []
     /// Whether this node's own probe of the suspect failed.
-    var isOurs = false
+    var hasOwnProbeFailed = false
     /// Whether a peer already considers the suspect dead, which counts as full confirmation.
     var isReportedDead = false
     /// The number of reminders sent to the suspect.

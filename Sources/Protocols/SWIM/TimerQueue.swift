@@ -14,7 +14,7 @@ package struct TimerQueue<Element: Sendable>: Sendable {
     private var order: UInt64 = 0
 
     /// The time of the next timer, in nanoseconds.
-    package var first: Int64? { heap.first?.at }
+    package var nextDeadline: Int64? { heap.first?.at }
     /// The next timer.
     var next: Element? { heap.first?.element }
     /// The number of pending timers.

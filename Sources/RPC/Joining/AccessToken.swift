@@ -37,7 +37,7 @@ package struct AccessToken: Sendable {
         guard text.utf8.count <= 256, text.hasPrefix(Self.prefix),
             let bytes = TokenText.decode(text.dropFirst(Self.prefix.count)),
             let wire = try? WireTokenSecret(serializedBytes: bytes), wire.secret.count == 32,
-            wire.user.isEmpty || isLabel(wire.user)
+            wire.user.isEmpty || isDNSLabel(wire.user)
         else {
             throw RPCFailure(
                 .forbidden,

@@ -34,7 +34,7 @@ package struct Contexts: Sendable {
     }
 
     /// Whether a context exists.
-    package func contains(_ name: String) -> Bool { isLabel(name) && FileSystem.exists(identityFile(of: name)) }
+    package func contains(_ name: String) -> Bool { isDNSLabel(name) && FileSystem.exists(identityFile(of: name)) }
 
     /// The file with a context's key and certificate.
     package func identityFile(of name: String) -> String { folder(of: name) + "/identity.pem" }
@@ -58,7 +58,7 @@ package struct Contexts: Sendable {
 
     /// Throws `RPCFailure` unless `name` is a valid context name.
     package static func check(name: String) throws {
-        guard !isLabel(name) else { return }
+        guard !isDNSLabel(name) else { return }
         throw RPCFailure(.invalid, "\(quoted(name)) cannot name a context: use 1 to 63 of a-z, 0-9 and -")
     }
 

@@ -48,7 +48,7 @@ package struct Enrolment: Sendable {
     package init(_ token: InvitationToken, for identity: PeerIdentity, file: String) throws {
         credential = try token.key.bundle(in: token.cluster)
         requestedIdentity = identity
-        caFingerprint = token.authority
+        caFingerprint = token.caFingerprint
         deadline = WallClock.now() + Self.tokenTimeout
         keyFile = file + ".key"
     }
@@ -85,7 +85,7 @@ package struct Enrolment: Sendable {
                 } catch {
                     let failure = error as? RPCFailure
                     if let failure, failure.code == .conflict { throw failure }
-                    if isSent, failure?.wasNotBegun != true { mayBeIssued = true }
+                    if isSent, failure?.isSafeToRetry != true { mayBeIssued = true }
                     var reason = "\(address): \(error)"
                     if caFingerprint != nil, !isSent, failure?.code == .forbidden {
                         guard began.duration(to: .now) > Self.refusalTimeout else { continue }
@@ -143,7 +143,7 @@ package struct Enrolment: Sendable {
     ///
     /// With a token, the handshake did not authenticate the agent, so this check is the only protection.
     func complete(_ pending: PendingCertificate, with answer: [UInt8]) throws -> IdentityBundle {
-        let pinnedAuthorities = try readAuthorities(pem: answer, place: "the answer").filter {
+        let pinnedAuthorities = try readAuthorities(pem: answer, source: "the answer").filter {
             $0.fingerprintDigits == caFingerprint
         }
         return try pending.completed(with: answer, trusting: pinnedAuthorities, now: WallClock.now())

@@ -17,7 +17,7 @@ package struct InvitationToken: Sendable {
     package enum Holder: Sendable, Equatable {
         case node(site: SiteID, role: NodeRole)
         case ownedNode(site: SiteID, owner: UserID)
-        case user(UserID, role: UserRight)
+        case user(UserID, role: AccessRole)
     }
 
     package let cluster: ClusterID
@@ -25,7 +25,7 @@ package struct InvitationToken: Sendable {
     /// Agents to ask, as `HOST:PORT`.
     package let addresses: [String]
     /// The fingerprint of the cluster's root CA, 64 hexadecimal digits.
-    let authority: String
+    let caFingerprint: String
     let key: TokenKey
 
     private static let prefix = "godwit1-"
@@ -92,20 +92,20 @@ package struct InvitationToken: Sendable {
         let damaged = RPCFailure(.invalid, "the token is incomplete or damaged; copy it again")
         guard let content = TokenText.decode(text[start.upperBound...].filter { !$0.isWhitespace }),
             let wire = try? WireInvitationToken(serializedBytes: content),
-            wire.secret.count == 32, wire.caFingerprint.count == 32, isLabel(wire.cluster), !wire.addresses.isEmpty
+            wire.secret.count == 32, wire.caFingerprint.count == 32, isDNSLabel(wire.cluster), !wire.addresses.isEmpty
         else { throw damaged }
-        if isLabel(wire.user), let role = UserRight(role: wire.role) {
+        if isDNSLabel(wire.user), let role = AccessRole(role: wire.role) {
             holder = .user(UserID(rawValue: wire.user), role: role)
-        } else if isLabel(wire.site), let role = NodeRole(rawValue: wire.role) {
+        } else if isDNSLabel(wire.site), let role = NodeRole(rawValue: wire.role) {
             holder = .node(site: SiteID(rawValue: wire.site), role: role)
-        } else if isLabel(wire.site), isLabel(wire.owner) {
+        } else if isDNSLabel(wire.site), isDNSLabel(wire.owner) {
             holder = .ownedNode(site: SiteID(rawValue: wire.site), owner: UserID(rawValue: wire.owner))
         } else {
             throw damaged
         }
         cluster = ClusterID(rawValue: wire.cluster)
         addresses = wire.addresses
-        authority = wire.caFingerprint.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        caFingerprint = wire.caFingerprint.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         key = try TokenKey(secret: [UInt8](wire.secret))
     }
 }

@@ -7,7 +7,7 @@ extension WireJobListRequest {
     ///
     /// An agent without pagination returns a single page.
     package func forEachPage(
-        asking ask: @escaping @Sendable (Self) async throws -> WireJobListReply,
+        fetch ask: @escaping @Sendable (Self) async throws -> WireJobListReply,
         _ receive: (WireJobListReply) throws -> Void
     ) async throws {
         var request = self
@@ -26,10 +26,10 @@ extension WireJobListRequest {
 
     /// Fetches all pages and merges them into one reply.
     package func allPages(
-        asking ask: @escaping @Sendable (Self) async throws -> WireJobListReply
+        fetch ask: @escaping @Sendable (Self) async throws -> WireJobListReply
     ) async throws -> WireJobListReply {
         var all = WireJobListReply()
-        try await forEachPage(asking: ask) { page in
+        try await forEachPage(fetch: ask) { page in
             all.jobs += page.jobs
             all.ageSeconds = max(all.ageSeconds, page.ageSeconds)
         }

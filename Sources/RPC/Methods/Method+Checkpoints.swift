@@ -5,8 +5,8 @@ extension Method<WireCheckpointListRequest, WireCheckpointListReply> {
     /// The checkpoints of one job, or of all.
     package static let checkpointList = Self(
         .checkpointList,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .anyJob,
         idempotentForm: { $0 }
     )
@@ -16,8 +16,8 @@ extension Method<WireCheckpointShowRequest, WireCheckpointShowReply> {
     /// One checkpoint of a job, and the nodes that store it.
     package static let checkpointShow = Self(
         .checkpointShow,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .anyJob,
         idempotentForm: { $0 }
     )
@@ -27,10 +27,10 @@ extension Method<WireCheckpointVerifyRequest, WireCheckpointVerifyReply> {
     /// Verifies each copy of a checkpoint on the node that stores it.
     package static let checkpointVerify = Self(
         .checkpointVerify,
-        place: .here,
-        right: .user(.submit),
+        routing: .local,
+        permission: .user(.submit),
         on: .ownJob,
-        flow: .replies
+        streaming: .serverStream
     )
 }
 
@@ -38,10 +38,10 @@ extension Method<WireCheckpointExportRequest, WireCheckpointExportReply> {
     /// Exports a checkpoint as a tar archive; only a voter can decrypt it.
     package static let checkpointExport = Self(
         .checkpointExport,
-        place: .leaderElseHere,
-        right: .user(.submit),
+        routing: .leaderOrLocal,
+        permission: .user(.submit),
         on: .ownJob,
-        flow: .replies
+        streaming: .serverStream
     )
 }
 
@@ -51,10 +51,10 @@ extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
     /// After the last chunk, the leader verifies, encrypts and stores the checkpoint.
     package static let checkpointImport = Self(
         .checkpointImport,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 6,
+        minimumFormat: 6,
         timeout: { $0.isLast ? .memoryTransferTimeout : .seconds(30) }
     )
 }
@@ -63,9 +63,9 @@ extension Method<WireCheckpointRemoveRequest, WireCheckpointRemoveReply> {
     /// Removes a checkpoint from all nodes.
     package static let checkpointRemove = Self(
         .checkpointRemove,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 6
+        minimumFormat: 6
     )
 }

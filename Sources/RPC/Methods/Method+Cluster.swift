@@ -3,25 +3,30 @@ import TLS
 
 extension Method<WireEchoRequest, WireEchoReply> {
     /// Echoes its payload; the cheapest health check.
-    package static let echo = Self(.echo, place: .here, right: .user(.read))
+    package static let echo = Self(.echo, routing: .local, permission: .user(.read))
 }
 
 extension Method<WireStatusRequest, WireStatusReply> {
     /// A summary of the cluster's health.
-    package static let status = Self(.status, place: .here, right: .user(.read))
+    package static let status = Self(.status, routing: .local, permission: .user(.read))
 }
 
 extension Method<WireClusterMembersRequest, WireClusterMembersReply> {
     /// All nodes as the replicated state, consensus and gossip see them.
-    package static let clusterMembers = Self(.clusterMembers, place: .here, right: .user(.read), idempotentForm: { $0 })
+    package static let clusterMembers = Self(
+        .clusterMembers,
+        routing: .local,
+        permission: .user(.read),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireClusterVotersRequest, WireClusterVotersReply> {
     /// The voters, the leader, and each member's replication progress.
     package static let clusterVoters = Self(
         .clusterVoters,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         idempotentForm: { $0 }
     )
 }
@@ -30,10 +35,10 @@ extension Method<WireClusterEventsRequest, WireClusterEventsReply> {
     /// The cluster's events, oldest first.
     package static let clusterEvents = Self(
         .clusterEvents,
-        place: .here,
-        right: .user(.read),
-        flow: .replies,
-        isEndless: { $0.follow }
+        routing: .local,
+        permission: .user(.read),
+        streaming: .serverStream,
+        isLongRunning: { $0.follow }
     )
 }
 
@@ -41,9 +46,9 @@ extension Method<WireClusterBackupRequest, WireClusterBackupReply> {
     /// The replicated state, with its keys encrypted for the caller.
     package static let clusterBackup = Self(
         .clusterBackup,
-        place: .leader,
-        right: .user(.admin),
+        routing: .leader,
+        permission: .user(.admin),
         effect: .write,
-        flow: .replies
+        streaming: .serverStream
     )
 }

@@ -3,20 +3,26 @@ import TLS
 
 extension Method<WireDatasetOpenRequest, WireDatasetOpenReply> {
     /// Validates a data set transfer, and chooses the node that handles it.
-    package static let datasetOpen = Self(.datasetOpen, place: .leader, right: .user(.submit), on: .own, since: 10)
+    package static let datasetOpen = Self(
+        .datasetOpen,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
+    )
 }
 
 extension Method<WireDatasetUploadRequest, WireDatasetUploadReply> {
     /// Uploads the files of a new version to a node.
     package static let datasetUpload = Self(
         .datasetUpload,
-        place: .namedNode(elseHere: false),
-        right: .user(.submit),
-        on: .own,
-        flow: .bothWays,
-        since: 10,
+        routing: .namedNode(elseHere: false),
+        permission: .user(.submit),
+        on: .ownResource,
+        streaming: .bidirectional,
+        minimumFormat: 10,
         subject: { MethodSubject($0.node) },
-        isEndless: { _ in true }
+        isLongRunning: { _ in true }
     )
 }
 
@@ -24,31 +30,37 @@ extension Method<WireDatasetScanRequest, WireDatasetScanReply> {
     /// Asks a node to scan a bucket or a shared folder, to prepare a new version of a data set.
     package static let datasetScan = Self(
         .datasetScan,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        flow: .replies,
-        since: 10,
-        isEndless: { _ in true }
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        streaming: .serverStream,
+        minimumFormat: 10,
+        isLongRunning: { _ in true }
     )
 }
 
 extension Method<WireDatasetCommitRequest, WireDatasetTransferReply> {
     /// Creates a version from the uploaded or scanned files.
-    package static let datasetCommit = Self(.datasetCommit, place: .leader, right: .user(.submit), on: .own, since: 10)
+    package static let datasetCommit = Self(
+        .datasetCommit,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
+    )
 }
 
 extension Method<WireDatasetReadRequest, WireDatasetPiece> {
     /// Downloads the manifest or the files of a data set version.
     package static let datasetDownload = Self(
         .datasetDownload,
-        place: .namedNode(elseHere: false),
-        right: .user(.submit),
-        on: .own,
-        flow: .replies,
-        since: 10,
+        routing: .namedNode(elseHere: false),
+        permission: .user(.submit),
+        on: .ownResource,
+        streaming: .serverStream,
+        minimumFormat: 10,
         subject: { MethodSubject($0.node) },
-        isEndless: { _ in true }
+        isLongRunning: { _ in true }
     )
 }
 
@@ -56,12 +68,12 @@ extension Method<WireDatasetSearchRequest, WireDatasetSearchReply> {
     /// Searches for the files to withdraw, in preparation for `datasetWithdrawFiles`.
     package static let datasetSearch = Self(
         .datasetSearch,
-        place: .namedNode(elseHere: false),
-        right: .user(.submit),
-        on: .own,
-        since: 10,
+        routing: .namedNode(elseHere: false),
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10,
         subject: { MethodSubject($0.node) },
-        isEndless: { _ in true },
+        isLongRunning: { _ in true },
         timeout: { _ in .seconds(3600) }
     )
 }
@@ -70,9 +82,9 @@ extension Method<WireDatasetCommitRequest, WireDatasetReply> {
     /// Withdraws the files that `datasetSearch` found.
     package static let datasetWithdrawFiles = Self(
         .datasetWithdrawFiles,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        since: 10
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
     )
 }

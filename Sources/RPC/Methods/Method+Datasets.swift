@@ -5,8 +5,8 @@ extension Method<WireDatasetListRequest, WireDatasetListReply> {
     /// The data sets that the user may use.
     package static let datasetList = Self(
         .datasetList,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         idempotentForm: { $0 }
     )
 }
@@ -15,8 +15,8 @@ extension Method<WireDatasetShowRequest, WireDatasetReply> {
     /// A data set with its versions and grants.
     package static let datasetShow = Self(
         .datasetShow,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         idempotentForm: { $0 }
     )
 }
@@ -25,25 +25,31 @@ extension Method<WireLineageRequest, WireLineageReply> {
     /// One page of the lineage of versions: their sources and their derivatives.
     package static let datasetLineage = Self(
         .lineage,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireDatasetGrantRequest, WireDatasetReply> {
     /// Lets a user or an account use a data set.
-    package static let datasetGrant = Self(.datasetGrant, place: .leader, right: .user(.submit), on: .own, since: 10)
+    package static let datasetGrant = Self(
+        .datasetGrant,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
+    )
 }
 
 extension Method<WireDatasetRevokeRequest, WireDatasetReply> {
     /// Deletes a grant, and stops the jobs that needed it.
     package static let datasetRevoke = Self(
         .datasetRevoke,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        since: 10
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
     )
 }
 
@@ -51,10 +57,10 @@ extension Method<WireDatasetReleaseRequest, WireDatasetReply> {
     /// Lifts a version's restriction to certain sites.
     package static let datasetRelease = Self(
         .datasetRelease,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        since: 10
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
     )
 }
 
@@ -62,10 +68,10 @@ extension Method<WireDatasetWithdrawRequest, WireDatasetReply> {
     /// Withdraws data set versions, and marks all data derived from them as invalid.
     package static let datasetWithdraw = Self(
         .datasetWithdraw,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        since: 10
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
     )
 }
 
@@ -73,9 +79,9 @@ extension Method<WireDatasetRemoveRequest, WireDatasetReply> {
     /// Removes a data set or one version.
     package static let datasetRemove = Self(
         .datasetRemove,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        since: 10
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
     )
 }

@@ -3,22 +3,34 @@ import TLS
 
 extension Method<WireJobRestartRequest, WireJobRestartReply> {
     /// Restarts jobs that have ended.
-    package static let jobRestart = Self(.jobRestart, place: .leader, right: .user(.submit), on: .ownJob, since: 9)
+    package static let jobRestart = Self(
+        .jobRestart,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownJob,
+        minimumFormat: 9
+    )
 }
 
 extension Method<WireJobGraphRequest, WireJobGraphReply> {
     /// The dependency graph of jobs.
     package static let jobGraph = Self(
         .jobGraph,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .anyJob,
-        since: 9,
+        minimumFormat: 9,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireJobTriggerRequest, WireJobTriggerReply> {
     /// Starts a run of a schedule now.
-    package static let jobTrigger = Self(.jobTrigger, place: .leader, right: .user(.submit), on: .ownJob, since: 10)
+    package static let jobTrigger = Self(
+        .jobTrigger,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownJob,
+        minimumFormat: 10
+    )
 }

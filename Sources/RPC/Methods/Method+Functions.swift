@@ -5,10 +5,10 @@ extension Method<WireFunctionApplyRequest, WireFunctionApplyReply> {
     /// Creates a function or updates its definition.
     package static let functionApply = Self(
         .functionApply,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 10,
+        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(300) }
     )
@@ -18,8 +18,8 @@ extension Method<WireFunctionListRequest, WireFunctionListReply> {
     /// The functions that the user owns or may call.
     package static let functionList = Self(
         .functionList,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .ownJob,
         idempotentForm: { $0 }
     )
@@ -29,8 +29,8 @@ extension Method<WireFunctionShowRequest, WireFunctionReply> {
     /// The details of one function.
     package static let functionShow = Self(
         .functionShow,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .ownJob,
         idempotentForm: { $0 }
     )
@@ -40,10 +40,10 @@ extension Method<WireFunctionChangeRequest, WireFunctionReply> {
     /// Pauses, resumes or removes a function, or retries or discards its failed calls.
     package static let functionChange = Self(
         .functionChange,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 10
+        minimumFormat: 10
     )
 }
 
@@ -51,10 +51,10 @@ extension Method<WireFunctionCallRequest, WireFunctionCallReply> {
     /// Calls a function with uploaded files, and may wait for the end of the call.
     package static let functionCall = Self(
         .functionCall,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 10,
+        minimumFormat: 10,
         idempotentForm: { request in
             var request = request
             if request.idempotencyKey.isEmpty {
@@ -62,7 +62,7 @@ extension Method<WireFunctionCallRequest, WireFunctionCallReply> {
             }
             return request
         },
-        isEndless: { $0.waitSeconds > 0 },
+        isLongRunning: { $0.waitSeconds > 0 },
         timeout: { _ in .seconds(90) }
     )
 }
@@ -71,8 +71,8 @@ extension Method<WireFunctionCallListRequest, WireFunctionCallListReply> {
     /// The newest calls of a function.
     package static let functionCallList = Self(
         .functionCallList,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .ownJob,
         idempotentForm: { $0 }
     )
@@ -82,11 +82,11 @@ extension Method<WireFunctionCallShowRequest, WireFunctionCallReply> {
     /// Returns one call, optionally after waiting for it to end.
     package static let functionCallShow = Self(
         .functionCallShow,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .ownJob,
         idempotentForm: { $0 },
-        isEndless: { $0.waitSeconds > 0 },
+        isLongRunning: { $0.waitSeconds > 0 },
         timeout: { _ in .seconds(90) }
     )
 }
@@ -95,8 +95,8 @@ extension Method<WireFunctionNotifyRequest, WireFunctionNotifyReply> {
     /// Asks the leader to scan the source of a function's trigger now.
     package static let functionNotify = Self(
         .functionNotify,
-        place: .leader,
-        right: .user(.read),
+        routing: .leader,
+        permission: .user(.read),
         on: .ownJob,
         effect: .read,
         idempotentForm: { $0 }

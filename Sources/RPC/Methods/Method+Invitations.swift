@@ -7,10 +7,10 @@ extension Method<WireInviteRequest, WireInviteReply> {
     /// Users without the admin role can invite only nodes of their own.
     package static let invite = Self(
         .invite,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        since: 10,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }
@@ -19,9 +19,9 @@ extension Method<WireInvitationListRequest, WireInvitationListReply> {
     /// Lists the invitations, including those that expired within the last day.
     package static let invitationList = Self(
         .invitationList,
-        place: .leaderElseHere,
-        right: .user(.submit),
-        on: .own,
+        routing: .leaderOrLocal,
+        permission: .user(.submit),
+        on: .ownResource,
         idempotentForm: { $0 }
     )
 }
@@ -30,10 +30,10 @@ extension Method<WireInvitationRevokeRequest, WireInvitationListReply> {
     /// Revokes an invitation and returns it.
     package static let invitationRevoke = Self(
         .invitationRevoke,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        since: 10,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }

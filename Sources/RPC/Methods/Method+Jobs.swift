@@ -5,8 +5,8 @@ extension Method<WireJobSubmitRequest, WireJobSubmitReply> {
     /// Submits a job.
     package static let jobSubmit = Self(
         .jobSubmit,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
         idempotentForm: { $0.withIdempotencyKey }
     )
@@ -16,8 +16,8 @@ extension Method<WireJobPlanRequest, WireJobPlanReply> {
     /// A dry run of a submission.
     package static let jobPlan = Self(
         .jobPlan,
-        place: .leader,
-        right: .user(.read),
+        routing: .leader,
+        permission: .user(.read),
         effect: .read,
         idempotentForm: { $0 }
     )
@@ -27,8 +27,8 @@ extension Method<WireJobListRequest, WireJobListReply> {
     /// Jobs, newest last.
     package static let jobList = Self(
         .jobList,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .anyJob,
         idempotentForm: { $0 }
     )
@@ -38,8 +38,8 @@ extension Method<WireJobShowRequest, WireJobShowReply> {
     /// The details of one job; only its node knows its current usage.
     package static let jobShow = Self(
         .jobShow,
-        place: .jobsNode(elseHere: true),
-        right: .user(.read),
+        routing: .jobsNode(elseHere: true),
+        permission: .user(.read),
         on: .anyJob,
         subject: { MethodSubject($0.job.nameOrID) },
         idempotentForm: { $0 }
@@ -50,12 +50,12 @@ extension Method<WireJobWatchRequest, WireJobWatchReply> {
     /// Follows one job, or all, until the caller stops reading.
     package static let jobWatch = Self(
         .jobWatch,
-        place: .jobsNode(elseHere: true),
-        right: .user(.read),
+        routing: .jobsNode(elseHere: true),
+        permission: .user(.read),
         on: .anyJob,
-        flow: .replies,
+        streaming: .serverStream,
         subject: { MethodSubject($0.job.nameOrID) },
-        isEndless: { _ in true }
+        isLongRunning: { _ in true }
     )
 }
 
@@ -63,8 +63,8 @@ extension Method<WireJobExplainRequest, WireJobExplainReply> {
     /// A job's history: the decisions made about it, and samples of its resource usage.
     package static let jobExplain = Self(
         .jobExplain,
-        place: .jobsNode(elseHere: true),
-        right: .user(.read),
+        routing: .jobsNode(elseHere: true),
+        permission: .user(.read),
         on: .anyJob,
         subject: { MethodSubject($0.job.nameOrID) },
         idempotentForm: { $0 }
@@ -75,12 +75,12 @@ extension Method<WireJobLogsRequest, WireJobLogsReply> {
     /// A job's output; output from earlier nodes is available even while its current node is down.
     package static let jobLogs = Self(
         .jobLogs,
-        place: .jobsNode(elseHere: true),
-        right: .user(.read),
-        on: .output,
-        flow: .replies,
+        routing: .jobsNode(elseHere: true),
+        permission: .user(.read),
+        on: .jobOutput,
+        streaming: .serverStream,
         subject: { MethodSubject($0.job.nameOrID) },
-        isEndless: { $0.follow }
+        isLongRunning: { $0.follow }
     )
 }
 
@@ -88,8 +88,8 @@ extension Method<WireJobCheckpointRequest, WireJobCheckpointReply> {
     /// Takes a checkpoint now.
     package static let jobCheckpoint = Self(
         .jobCheckpoint,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
         timeout: { _ in .memoryTransferTimeout }
     )
@@ -99,8 +99,8 @@ extension Method<WireJobRestoreRequest, WireJobRestoreReply> {
     /// Restores a job from a checkpoint.
     package static let jobRestore = Self(
         .jobRestore,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
         timeout: { _ in .memoryTransferTimeout }
     )
@@ -110,8 +110,8 @@ extension Method<WireJobResizeRequest, WireJobResizeReply> {
     /// Changes a job's resources; only its node can apply that at once.
     package static let jobResize = Self(
         .jobResize,
-        place: .jobsNode(elseHere: false),
-        right: .user(.submit),
+        routing: .jobsNode(elseHere: false),
+        permission: .user(.submit),
         on: .ownJob,
         effect: .forwarded(verb: "resize"),
         subject: { MethodSubject($0.job.nameOrID) }
@@ -122,10 +122,10 @@ extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
     /// Live-migrates a running job to another node.
     package static let jobMigrate = Self(
         .jobMigrate,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 6,
+        minimumFormat: 6,
         timeout: { _ in .memoryTransferTimeout }
     )
 }
@@ -136,8 +136,8 @@ extension Method<WireJobCancelRequest, WireJobCancelReply> {
     /// If the job's own grace period is longer than 30 s, the reply comes after 30 s and has the state `stopping`.
     package static let jobCancel = Self(
         .jobCancel,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
         timeout: { .seconds(30) + .seconds($0.graceSeconds > 0 ? min($0.graceSeconds, 86_400) : 10) }
     )

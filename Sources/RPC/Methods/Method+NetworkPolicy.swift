@@ -3,42 +3,47 @@ import TLS
 
 extension Method<WireSiteRule, WireSiteRule> {
     /// Adds a firewall rule ahead of all others.
-    package static let siteRuleAdd = Self(.siteRuleAdd, place: .leader, right: .user(.admin), since: 9)
+    package static let siteRuleAdd = Self(.siteRuleAdd, routing: .leader, permission: .user(.admin), minimumFormat: 9)
 }
 
 extension Method<WireSiteListRequest, WireSiteRuleListReply> {
     /// Lists the firewall rules.
     package static let siteRuleList = Self(
         .siteRuleList,
-        place: .leaderElseHere,
-        right: .user(.read),
-        since: 9,
+        routing: .leaderOrLocal,
+        permission: .user(.read),
+        minimumFormat: 9,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireSiteRule, WireSiteRuleListReply> {
     /// Removes a firewall rule by its number, and returns the remaining ones.
-    package static let siteRuleRemove = Self(.siteRuleRemove, place: .leader, right: .user(.admin), since: 9)
+    package static let siteRuleRemove = Self(
+        .siteRuleRemove,
+        routing: .leader,
+        permission: .user(.admin),
+        minimumFormat: 9
+    )
 }
 
 extension Method<WireGuest, WireGuestAddReply> {
     /// Adds a VPN client by its public key.
-    package static let guestAdd = Self(.guestAdd, place: .leader, right: .user(.admin), since: 9)
+    package static let guestAdd = Self(.guestAdd, routing: .leader, permission: .user(.admin), minimumFormat: 9)
 }
 
 extension Method<WireSiteListRequest, WireGuestListReply> {
     /// Lists the VPN clients.
     package static let guestList = Self(
         .guestList,
-        place: .leaderElseHere,
-        right: .user(.read),
-        since: 9,
+        routing: .leaderOrLocal,
+        permission: .user(.read),
+        minimumFormat: 9,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireGuest, WireGuestListReply> {
     /// Removes a VPN client by its name, and returns the remaining ones.
-    package static let guestRemove = Self(.guestRemove, place: .leader, right: .user(.admin), since: 9)
+    package static let guestRemove = Self(.guestRemove, routing: .leader, permission: .user(.admin), minimumFormat: 9)
 }

@@ -7,11 +7,11 @@ extension Method<WireNodeLogsRequest, WireNodeLogsReply> {
     /// It requires the admin role because it mentions all users' jobs and addresses.
     package static let nodeLogs = Self(
         .nodeLogs,
-        place: .namedNode(elseHere: false),
-        right: .user(.admin),
+        routing: .namedNode(elseHere: false),
+        permission: .user(.admin),
         on: .node,
-        flow: .replies,
+        streaming: .serverStream,
         subject: { MethodSubject($0.node) },
-        isEndless: { $0.follow }
+        isLongRunning: { $0.follow }
     )
 }

@@ -3,15 +3,20 @@ import TLS
 
 extension Method<WireNodeListRequest, WireNodeListReply> {
     /// All nodes.
-    package static let nodeList = Self(.nodeList, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
+    package static let nodeList = Self(
+        .nodeList,
+        routing: .leaderOrLocal,
+        permission: .user(.read),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireNodeShowRequest, WireNodeShowReply> {
     /// One node and the jobs that it runs.
     package static let nodeShow = Self(
         .nodeShow,
-        place: .namedNode(elseHere: true),
-        right: .user(.read),
+        routing: .namedNode(elseHere: true),
+        permission: .user(.read),
         on: .node,
         subject: { MethodSubject($0.node) },
         idempotentForm: { $0 }
@@ -22,8 +27,8 @@ extension Method<WireNodeCordonRequest, WireNodeCordonReply> {
     /// Cordons a node: it gets no new jobs, and its jobs keep running.
     package static let nodeCordon = Self(
         .nodeCordon,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownNode,
         idempotentForm: { $0 }
     )
@@ -33,8 +38,8 @@ extension Method<WireNodeDrainRequest, WireNodeDrainReply> {
     /// Drains a node; replies when the drain has started, not when the last job has left.
     package static let nodeDrain = Self(
         .nodeDrain,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownNode,
         idempotentForm: { $0 }
     )
@@ -44,8 +49,8 @@ extension Method<WireNodeUndrainRequest, WireNodeUndrainReply> {
     /// Lets a node take jobs again.
     package static let nodeUndrain = Self(
         .nodeUndrain,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownNode,
         idempotentForm: { $0 }
     )
@@ -53,7 +58,7 @@ extension Method<WireNodeUndrainRequest, WireNodeUndrainReply> {
 
 extension Method<WireNodeRemoveRequest, WireNodeRemoveReply> {
     /// Permanently removes a node that will not return.
-    package static let nodeRemove = Self(.nodeRemove, place: .leader, right: .user(.submit), on: .ownNode)
+    package static let nodeRemove = Self(.nodeRemove, routing: .leader, permission: .user(.submit), on: .ownNode)
 }
 
 extension Method<WireNodeLeaveRequest, WireNodeLeaveReply> {
@@ -62,8 +67,8 @@ extension Method<WireNodeLeaveRequest, WireNodeLeaveReply> {
     /// Its own agent does this: it transfers leadership, waits until its vote is no longer needed, and exits.
     package static let nodeLeave = Self(
         .nodeLeave,
-        place: .namedNode(elseHere: false),
-        right: .user(.admin),
+        routing: .namedNode(elseHere: false),
+        permission: .user(.admin),
         on: .node,
         effect: .forwarded(verb: "take out"),
         subject: { MethodSubject($0.node) },

@@ -3,23 +3,35 @@ import TLS
 
 extension Method<WirePortOpenRequest, WirePortOpenReply> {
     /// Issues a pass, a temporary credential for `portConnect`, for a port of a job or of an IP address.
-    package static let portOpen = Self(.portOpen, place: .leader, right: .user(.submit), on: .ownJob, since: 8)
+    package static let portOpen = Self(
+        .portOpen,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownJob,
+        minimumFormat: 8
+    )
 }
 
 extension Method<WireJobExecRequest, WirePortOpenReply> {
     /// Issues a pass for running a program in a job's container.
-    package static let jobExec = Self(.jobExec, place: .leader, right: .user(.submit), on: .ownJob, since: 9)
+    package static let jobExec = Self(
+        .jobExec,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownJob,
+        minimumFormat: 9
+    )
 }
 
 extension Method<WirePortConnectRequest, WirePortConnectReply> {
     /// Carries one TCP connection, or the input and output of a program, for the holder of a pass.
     package static let portConnect = Self(
         .portConnect,
-        place: .namedNode(elseHere: false),
-        right: .user(.submit),
+        routing: .namedNode(elseHere: false),
+        permission: .user(.submit),
         on: .ownJob,
-        flow: .bothWays,
+        streaming: .bidirectional,
         subject: { MethodSubject($0.node) },
-        isEndless: { _ in true }
+        isLongRunning: { _ in true }
     )
 }

@@ -8,18 +8,23 @@ extension Method<WireAuditSearchRequest, WireAuditSearchReply> {
     /// One page of the audit log on disk.
     package static let auditSearch = Self(
         .auditSearch,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireRecordRetentionRequest, WireRecordRetentionReply> {
     /// Sets how long audit entries and usage records are kept.
-    package static let recordRetention = Self(.recordRetention, place: .leader, right: .user(.admin), since: 10)
+    package static let recordRetention = Self(
+        .recordRetention,
+        routing: .leader,
+        permission: .user(.admin),
+        minimumFormat: 10
+    )
 }
 
 extension Method<WireUsageRequest, WireUsageReply> {
     /// The resource usage of jobs in a period.
-    package static let usage = Self(.usage, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
+    package static let usage = Self(.usage, routing: .leaderOrLocal, permission: .user(.read), idempotentForm: { $0 })
 }

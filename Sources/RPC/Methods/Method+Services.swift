@@ -5,10 +5,10 @@ extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
     /// Creates a service or adds a version to it, unless nothing has changed.
     package static let serviceApply = Self(
         .serviceApply,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 10,
+        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
@@ -18,11 +18,11 @@ extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
     /// It requires the submit role, because comparing the file with the current service reveals if secret values match.
     package static let servicePlan = Self(
         .servicePlan,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
         effect: .read,
-        since: 10,
+        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
@@ -32,8 +32,8 @@ extension Method<WireServiceListRequest, WireServiceListReply> {
     /// All services, without their instances and versions.
     package static let serviceList = Self(
         .serviceList,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .anyJob,
         idempotentForm: { $0 }
     )
@@ -43,8 +43,8 @@ extension Method<WireServiceShowRequest, WireServiceReply> {
     /// One service with its instances, versions and load.
     package static let serviceShow = Self(
         .serviceShow,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         on: .anyJob,
         idempotentForm: { $0 }
     )
@@ -54,14 +54,14 @@ extension Method<WireServiceChangeRequest, WireServiceReply> {
     /// Scales, restarts, rolls back, promotes or removes a service.
     package static let serviceChange = Self(
         .serviceChange,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 10
+        minimumFormat: 10
     )
 }
 
 extension Method<WireAccessClaimRequest, WireAccessReply> {
     /// Grants or revokes the use of a host name or ports in users' service routes.
-    package static let accessClaim = Self(.accessClaim, place: .leader, right: .user(.admin), since: 10)
+    package static let accessClaim = Self(.accessClaim, routing: .leader, permission: .user(.admin), minimumFormat: 10)
 }

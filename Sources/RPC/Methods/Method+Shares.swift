@@ -5,45 +5,51 @@ extension Method<WireSharesShowRequest, WireSharesReply> {
     /// Accounts with their usage, queues and reservations.
     package static let sharesShow = Self(
         .sharesShow,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireAccountSetRequest, WireSharesReply> {
     /// Creates, changes or removes an account, or sets the half-life of fair-share usage.
-    package static let accountSet = Self(.accountSet, place: .leader, right: .user(.admin), since: 9)
+    package static let accountSet = Self(.accountSet, routing: .leader, permission: .user(.admin), minimumFormat: 9)
 }
 
 extension Method<WireQueueSetRequest, WireSharesReply> {
     /// Creates, changes or removes a queue.
-    package static let queueSet = Self(.queueSet, place: .leader, right: .user(.admin), since: 9)
+    package static let queueSet = Self(.queueSet, routing: .leader, permission: .user(.admin), minimumFormat: 9)
 }
 
 extension Method<WireLicenceSetRequest, WireSharesReply> {
     /// Sets or removes the total of a software licence.
-    package static let licenceSet = Self(.licenceSet, place: .leader, right: .user(.admin), since: 11)
+    package static let licenceSet = Self(.licenceSet, routing: .leader, permission: .user(.admin), minimumFormat: 11)
 }
 
 extension Method<WireQueueReserveRequest, WireSharesReply> {
     /// Creates or ends a reservation of nodes.
-    package static let queueReserve = Self(.queueReserve, place: .leader, right: .user(.admin), since: 9)
+    package static let queueReserve = Self(.queueReserve, routing: .leader, permission: .user(.admin), minimumFormat: 9)
 }
 
 extension Method<WireNodeLabelRequest, WireNodeLabelReply> {
     /// Adds or removes a node's labels.
-    package static let nodeLabel = Self(.nodeLabel, place: .leader, right: .user(.admin), on: .node, since: 9)
+    package static let nodeLabel = Self(
+        .nodeLabel,
+        routing: .leader,
+        permission: .user(.admin),
+        on: .node,
+        minimumFormat: 9
+    )
 }
 
 extension Method<WireJobSteerRequest, WireJobSteerReply> {
     /// Holds, releases, pauses, resumes or updates jobs.
     package static let jobSteer = Self(
         .jobSteer,
-        place: .leader,
-        right: .user(.submit),
+        routing: .leader,
+        permission: .user(.submit),
         on: .ownJob,
-        since: 9,
+        minimumFormat: 9,
         timeout: { _ in .seconds(120) }
     )
 }

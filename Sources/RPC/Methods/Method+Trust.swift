@@ -5,23 +5,23 @@ extension Method<WireKeyringListRequest, WireKeyringListReply> {
     /// The gossip encryption keys, without their secrets.
     package static let keyringList = Self(
         .keyringList,
-        place: .leaderElseHere,
-        right: .user(.admin),
+        routing: .leaderOrLocal,
+        permission: .user(.admin),
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireKeyringRotateRequest, WireKeyringRotateReply> {
     /// Makes a new key for gossip and retires the oldest.
-    package static let keyringRotate = Self(.keyringRotate, place: .leader, right: .user(.admin))
+    package static let keyringRotate = Self(.keyringRotate, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireCertificateRevokeRequest, WireCertificateRevokeReply> {
     /// Revokes certificates on all agents.
     package static let certificateRevoke = Self(
         .certificateRevoke,
-        place: .leader,
-        right: .user(.admin),
+        routing: .leader,
+        permission: .user(.admin),
         idempotentForm: { $0 }
     )
 }
@@ -30,23 +30,23 @@ extension Method<WireRevocationListRequest, WireRevocationListReply> {
     /// Lists the revocations.
     package static let revocationList = Self(
         .revocationList,
-        place: .leaderElseHere,
-        right: .user(.read),
+        routing: .leaderOrLocal,
+        permission: .user(.read),
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireAuthorityAddRequest, WireAuthorityAddReply> {
     /// Trusts a CA in addition to those in the agents' identity files.
-    package static let authorityAdd = Self(.authorityAdd, place: .leader, right: .user(.admin))
+    package static let authorityAdd = Self(.authorityAdd, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireAuthorityRemoveRequest, WireAuthorityRemoveReply> {
     /// Stops trusting a CA and the certificates that it has issued.
-    package static let authorityRemove = Self(.authorityRemove, place: .leader, right: .user(.admin))
+    package static let authorityRemove = Self(.authorityRemove, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireAuthorityListRequest, WireAuthorityListReply> {
     /// Lists the trusted CAs.
-    package static let authorityList = Self(.authorityList, place: .leaderElseHere, right: .user(.read))
+    package static let authorityList = Self(.authorityList, routing: .leaderOrLocal, permission: .user(.read))
 }

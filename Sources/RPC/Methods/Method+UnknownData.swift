@@ -5,8 +5,8 @@ extension Method<WireUnknownListRequest, WireUnknownReply> {
     /// Lists unknown data: orphaned data on the nodes that the replicated state has no record of.
     package static let unknownList = Self(
         .unknownList,
-        place: .leader,
-        right: .user(.admin),
+        routing: .leader,
+        permission: .user(.admin),
         effect: .read,
         timeout: { _ in .seconds(60) }
     )
@@ -16,8 +16,8 @@ extension Method<WireUnknownAdoptRequest, WireUnknownReply> {
     /// Adopts unknown data by adding a record of it to the state.
     package static let unknownAdopt = Self(
         .unknownAdopt,
-        place: .leader,
-        right: .user(.admin),
+        routing: .leader,
+        permission: .user(.admin),
         timeout: { _ in .seconds(60) }
     )
 }
@@ -26,8 +26,8 @@ extension Method<WireUnknownDeleteRequest, WireUnknownReply> {
     /// Deletes unknown data on all nodes.
     package static let unknownDelete = Self(
         .unknownDelete,
-        place: .leader,
-        right: .user(.admin),
+        routing: .leader,
+        permission: .user(.admin),
         timeout: { _ in .seconds(900) }
     )
 }

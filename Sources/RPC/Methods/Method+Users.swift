@@ -5,10 +5,10 @@ extension Method<WireTokenCreateRequest, WireTokenReply> {
     /// Registers the key of a token or of a one-time link for the caller.
     package static let tokenCreate = Self(
         .tokenCreate,
-        place: .leader,
-        right: .user(.read),
-        on: .own,
-        since: 10,
+        routing: .leader,
+        permission: .user(.read),
+        on: .ownResource,
+        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }
@@ -17,44 +17,50 @@ extension Method<WireTokenListRequest, WireTokenListReply> {
     /// Lists the caller's tokens, one-time links, sessions and logins; an administrator can list any user's.
     package static let tokenList = Self(
         .tokenList,
-        place: .leaderElseHere,
-        right: .user(.read),
-        on: .own,
+        routing: .leaderOrLocal,
+        permission: .user(.read),
+        on: .ownResource,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireTokenRevokeRequest, WireTokenReply> {
     /// Revokes a token, link, session or login, along with any credentials that were created with it.
-    package static let tokenRevoke = Self(.tokenRevoke, place: .leader, right: .user(.read), on: .own, since: 10)
+    package static let tokenRevoke = Self(
+        .tokenRevoke,
+        routing: .leader,
+        permission: .user(.read),
+        on: .ownResource,
+        minimumFormat: 10
+    )
 }
 
 extension Method<WireSessionOpenRequest, WireTokenReply> {
     /// Exchanges a one-time link for a browser session.
     package static let sessionOpen = Self(
         .sessionOpen,
-        place: .leader,
-        right: .newcomer,
+        routing: .leader,
+        permission: .unenrolled,
         on: .caller,
         effect: .read,
-        since: 10
+        minimumFormat: 10
     )
 }
 
 extension Method<WireLoginOptionsRequest, WireLoginOptionsReply> {
     /// The identity providers that users can log in with.
-    package static let loginOptions = Self(.loginOptions, place: .here, right: .newcomer, on: .caller)
+    package static let loginOptions = Self(.loginOptions, routing: .local, permission: .unenrolled, on: .caller)
 }
 
 extension Method<WireLoginRelayRequest, WireLoginRelayReply> {
     /// Sends a step of a login to the identity provider, with the client secret that only voters can read.
     package static let loginRelay = Self(
         .loginRelay,
-        place: .leader,
-        right: .newcomer,
+        routing: .leader,
+        permission: .unenrolled,
         on: .caller,
         effect: .read,
-        since: 11
+        minimumFormat: 11
     )
 }
 
@@ -62,33 +68,38 @@ extension Method<WireLoginRequest, WireTokenReply> {
     /// Logs a user in by registering the caller's key for the user that an OpenID Connect ID token identifies.
     package static let login = Self(
         .login,
-        place: .leader,
-        right: .newcomer,
+        routing: .leader,
+        permission: .unenrolled,
         on: .caller,
         effect: .read,
-        since: 10,
+        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireAccessLoginRequest, WireAccessLoginReply> {
     /// Adds, changes or removes a login provider or one of its group mappings.
-    package static let accessLogin = Self(.accessLogin, place: .leader, right: .user(.admin), since: 10)
+    package static let accessLogin = Self(.accessLogin, routing: .leader, permission: .user(.admin), minimumFormat: 10)
 }
 
 extension Method<WireAccessLoginShowRequest, WireAccessLoginReply> {
     /// The login providers with their group mappings.
     package static let accessLoginShow = Self(
         .accessLoginShow,
-        place: .leaderElseHere,
-        right: .user(.admin),
+        routing: .leaderOrLocal,
+        permission: .user(.admin),
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireUserListRequest, WireUserListReply> {
     /// The users who have logged in, have a token, or are disabled.
-    package static let userList = Self(.userList, place: .leaderElseHere, right: .user(.admin), idempotentForm: { $0 })
+    package static let userList = Self(
+        .userList,
+        routing: .leaderOrLocal,
+        permission: .user(.admin),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireUserShowRequest, WireUserReply> {
@@ -97,19 +108,24 @@ extension Method<WireUserShowRequest, WireUserReply> {
     /// An administrator can request any user's.
     package static let userShow = Self(
         .userShow,
-        place: .leaderElseHere,
-        right: .user(.read),
-        on: .own,
+        routing: .leaderOrLocal,
+        permission: .user(.read),
+        on: .ownResource,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireUserDisableRequest, WireUserReply> {
     /// Disables or enables a user.
-    package static let userDisable = Self(.userDisable, place: .leader, right: .user(.admin), since: 10)
+    package static let userDisable = Self(.userDisable, routing: .leader, permission: .user(.admin), minimumFormat: 10)
 }
 
 extension Method<WireUserTransferRequest, WireUserReply> {
     /// Gives a user's data to another user, or removes a user.
-    package static let userTransfer = Self(.userTransfer, place: .leader, right: .user(.admin), since: 11)
+    package static let userTransfer = Self(
+        .userTransfer,
+        routing: .leader,
+        permission: .user(.admin),
+        minimumFormat: 11
+    )
 }

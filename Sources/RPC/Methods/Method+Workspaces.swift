@@ -5,10 +5,10 @@ extension Method<WireWorkspaceOpenRequest, WireWorkspace> {
     /// Wakes a work space of the caller, or creates it from a template.
     package static let workspaceOpen = Self(
         .workspaceOpen,
-        place: .leader,
-        right: .user(.submit),
-        on: .own,
-        since: 10,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
@@ -18,9 +18,9 @@ extension Method<WireWorkspaceListRequest, WireWorkspaceListReply> {
     /// The caller's work spaces, and the templates.
     package static let workspaceList = Self(
         .workspaceList,
-        place: .leaderElseHere,
-        right: .user(.submit),
-        on: .own,
+        routing: .leaderOrLocal,
+        permission: .user(.submit),
+        on: .ownResource,
         idempotentForm: { $0 }
     )
 }
@@ -29,19 +29,30 @@ extension Method<WireWorkspaceShowRequest, WireWorkspace> {
     /// Returns one work space, and can also report to the leader that it is in use.
     package static let workspaceShow = Self(
         .workspaceShow,
-        place: .leaderElseHere,
-        right: .user(.submit),
-        on: .own,
+        routing: .leaderOrLocal,
+        permission: .user(.submit),
+        on: .ownResource,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireWorkspaceStopRequest, WireWorkspace> {
     /// Suspends a work space to a checkpoint, or removes it.
-    package static let workspaceStop = Self(.workspaceStop, place: .leader, right: .user(.submit), on: .own, since: 10)
+    package static let workspaceStop = Self(
+        .workspaceStop,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 10
+    )
 }
 
 extension Method<WireWorkspaceTemplateRequest, WireWorkspaceTemplate> {
     /// Stores or deletes a template.
-    package static let workspaceTemplate = Self(.workspaceTemplate, place: .leader, right: .user(.admin), since: 10)
+    package static let workspaceTemplate = Self(
+        .workspaceTemplate,
+        routing: .leader,
+        permission: .user(.admin),
+        minimumFormat: 10
+    )
 }

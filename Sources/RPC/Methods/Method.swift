@@ -15,7 +15,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         package static func field(_ path: any WritableKeyPath<Request, UInt64> & Sendable) -> Self { Self(path: path) }
     }
 
-    package let facts: MethodFacts
+    package let descriptor: MethodDescriptor
     /// The default timeout for a unary reply.
     package let timeout: @Sendable (Request) -> Duration
     /// The lineage field, which the sending connection fills in and the server checks; nil if any lineage may call.
@@ -37,37 +37,37 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     ///   - lineage: the request field that is checked to reject callers from another cluster lineage.
     ///   - subject: extracts the job or node name by which a request is routed.
     ///   - idempotentForm: returns the request in a form that is safe to retry; nil if retries are unsafe.
-    ///   - isEndless: whether a request may stay open indefinitely. Shutdown does not wait for such requests.
+    ///   - isLongRunning: whether a request may stay open indefinitely. Shutdown does not wait for such requests.
     ///   - timeout: how long a caller waits for a unary reply.
     package init(
         _ number: WireMethod,
-        place: MethodPlace,
-        right: MethodRight,
+        routing: MethodRouting,
+        permission: MethodPermission,
         on scope: MethodScope = .cluster,
         effect: MethodEffect? = nil,
-        flow: MethodFlow = .once,
+        streaming: StreamingMode = .unary,
         lane: MethodLane = .users,
-        since: Int? = nil,
+        minimumFormat: Int? = nil,
         lineage: LineageField? = nil,
         subject: (@Sendable (Request) -> MethodSubject)? = nil,
         idempotentForm: (@Sendable (Request) -> Request)? = nil,
-        isEndless: (@Sendable (Request) -> Bool)? = nil,
+        isLongRunning: (@Sendable (Request) -> Bool)? = nil,
         timeout: @escaping @Sendable (Request) -> Duration = { _ in .seconds(30) }
     ) {
-        precondition(idempotentForm == nil || flow == .once, "a streaming method cannot be retried")
+        precondition(idempotentForm == nil || streaming == .unary, "a streaming method cannot be retried")
         self.timeout = timeout
         self.lineage = lineage
         self.idempotentForm = idempotentForm
         // An undecodable request gets an empty subject here. Its `Route` reports the error to the caller.
-        facts = MethodFacts(
+        descriptor = MethodDescriptor(
             number: number,
-            place: place,
-            right: right,
+            routing: routing,
+            permission: permission,
             scope: scope,
-            effect: effect ?? (place == .leader && right != .node && flow == .once ? .write : .read),
-            flow: flow,
+            effect: effect ?? (routing == .leader && permission != .node && streaming == .unary ? .write : .read),
+            streaming: streaming,
             lane: lane,
-            since: since,
+            minimumFormat: minimumFormat,
             subject: { (try? subject?($0.decode())) ?? MethodSubject("") },
             idempotentForm: { request in
                 guard let idempotentForm, let message: Request = try? request.decode() else { return nil }
@@ -82,16 +82,16 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
                     address: request.address
                 )
             },
-            isEndless: { (try? isEndless?($0.decode())) ?? false }
+            isLongRunning: { (try? isLongRunning?($0.decode())) ?? false }
         )
     }
 
     /// Encodes a request for a client: makes it idempotent, and then signs it if it may be forwarded.
     package func payload(_ request: Request, signedBy signer: any Signer) throws -> ByteBuffer {
-        guard facts.place != .here else { return ByteBuffer(message: request) }
+        guard descriptor.routing != .local else { return ByteBuffer(message: request) }
         return try SignedRequest.sign(
             ByteBuffer(message: idempotentForm?(request) ?? request),
-            of: facts.number,
+            of: descriptor.number,
             by: signer
         )
     }

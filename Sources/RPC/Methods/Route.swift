@@ -7,15 +7,15 @@ package struct Route: Sendable {
     /// Throws if the caller's lineage, which distinguishes a recovered cluster from the original, is not this agent's.
     package typealias LineageCheck = (UInt64) throws -> Void
 
-    package let method: MethodFacts
+    package let method: MethodDescriptor
     /// Reads the request and answers it.
-    package let answer: @Sendable (RPCCall, LineageCheck) async throws -> Void
+    package let handler: @Sendable (RPCCall, LineageCheck) async throws -> Void
     /// A synchronous handler for the event loop; nil if the route needs a task.
-    package var atOnce: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
-    /// Whether the reply of `atOnce` may be deferred and batched with others.
+    package var inlineHandler: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
+    /// Whether the reply of `inlineHandler` may be deferred and batched with others.
     package var mayDeferReply: @Sendable (RPCRequest) -> Bool = { _ in false }
     /// Redacts a unary reply for the caller, because an older agent that produced it may not have done so.
-    package var review: (@Sendable (ByteBuffer, RPCRequest) async throws -> ByteBuffer)?
+    package var redactReply: (@Sendable (ByteBuffer, RPCRequest) async throws -> ByteBuffer)?
 }
 
 extension Route {
@@ -24,9 +24,9 @@ extension Route {
         _ method: Method<Request, Reply>,
         _ answer: @escaping @Sendable (Request, RPCCall) async throws -> Reply
     ) {
-        precondition(method.facts.flow == .once, "\(method.facts.number) is declared as a stream")
-        self.method = method.facts
-        self.answer = { call, check in call.reply(try await answer(method.read(call.request, check), call)) }
+        precondition(method.descriptor.streaming == .unary, "\(method.descriptor.number) is declared as a stream")
+        self.method = method.descriptor
+        self.handler = { call, check in call.reply(try await answer(method.read(call.request, check), call)) }
     }
 
     /// Creates a route for a server-streaming method; the stream ends when `answer` returns.
@@ -34,23 +34,29 @@ extension Route {
         streaming method: Method<Request, Reply>,
         _ answer: @escaping @Sendable (Request, Replies<Reply>) async throws -> Void
     ) {
-        precondition(method.facts.flow == .replies, "\(method.facts.number) is not declared as a stream of replies")
-        self.method = method.facts
-        self.answer = { call, check in try await answer(method.read(call.request, check), Replies(call: call)) }
+        precondition(
+            method.descriptor.streaming == .serverStream,
+            "\(method.descriptor.number) is not declared as a stream of replies"
+        )
+        self.method = method.descriptor
+        self.handler = { call, check in try await answer(method.read(call.request, check), Replies(call: call)) }
     }
 
     /// Handles a bidirectional stream.
     ///
     /// The sequence of further requests ends when the caller finishes, and throws if the caller aborts.
     package init<Request, Reply>(
-        exchanging method: Method<Request, Reply>,
+        bidirectional method: Method<Request, Reply>,
         _ answer:
             @escaping @Sendable (Request, AsyncThrowingMapSequence<RPCIncoming, Request>, Replies<Reply>) async throws
             -> Void
     ) {
-        precondition(method.facts.flow == .bothWays, "\(method.facts.number) is not declared to stream both ways")
-        self.method = method.facts
-        self.answer = { call, check in
+        precondition(
+            method.descriptor.streaming == .bidirectional,
+            "\(method.descriptor.number) is not declared to stream both ways"
+        )
+        self.method = method.descriptor
+        self.handler = { call, check in
             try await answer(
                 method.read(call.request, check),
                 call.incoming.decoded(as: Request.self),
@@ -64,11 +70,11 @@ extension Route {
     /// `answer` must take only microseconds. If it throws, it must have changed nothing, because it is called again
     /// from a task to report the error.
     package init<Request, Reply>(
-        atOnce method: Method<Request, Reply>,
+        inline method: Method<Request, Reply>,
         _ answer: @escaping @Sendable (Request, RPCRequest) throws -> Reply
     ) {
         self.init(method) { try answer($0, $1.request) }
-        atOnce = { request, check in ByteBuffer(message: try answer(method.read(request, check), request)) }
+        inlineHandler = { request, check in ByteBuffer(message: try answer(method.read(request, check), request)) }
     }
 }
 

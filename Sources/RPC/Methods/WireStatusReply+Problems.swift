@@ -9,9 +9,9 @@ extension WireStatusReply {
     /// Every problem: first those that follow from `health`, then those that agents report.
     ///
     /// `now` is a Unix time, and `moment` formats Unix times for messages.
-    package func allProblems(now: Double, moment: (Double) -> String) -> [Problem] {
+    package func allProblems(now: Double, formatTime: (Double) -> String) -> [Problem] {
         let reported = reportedProblems
-        return healthReasons(beside: reported, now: now).map { Problem($0, moment: moment) } + reported
+        return healthReasons(beside: reported, now: now).map { Problem($0, moment: formatTime) } + reported
     }
 
     /// The entries of `problems`, which agents reported, with their structured reasons.

@@ -20,7 +20,7 @@ package final class AuthenticatedCipher {
     /// - Throws: `TLSError` with code `library` if libcrypto runs out of memory.
     package init(key: [UInt8]) throws(TLSError) {
         precondition(key.count == Self.keyByteCount, "a key of \(key.count) bytes, not \(Self.keyByteCount)")
-        LibSSL.enter()
+        LibSSL.prepareCall()
         guard let encryptionContext = unsafe EVP_CIPHER_CTX_new() else { throw TLSError.library("making a cipher") }
         guard let decryptionContext = unsafe EVP_CIPHER_CTX_new() else {
             unsafe EVP_CIPHER_CTX_free(encryptionContext)
@@ -61,7 +61,7 @@ package final class AuthenticatedCipher {
                 && EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_GET_TAG, Int32(Self.tagByteCount), text + count) == 1
         }
         guard isDone else {
-            LibSSL.enter()
+            LibSSL.prepareCall()
             throw TLSError.library("encrypting a message")
         }
     }
@@ -98,7 +98,7 @@ package enum KeyDerivation {
     /// give independent keys.
     /// - Throws: `TLSError` with code `library` if libcrypto runs out of memory.
     package static func expand(_ key: [UInt8], info: [UInt8]) throws(TLSError) -> [UInt8] {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         let message = info + [1]
         var output = [UInt8](repeating: 0, count: 32)
         var count = 0
@@ -127,7 +127,7 @@ package enum SecureRandom {
     /// Returns `count` bytes from libcrypto's random generator, which the kernel seeds.
     /// - Throws: `TLSError` with code `library` if the random generator fails.
     package static func bytes(_ count: Int) throws(TLSError) -> [UInt8] {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         var bytes = [UInt8](repeating: 0, count: count)
         guard unsafe RAND_bytes(&bytes, Int32(count)) == 1 else { throw TLSError.library("generating random bytes") }
         return bytes

@@ -31,7 +31,7 @@ package enum BackupEnvelope {
         if let passphrase {
             let salt = try SecureRandom.bytes(saltByteCount)
             file += [encrypted] + salt
-            file += try SealedMessage.seal(content, under: key(passphrase, salt: salt), purpose: purpose)
+            file += try SymmetricEncryption.encrypt(content, under: key(passphrase, salt: salt), purpose: purpose)
         } else {
             file += [plain] + content
         }
@@ -58,13 +58,18 @@ package enum BackupEnvelope {
         }
         guard let passphrase else { throw TLSError(.file, "\(name) is encrypted; add --passphrase-file") }
         let key = try key(passphrase, salt: Array(body.prefix(saltByteCount)))
-        guard let content = SealedMessage.open(Array(body.dropFirst(saltByteCount)), under: key, purpose: purpose)
+        guard
+            let content = SymmetricEncryption.decrypt(
+                Array(body.dropFirst(saltByteCount)),
+                under: key,
+                purpose: purpose
+            )
         else { throw TLSError(.file, "the passphrase does not decrypt \(name)") }
         return content
     }
 
     private static func key(_ passphrase: [UInt8], salt: [UInt8]) throws(TLSError) -> [UInt8] {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         var key = [UInt8](repeating: 0, count: 32)
         let text = passphrase.map(CChar.init(truncatingIfNeeded:))
         guard
@@ -84,7 +89,7 @@ package enum BackupEnvelope {
     }
 
     private static func digest(of bytes: [UInt8], count: Int) throws(TLSError) -> [UInt8] {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         var digest = [UInt8](repeating: 0, count: digestByteCount)
         guard unsafe EVP_Digest(bytes, count, &digest, nil, EVP_sha256(), nil) == 1 else {
             throw TLSError.library("computing a checksum")

@@ -66,7 +66,7 @@ package final class Certificate: @unchecked Sendable {
     /// - Throws: `TLSError` with code `identityInvalid` unless the certificate has a valid `PeerIdentity`.
     package var identity: PeerIdentity {
         get throws {
-            LibSSL.enter()
+            LibSSL.prepareCall()
             guard let uri = try uriName else {
                 throw TLSError(
                     .identityInvalid,
@@ -74,7 +74,10 @@ package final class Certificate: @unchecked Sendable {
                 )
             }
             do {
-                return try PeerIdentity(uri: uri, organizationalUnit: entry(NID_organizationalUnitName) ?? "")
+                return try PeerIdentity(
+                    uri: uri,
+                    organizationalUnit: subjectAttribute(NID_organizationalUnitName) ?? ""
+                )
             } catch let error as TLSError {
                 throw TLSError(
                     .identityInvalid,
@@ -94,14 +97,14 @@ package final class Certificate: @unchecked Sendable {
     package var authorityCluster: ClusterID? {
         guard isAuthority, let uri = try? uriName else { return nil }
         guard let parts = URLParts(uri, scheme: "spiffe")?.segments else { return nil }
-        guard isLabel(parts[0]), parts.count == 1 || Delegation(uri: uri) != nil else { return nil }
+        guard isDNSLabel(parts[0]), parts.count == 1 || IntermediateScope(uri: uri) != nil else { return nil }
         return ClusterID(rawValue: parts[0])
     }
 
     /// The scope of an intermediate CA; nil for any other certificate.
-    package var delegation: Delegation? {
+    package var delegation: IntermediateScope? {
         guard isAuthority, let uri = try? uriName else { return nil }
-        return Delegation(uri: uri)
+        return IntermediateScope(uri: uri)
     }
 
     /// The certificate's only URI subject alternative name; nil if it has none.
@@ -123,7 +126,7 @@ package final class Certificate: @unchecked Sendable {
     }
 
     /// The subject attribute with this NID; nil unless it occurs exactly once.
-    private func entry(_ kind: Int32) -> String? {
+    private func subjectAttribute(_ kind: Int32) -> String? {
         guard let subject = unsafe X509_get_subject_name(pointer) else { return nil }
         let first = unsafe X509_NAME_get_index_by_NID(subject, kind, -1)
         guard first >= 0, unsafe X509_NAME_get_index_by_NID(subject, kind, first) < 0,
@@ -165,7 +168,7 @@ final class PrivateKey: @unchecked Sendable {
     ///
     /// Signing is most of a handshake's cost, and libcrypto signs fastest on this curve.
     static func random() throws -> PrivateKey {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         guard let pointer = unsafe godwit_new_p256_key() else { throw TLSError.library("making a P-256 key") }
         return unsafe PrivateKey(owning: pointer)
     }
@@ -189,7 +192,7 @@ struct PEMContents {
     ///
     /// An encrypted key is treated as missing, because agents start unattended and cannot ask for a passphrase.
     init(_ text: [UInt8]) throws {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         key = nil
         certificates = []
         try unsafe text.withUnsafeBufferPointer { bytes in
@@ -231,7 +234,7 @@ struct PEMContents {
 
 /// Lets libcrypto write text into memory and returns it.
 func withTextBIO(_ operation: String, _ write: (OpaquePointer) -> Bool) throws -> String {
-    LibSSL.enter()
+    LibSSL.prepareCall()
     guard let bio = unsafe BIO_new(BIO_s_mem()) else { throw TLSError.library(operation) }
     defer { unsafe BIO_free(bio) }
     guard unsafe write(bio) else { throw TLSError.library(operation) }

@@ -5,13 +5,13 @@ package import ClusterModel
 /// A cluster's certificate authority (CA), which issues the certificates of nodes and users.
 ///
 /// Keys are ECDSA on P-256. The private key is in `ca.key`, mode 0600. An agent that renews certificates does not need
-/// that key: it can use an intermediate CA (`delegate`), which is valid only for nodes and can be revoked by its serial
-/// number.
+/// that key: it can use an intermediate CA (`issueIntermediate`), which is valid only for nodes and can be revoked by
+/// its serial number.
 package struct CertificateAuthority: Sendable {
     /// Ten years.
     package static let defaultLifetime = Duration.seconds(3650 * 86_400)
     /// Five years.
-    package static let defaultDelegateLifetime = Duration.seconds(5 * 365 * 86_400)
+    package static let defaultIntermediateLifetime = Duration.seconds(5 * 365 * 86_400)
     /// One year, for the certificates of nodes and users.
     package static let defaultIssuedLifetime = Duration.seconds(365 * 86_400)
     /// Certificates are backdated by this much, so that a peer with a slow clock accepts them.
@@ -27,7 +27,7 @@ package struct CertificateAuthority: Sendable {
     package var root: Certificate { issuers.last ?? certificate }
 
     /// An intermediate CA's scope; nil if this CA may issue for any identity of its cluster.
-    package var delegation: Delegation? { issuers.isEmpty ? nil : certificate.delegation }
+    package var delegation: IntermediateScope? { issuers.isEmpty ? nil : certificate.delegation }
 
     /// Makes a new CA for a cluster.
     package static func create(
@@ -35,7 +35,7 @@ package struct CertificateAuthority: Sendable {
         now: Timestamp,
         lifetime: Duration = defaultLifetime
     ) throws -> CertificateAuthority {
-        guard isLabel(cluster.rawValue) else {
+        guard isDNSLabel(cluster.rawValue) else {
             throw TLSError(.argument, labelProblem("cluster", cluster.rawValue))
         }
         let key = try PrivateKey.random()
@@ -60,12 +60,12 @@ package struct CertificateAuthority: Sendable {
     ///
     /// - Throws: `TLSError` if this CA is itself an intermediate CA, or its path length constraint forbids
     ///   intermediates.
-    package func delegate(
+    package func issueIntermediate(
         site: SiteID? = nil,
         now: Timestamp,
-        lifetime: Duration = defaultDelegateLifetime
+        lifetime: Duration = defaultIntermediateLifetime
     ) throws -> CertificateAuthority {
-        if let site, !isLabel(site.rawValue) { throw TLSError(.argument, labelProblem("site", site.rawValue)) }
+        if let site, !isDNSLabel(site.rawValue) { throw TLSError(.argument, labelProblem("site", site.rawValue)) }
         guard issuers.isEmpty, certificate.pathLengthLimit > 0 else {
             throw TLSError(
                 .argument,
@@ -77,7 +77,7 @@ package struct CertificateAuthority: Sendable {
         }
         try requireValid(at: now)
         let key = try PrivateKey.random()
-        let delegation = Delegation(site: site)
+        let delegation = IntermediateScope(site: site)
         let certificate = try CertificateDraft(
             subject: [
                 (NID_organizationName, cluster.rawValue),
@@ -138,7 +138,7 @@ package struct CertificateAuthority: Sendable {
         now: Timestamp,
         lifetime: Duration = defaultIssuedLifetime
     ) throws -> IdentityBundle {
-        for (subjectKind, text) in [("node", node.rawValue), ("site", site.rawValue)] where !isLabel(text) {
+        for (subjectKind, text) in [("node", node.rawValue), ("site", site.rawValue)] where !isDNSLabel(text) {
             throw TLSError(.argument, labelProblem(subjectKind, text))
         }
         return try issue(
@@ -154,11 +154,11 @@ package struct CertificateAuthority: Sendable {
     /// The certificate allows only client authentication, so it cannot be used to pose as an agent.
     package func issueUser(
         _ user: UserID,
-        right: UserRight,
+        right: AccessRole,
         now: Timestamp,
         lifetime: Duration = defaultIssuedLifetime
     ) throws -> IdentityBundle {
-        guard isLabel(user.rawValue) else { throw TLSError(.argument, labelProblem("user", user.rawValue)) }
+        guard isDNSLabel(user.rawValue) else { throw TLSError(.argument, labelProblem("user", user.rawValue)) }
         return try issue(
             .user(cluster: cluster, user: user, right: right),
             usage: Self.userUsage,
@@ -204,7 +204,7 @@ package struct CertificateAuthority: Sendable {
     ///
     /// - Throws: `TLSError` with code `wrongPeer` if the request names a different identity, or this CA may not issue
     ///   for the node.
-    package func answer(
+    package func signRequest(
         _ request: [UInt8],
         from identity: PeerIdentity,
         allowsUsers: Bool = false,
@@ -212,7 +212,7 @@ package struct CertificateAuthority: Sendable {
         lifetime: Duration
     ) throws -> (pem: [UInt8], certificate: Certificate) {
         let request = try CertificateRequest(pem: request)
-        guard identity.place != nil || allowsUsers else {
+        guard identity.siteAndNode != nil || allowsUsers else {
             throw TLSError(.wrongPeer, "\(identity) is not a node: only nodes' certificates are renewed automatically")
         }
         guard try request.uri == identity.uri else {
@@ -308,7 +308,7 @@ struct CertificateDraft {
 
     /// Signs the draft, which becomes self-signed if `issuer` is nil.
     func signed(key: PrivateKey, by issuer: Certificate?, issuerKey: PrivateKey) throws -> Certificate {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         let operation = "making a certificate"
         guard let pointer = unsafe X509_new() else { throw TLSError.library(operation) }
         let certificate = unsafe Certificate(owning: pointer)

@@ -14,7 +14,7 @@ final class CertificateRequest {
 
     /// Creates a request for this identity and key.
     init(for identity: PeerIdentity, key: PrivateKey) throws {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         guard let pointer = unsafe godwit_new_request(key.pointer, identity.uri) else {
             throw TLSError.library("asking for a certificate")
         }
@@ -25,7 +25,7 @@ final class CertificateRequest {
     ///
     /// - Throws: `TLSError` with code `argument`.
     convenience init(pem: [UInt8]) throws {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         guard pem.count <= 16 << 10 else {
             throw TLSError(.argument, "the request for a certificate has \(pem.count) bytes; the limit is 16 KiB")
         }
@@ -61,7 +61,7 @@ final class CertificateRequest {
     /// The public half of the key.
     var publicKey: PrivateKey {
         get throws {
-            LibSSL.enter()
+            LibSSL.prepareCall()
             guard let key = unsafe X509_REQ_get_pubkey(pointer) else {
                 throw TLSError(.argument, "the request for a certificate holds no key: upgrade the older agent")
             }
@@ -74,7 +74,7 @@ final class CertificateRequest {
     /// - Throws: `TLSError` with code `identityInvalid` when there is not exactly one.
     var uri: String {
         get throws {
-            LibSSL.enter()
+            LibSSL.prepareCall()
             var text = [CChar](repeating: 0, count: 1024)
             let count = unsafe godwit_request_uri_names(pointer, &text, text.count)
             let lines = String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
@@ -193,7 +193,7 @@ package struct PendingCertificate: Sendable {
 extension Certificate {
     /// Returns the CA in `authorities` that this certificate chains to, ignoring validity periods; nil if none.
     func authority(among authorities: [Certificate], through chain: [Certificate]) -> Certificate? {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         let intermediates = unsafe chain.map { unsafe Optional($0.pointer) }
         let anchors = unsafe authorities.map { unsafe Optional($0.pointer) }
         var found: OpaquePointer?

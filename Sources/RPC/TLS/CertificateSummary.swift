@@ -6,40 +6,40 @@ package struct CertificateSummary: Sendable, Hashable {
     /// The serial number in lower-case hexadecimal.
     package let serial: String
     /// When it was issued, without the backdating by `CertificateAuthority.clockTolerance`.
-    package let issued: Timestamp
+    package let issuedAt: Timestamp
     /// Last moment at which it is valid.
     package let notAfter: Timestamp
     /// The SHA-256 fingerprint (64 hexadecimal digits) of the root CA of the chain that a handshake has verified.
     ///
     /// Empty when the certificate was read from a file.
-    package let authority: String
+    package let rootFingerprint: String
     /// The serial number of the issuer's certificate in that chain.
     package let issuerSerial: String
     /// The issuer's scope, if it is an intermediate CA.
-    package let delegation: Delegation?
+    package let delegation: IntermediateScope?
     /// The hash of the registered key, if this is a user's token or login; otherwise nil.
     package internal(set) var keyHash: String?
 
     package init(
         identity: PeerIdentity,
         serial: String,
-        issued: Timestamp,
+        issuedAt: Timestamp,
         notAfter: Timestamp,
-        authority: String = "",
+        rootFingerprint: String = "",
         issuerSerial: String = "",
-        delegation: Delegation? = nil
+        delegation: IntermediateScope? = nil
     ) {
         self.identity = identity
         self.serial = serial
-        self.issued = issued
+        self.issuedAt = issuedAt
         self.notAfter = notAfter
-        self.authority = authority
+        self.rootFingerprint = rootFingerprint
         self.issuerSerial = issuerSerial
         self.delegation = delegation
     }
 
     /// The time from issue to expiry.
-    package var lifetime: Duration { notAfter - issued }
+    package var lifetime: Duration { notAfter - issuedAt }
 
     /// Whether it is time to renew.
     package enum Renewal: Sendable, Equatable {
@@ -52,7 +52,7 @@ package struct CertificateSummary: Sendable, Hashable {
     /// Renewal is due halfway through the certificate's lifetime.
     package func renewal(at now: Timestamp) -> Renewal {
         if now > notAfter { return .expired }
-        return now - issued > (notAfter - issued) / 2 ? .due : .notDue
+        return now - issuedAt > (notAfter - issuedAt) / 2 ? .due : .notDue
     }
 
     /// A renewal warning with its remedy, for `status` and the log; nil if renewal is not due.
@@ -89,9 +89,9 @@ extension Certificate {
         CertificateSummary(
             identity: try identity,
             serial: serial,
-            issued: notBefore + CertificateAuthority.clockTolerance,
+            issuedAt: notBefore + CertificateAuthority.clockTolerance,
             notAfter: notAfter,
-            authority: anchor?.fingerprintDigits ?? "",
+            rootFingerprint: anchor?.fingerprintDigits ?? "",
             issuerSerial: issuer?.serial ?? "",
             delegation: issuer?.delegation
         )

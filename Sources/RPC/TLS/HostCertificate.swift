@@ -35,7 +35,7 @@ extension CertificateAuthority {
     /// It has no URI name, so agents and clients never accept it as a node's or user's identity.
     package func issue(host: String, now: Timestamp) throws -> HostCertificate {
         // Validate the name, because a comma in it would add another name to the subjectAltName extension.
-        guard host.split(separator: ".", omittingEmptySubsequences: false).allSatisfy({ isLabel(String($0)) }) else {
+        guard host.split(separator: ".", omittingEmptySubsequences: false).allSatisfy({ isDNSLabel(String($0)) }) else {
             throw TLSError(.argument, "\(quoted(host)) is not a host name")
         }
         let hostKey = try PrivateKey.random()

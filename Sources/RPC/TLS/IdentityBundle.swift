@@ -31,24 +31,25 @@ package struct IdentityBundle: Sendable {
     /// Reads a bundle from PEM text; `place` names it in errors.
     ///
     /// - Throws: `TLSError` when a part is missing or the parts do not belong together.
-    package init(pem: [UInt8], place: String) throws {
+    package init(pem: [UInt8], source: String) throws {
         let contents = try PEMContents(pem)
         guard let key = contents.key else {
             throw TLSError(
                 .file,
-                "\(place) holds no private key that can be read: make the file with `godwit ca issue`"
+                "\(source) holds no private key that can be read: make the file with `godwit ca issue`"
             )
         }
         guard let certificate = contents.certificates.first, !certificate.isAuthority else {
             throw TLSError(
                 .file,
-                "\(place) does not begin with the certificate of a node or user: make the file with `godwit ca issue`"
+                "\(source) does not begin with the certificate of a node or user: make the file with `godwit ca issue`"
             )
         }
         guard certificate.matches(key) else {
             throw TLSError(
                 .file,
-                "the private key in \(place) does not belong to its certificate: make the file again with `godwit ca issue`"
+                "the private key in \(source) does not belong to its certificate: "
+                    + "make the file again with `godwit ca issue`"
             )
         }
         let issuers = contents.certificates.dropFirst().filter(\.isAuthority)
@@ -56,7 +57,7 @@ package struct IdentityBundle: Sendable {
         guard !authorities.isEmpty else {
             throw TLSError(
                 .file,
-                "\(place) holds no CA certificate: make the file with `godwit ca issue`, or append ca.crt to it"
+                "\(source) holds no CA certificate: make the file with `godwit ca issue`, or append ca.crt to it"
             )
         }
         self.init(
@@ -93,7 +94,7 @@ package struct IdentityBundle: Sendable {
             isSecret: true,
             missingHint: "make an identity file with `godwit ca issue` and name it"
         )
-        return try IdentityBundle(pem: bytes, place: path)
+        return try IdentityBundle(pem: bytes, source: path)
     }
 
     /// The bundle as PEM text.
@@ -138,10 +139,10 @@ package struct IdentityBundle: Sendable {
 /// `place` names the text in errors.
 ///
 /// - Throws: `TLSError` when there is none.
-package func readAuthorities(pem: [UInt8], place: String) throws -> [Certificate] {
+package func readAuthorities(pem: [UInt8], source: String) throws -> [Certificate] {
     let authorities = try PEMContents(pem).certificates.filter(\.isAuthority)
     guard !authorities.isEmpty else {
-        throw TLSError(.file, "\(place) holds no CA certificate: name a ca.crt")
+        throw TLSError(.file, "\(source) holds no CA certificate: name a ca.crt")
     }
     return authorities
 }

@@ -15,7 +15,7 @@ enum LibSSL {
         OPENSSL_init_crypto(options, nil) == 1 && OPENSSL_init_ssl(options, nil) == 1 && godwit_window_setup() == 1
 
     /// Initialises the library and clears this thread's error queue, so that stale errors are not reported later.
-    static func enter() {
+    static func prepareCall() {
         precondition(isReady, "libssl cannot be initialised: the process has no memory, or the library is damaged")
         clearErrors()
     }

@@ -1,7 +1,7 @@
 package import ClusterModel
 
 /// The access level that a user's credential grants.
-package enum UserRight: String, Sendable {
+package enum AccessRole: String, Sendable {
     /// See the cluster and everybody's work: status, lists, explanations, logs.
     case read
     /// Submit jobs and act on them.
@@ -60,7 +60,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     ///
     /// Its name begins with the owner's name.
     case owned(cluster: ClusterID, site: SiteID, node: NodeID)
-    case user(cluster: ClusterID, user: UserID, right: UserRight)
+    case user(cluster: ClusterID, user: UserID, right: AccessRole)
     /// A newly started autoscaled machine, which may only request its node certificate.
     case newcomer(cluster: ClusterID, site: SiteID, node: NodeID, token: String)
     /// The holder of an invitation, who may only ask for the certificate that it grants.
@@ -123,7 +123,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     /// The identity's role on the control plane.
     ///
     /// A node may read, since it holds the replicated state anyway; an owned node, newcomer or invitee has no role.
-    package var right: UserRight? {
+    package var right: AccessRole? {
         switch self {
         case .node: .read
         case .user(_, _, let right): right
@@ -132,10 +132,10 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Whether this is an anonymous client that connects in order to log in.
-    package var isVisitor: Bool { if case .invitee(_, .login) = self { true } else { false } }
+    package var isAnonymous: Bool { if case .invitee(_, .login) = self { true } else { false } }
 
     /// The site and name of a node or newcomer; nil for a user or invitee.
-    package var place: (site: SiteID, node: NodeID)? {
+    package var siteAndNode: (site: SiteID, node: NodeID)? {
         switch self {
         case .node(_, let site, let node, _), .newcomer(_, let site, let node, _), .owned(_, let site, let node):
             (site, node)
@@ -187,7 +187,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
             throw TLSError(.identityInvalid, "its name \(quoted(uri)) does not begin with spiffe://")
         }
         let labels = parts.enumerated().filter { $0.offset != 1 && $0.offset != 3 }.map(\.element)
-        guard labels.allSatisfy(isLabel) else {
+        guard labels.allSatisfy(isDNSLabel) else {
             throw TLSError(.identityInvalid, "its name \(quoted(uri)) holds a part that is not a lower-case DNS label")
         }
         if parts.count == 5, [parts[1], parts[3], organizationalUnit] == ["site", "node", Self.ownedUnit],
@@ -219,7 +219,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         } else if parts.count == 3, parts[1] == "invitation", organizationalUnit == "invitee" {
             self = .invitee(cluster: ClusterID(rawValue: parts[0]), invitation: InvitationID(rawValue: parts[2]))
         } else if parts.count == 3, parts[1] == "user" {
-            guard let right = UserRight(rawValue: organizationalUnit) else {
+            guard let right = AccessRole(rawValue: organizationalUnit) else {
                 throw TLSError(
                     .identityInvalid,
                     "its organizational unit \(quoted(organizationalUnit)) is not a user role (admin, submit or read)"

@@ -95,7 +95,7 @@ package final class ReloadableTLSContext: Sendable {
     package var additionalAuthorities: [Certificate] { state.withLock(\.authorities) }
 
     /// The fingerprints, without colons, of all currently trusted CAs.
-    package var trusted: Set<String> {
+    package var trustedFingerprints: Set<String> {
         state.withLock { Set(($0.bundle.authorities + $0.authorities).map(\.fingerprintDigits)) }
     }
 
@@ -106,7 +106,7 @@ package final class ReloadableTLSContext: Sendable {
     /// - Throws: `TLSError`.
     package func replace(with bundle: IdentityBundle) throws {
         // Check that the PEM text parses before writing it, or the next start could fail.
-        let copy = try IdentityBundle(pem: Array(bundle.pem.utf8), place: "the renewed identity")
+        let copy = try IdentityBundle(pem: Array(bundle.pem.utf8), source: "the renewed identity")
         guard copy.identity == identity, copy.ownAuthority != nil else {
             throw TLSError(.argument, "the renewed identity is not complete: its own CA is missing")
         }

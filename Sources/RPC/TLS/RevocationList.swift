@@ -58,7 +58,7 @@ package struct RegisteredUsers: Sendable, Equatable {
     /// Users whose certificates are refused.
     package var disabled: Set<UserID> = []
     /// Whether anonymous clients may connect in order to log in.
-    package var admitsVisitors = false
+    package var allowsAnonymous = false
 
     /// Starts with no registered keys and no disabled users.
     package init() {}
@@ -73,11 +73,11 @@ package final class RevocationList: Sendable {
         var serials: Set<String> = []
         var identities: [String: Timestamp] = [:]
         /// Fingerprints of CAs that are trusted only for the nodes of one site.
-        var sites: [String: SiteID] = [:]
+        var authoritySites: [String: SiteID] = [:]
         /// Fingerprints of CAs that are no longer trusted, even if an identity file contains them.
-        var removed: Set<String> = []
+        var distrustedAuthorities: Set<String> = []
         /// The site of each node of the cluster.
-        var nodes: [NodeID: SiteID] = [:]
+        var nodeSites: [NodeID: SiteID] = [:]
         /// Hashes of the public keys of invitations.
         var invitations: Set<String> = []
         var users = RegisteredUsers()
@@ -117,13 +117,13 @@ package final class RevocationList: Sendable {
     ///
     /// This replaces the previous call's settings.
     package func bind(authorities sites: [String: SiteID], removed: Set<String> = []) {
-        contents.withLock { ($0.sites, $0.removed) = (sites, removed) }
+        contents.withLock { ($0.authoritySites, $0.distrustedAuthorities) = (sites, removed) }
     }
 
     /// Sets each node's site.
     ///
     /// Agents identify each other by name, so one site's CA must not issue for the node names of another site.
-    package func bind(nodes: [NodeID: SiteID]) { contents.withLock { $0.nodes = nodes } }
+    package func bind(nodes: [NodeID: SiteID]) { contents.withLock { $0.nodeSites = nodes } }
 
     /// Lets the holders of these invitations, named by the hashes of their keys, finish a handshake.
     package func bind(invitations: Set<String>) { contents.withLock { $0.invitations = invitations } }
@@ -141,7 +141,7 @@ package final class RevocationList: Sendable {
             // Refuse a one-time login link whose ID equals an invitation's ID. IDs are short enough to brute-force, and
             // any user can register a link's key, so the user could otherwise pose as the invitee.
             if isRegistered { return !contents.invitations.contains { InvitationID(keyHash: $0) == id } }
-            if id == .login { return contents.users.admitsVisitors }
+            if id == .login { return contents.users.allowsAnonymous }
             return contents.invitations.contains(hash) && id == InvitationID(keyHash: hash)
         }
     }
@@ -150,9 +150,9 @@ package final class RevocationList: Sendable {
     func summary(of certificate: Certificate, issuer: Certificate?, anchor: Certificate?) throws -> CertificateSummary {
         let claimed = try certificate.summary(issuer: issuer, anchor: anchor)
         guard certificate.isSelfIssued else { return claimed }
-        if claimed.identity.isVisitor {
+        if claimed.identity.isAnonymous {
             let end = Timestamp(seconds: Double(time(nil))) + RegisteredUsers.anonymousConnectionLimit
-            return CertificateSummary(identity: claimed.identity, serial: "", issued: .epoch, notAfter: end)
+            return CertificateSummary(identity: claimed.identity, serial: "", issuedAt: .epoch, notAfter: end)
         }
         if case .invitee = claimed.identity { return claimed }
         let hash = certificate.keyHash
@@ -160,23 +160,29 @@ package final class RevocationList: Sendable {
         guard let holder = contents.withLock({ $0.users.keys[hash] }), holder.uri == claimed.identity.uri else {
             throw TLSError(.certificateRevoked, "this token or login has expired or was revoked; get a new one")
         }
-        var summary = CertificateSummary(identity: holder, serial: "", issued: .epoch, notAfter: claimed.notAfter)
+        var summary = CertificateSummary(identity: holder, serial: "", issuedAt: .epoch, notAfter: claimed.notAfter)
         summary.keyHash = hash
         return summary
     }
 
     /// The site to which a CA is restricted, if any.
-    package func site(of authority: String) -> SiteID? { contents.withLock { $0.sites[authority] } }
+    package func site(of authority: String) -> SiteID? { contents.withLock { $0.authoritySites[authority] } }
 
     /// Whether a CA may issue for an identity, directly or through an intermediate.
     ///
     /// `authority` is the CA's fingerprint without colons.
-    package func allows(_ identity: PeerIdentity, of authority: String, through delegation: Delegation? = nil) -> Bool {
+    package func allows(
+        _ identity: PeerIdentity,
+        of authority: String,
+        through delegation: IntermediateScope? = nil
+    ) -> Bool {
         contents.withLock { contents in
-            guard !contents.removed.contains(authority), delegation?.allows(identity) ?? true else { return false }
-            guard let bound = contents.sites[authority] ?? delegation?.site else { return true }
-            guard let (site, node) = identity.place else { return false }
-            return site == bound && contents.nodes[node, default: site] == site
+            guard !contents.distrustedAuthorities.contains(authority), delegation?.allows(identity) ?? true else {
+                return false
+            }
+            guard let bound = contents.authoritySites[authority] ?? delegation?.site else { return true }
+            guard let (site, node) = identity.siteAndNode else { return false }
+            return site == bound && contents.nodeSites[node, default: site] == site
         }
     }
 
@@ -184,7 +190,7 @@ package final class RevocationList: Sendable {
     func allows(_ certificate: Certificate, issuer: Certificate, anchor: Certificate) -> Bool {
         // The identity is checked after the handshake, which rejects a certificate without one.
         guard let identity = try? certificate.identity else { return true }
-        let isBound = contents.withLock { !$0.sites.isEmpty || !$0.removed.isEmpty }
+        let isBound = contents.withLock { !$0.authoritySites.isEmpty || !$0.distrustedAuthorities.isEmpty }
         let authority = isBound ? anchor.fingerprintDigits : ""
         if unsafe X509_cmp(issuer.pointer, anchor.pointer) == 0 { return allows(identity, of: authority) }
         // Require that the root itself has signed the intermediate CA. The path length constraint does not ensure that,
@@ -207,7 +213,7 @@ package final class RevocationList: Sendable {
                 return true
             }
             guard let time = contents.identities[certificate.identity.uri] else { return false }
-            return certificate.issued <= time
+            return certificate.issuedAt <= time
         }
     }
 

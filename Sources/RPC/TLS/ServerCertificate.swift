@@ -74,7 +74,7 @@ package struct ServerCertificate: Sendable {
     ///
     /// The caller must free it.
     static func makeConnectionForAnyClient() throws -> OpaquePointer {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         guard let settings = unsafe SSL_CTX_new(TLS_server_method()) else {
             throw TLSError.library("making a TLS context")
         }

@@ -39,7 +39,7 @@ extension TLSContext: Signer {
     package func sign(_ message: [UInt8]) throws -> Signature {
         let settings = settings.withLock { $0 }
         defer { withExtendedLifetime(settings) {} }
-        LibSSL.enter()
+        LibSSL.prepareCall()
         let (context, key) = unsafe (EVP_MD_CTX_new(), settings.bundle.key.pointer)
         defer { unsafe EVP_MD_CTX_free(context) }
         var count = unsafe Int(EVP_PKEY_get_size(key))
@@ -99,8 +99,8 @@ extension TLSContext: Signer {
 }
 
 /// Caches recent signers' certificate chains, because parsing and verifying a chain costs more than a signature check.
-final class KnownSigners: Sendable {
-    private struct Trusted {
+final class SignerCache: Sendable {
+    private struct VerifiedChain {
         var chain: [Certificate]
         /// The second for which the result is valid, since certificates expire at whole seconds.
         var second: Int
@@ -110,7 +110,7 @@ final class KnownSigners: Sendable {
     private static let limit = 256
     /// The maximum size of a chain, the same as in a handshake.
     private static let byteLimit = 16 << 10
-    private let trusted = Mutex<[[UInt8]: Trusted]>([:])
+    private let verifiedChains = Mutex<[[UInt8]: VerifiedChain]>([:])
 
     /// Returns a non-empty chain that `verify` has accepted.
     ///
@@ -120,16 +120,16 @@ final class KnownSigners: Sendable {
         under list: RevocationList,
         verify: ([Certificate]) throws -> Void
     ) throws -> [Certificate] {
-        let known = trusted.withLock { $0[pem] }
+        let known = verifiedChains.withLock { $0[pem] }
         let revocations = list.current
         let second = time(nil)
         if let known, known.second == second, known.revocations == revocations { return known.chain }
         let chain = try known?.chain ?? ((1...Self.byteLimit).contains(pem.count) ? PEMContents(pem).certificates : [])
         guard !chain.isEmpty else { throw TLSError(.certificateRefused, "its certificate cannot be read") }
         try verify(chain)
-        trusted.withLock { trusted in
+        verifiedChains.withLock { trusted in
             if trusted.count >= Self.limit { trusted = [:] }
-            trusted[pem] = Trusted(chain: chain, second: second, revocations: revocations)
+            trusted[pem] = VerifiedChain(chain: chain, second: second, revocations: revocations)
         }
         return chain
     }

@@ -60,7 +60,7 @@ package final class TLSContext: Sendable {
     ///
     /// The caller must free it.
     func makeConnection() throws -> OpaquePointer {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         let settings = settings.withLock { $0 }
         guard let connection = unsafe SSL_new(settings.pointer) else {
             throw TLSError.library("making a TLS connection")
@@ -77,7 +77,7 @@ final class LibSSLContext: @unchecked Sendable {
     /// The certificate and its intermediate CAs in PEM, as attached to signatures.
     let certificates: [UInt8]
     /// The cache of verified signers, kept here so that it is discarded with this context when the trusted CAs change.
-    let signers = KnownSigners()
+    let signers = SignerCache()
 
     init(
         _ role: TLSRole,
@@ -87,7 +87,7 @@ final class LibSSLContext: @unchecked Sendable {
     ) throws {
         self.bundle = bundle
         certificates = try ([bundle.certificate] + bundle.chain).flatMap { try $0.pem.utf8 }
-        LibSSL.enter()
+        LibSSL.prepareCall()
         guard let pointer = unsafe SSL_CTX_new(role == .server ? TLS_server_method() : TLS_client_method()) else {
             throw TLSError.library("making a TLS context")
         }
@@ -102,7 +102,7 @@ final class LibSSLContext: @unchecked Sendable {
         }
         // An unretained pointer is safe: each handler retains its TLSContext, which retains the list.
         let list = unsafe Unmanaged.passUnretained(revocations).toOpaque()
-        guard unsafe godwit_ctx_set_revocations(pointer, isRevoked, isInvited, list) == 1 else {
+        guard unsafe godwit_ctx_set_revocations(pointer, isRevoked, acceptsSelfSigned, list) == 1 else {
             throw TLSError.library("configuring TLS 1.3")
         }
         guard unsafe SSL_CTX_use_certificate(pointer, bundle.certificate.pointer) == 1,
@@ -146,7 +146,7 @@ private func isRevoked(
 }
 
 /// The libssl callback that returns 1 if a client's self-signed certificate is accepted by a `RevocationList`.
-private func isInvited(_ list: UnsafeMutableRawPointer?, _ certificate: OpaquePointer?) -> Int32 {
+private func acceptsSelfSigned(_ list: UnsafeMutableRawPointer?, _ certificate: OpaquePointer?) -> Int32 {
     guard let list = unsafe list, let certificate = unsafe Certificate(borrowing: certificate) else { return 0 }
     return unsafe Unmanaged<RevocationList>.fromOpaque(list).takeUnretainedValue().admits(selfSigned: certificate)
         ? 1 : 0

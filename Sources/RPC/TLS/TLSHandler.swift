@@ -426,7 +426,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         }
         if case .open = state {
             encrypt(context)
-            sendClosingMessage(context)
+            sendCloseNotify(context)
         }
         if case .handshaking(let timeout) = state { timeout.cancel() }
         if mode == .output, case .open = state {
@@ -438,7 +438,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         context.close(mode: mode, promise: promise)
     }
 
-    private func sendClosingMessage(_ context: ChannelHandlerContext) {
+    private func sendCloseNotify(_ context: ChannelHandlerContext) {
         ERR_clear_error()
         _ = unsafe SSL_shutdown(ssl)
         ERR_clear_error()

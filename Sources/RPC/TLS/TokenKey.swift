@@ -14,7 +14,7 @@ package struct TokenKey: Sendable {
 
     /// Creates the key from a token's secret.
     package init(secret: [UInt8]) throws {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         guard let pointer = unsafe EVP_PKEY_new_raw_private_key(NID_ED25519, nil, secret, secret.count) else {
             throw TLSError.library("reading the key of a token")
         }
@@ -26,7 +26,7 @@ package struct TokenKey: Sendable {
 
     /// Generates a random key.
     package static func random() throws -> TokenKey {
-        LibSSL.enter()
+        LibSSL.prepareCall()
         var secret = [UInt8](repeating: 0, count: 32)
         guard unsafe RAND_priv_bytes(&secret, 32) == 1 else { throw TLSError.library("generating a key") }
         return try TokenKey(secret: secret)

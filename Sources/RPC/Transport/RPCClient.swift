@@ -120,13 +120,13 @@ package final class RPCClient: Sendable {
         // A literal IP address bypasses the DNS resolver, which would need a thread.
         let address = try? SocketAddress(ipAddress: host, port: port)
         let connecting = address.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: host, port: port)
-        return try await connect(over: connecting, place: place, tls: tls, configuration: configuration)
+        return try await connect(over: connecting, peerName: place, tls: tls, configuration: configuration)
     }
 
     /// Connects over a channel that the caller provides; `place` names the peer in messages.
     package static func connect(
         over connecting: EventLoopFuture<any Channel>,
-        place: String,
+        peerName: String,
         tls: TLSContext,
         configuration: RPCClientConfiguration
     ) async throws -> RPCClient {
@@ -145,7 +145,7 @@ package final class RPCClient: Sendable {
                 let handler = RPCClientConnection(
                     configuration: configuration,
                     identity: tls.identity,
-                    place: place,
+                    peerName: peerName,
                     greeting: greeting
                 )
                 connection.value = handler
@@ -163,7 +163,7 @@ package final class RPCClient: Sendable {
                 return (channel, greeting.futureResult)
             }.get()
         } catch {
-            throw connectFailure(error, place: place, timeout: configuration.connectTimeout)
+            throw connectFailure(error, peerName: peerName, timeout: configuration.connectTimeout)
         }
         let hello = try await withTaskCancellationHandler {
             try await greeting.get()
@@ -172,7 +172,7 @@ package final class RPCClient: Sendable {
         }
         return try await eventLoop.submit {
             guard let handler = connection.value else {
-                throw RPCFailure(.unavailable, "the connection to \(place) was closed")
+                throw RPCFailure(.unavailable, "the connection to \(peerName) was closed")
             }
             let queue = LoopQueue<ClientEvent>(eventLoop) { handler.receive($0) }
             return RPCClient(
@@ -210,7 +210,7 @@ package final class RPCClient: Sendable {
     ///
     /// Timeouts and errors are the same as for the typed `call`.
     package func call(_ method: WireMethod, payload: ByteBuffer, timeout: Duration?) async throws -> ByteBuffer {
-        let stream = takeStream()
+        let stream = allocateStreamID()
         let milliseconds = Self.milliseconds(timeout)
         return try await withTaskCancellationHandler {
             try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<ByteBuffer, any Error>) in
@@ -245,7 +245,7 @@ package final class RPCClient: Sendable {
     ) {
         queue.push(
             .call(
-                stream: takeStream(),
+                stream: allocateStreamID(),
                 method: UInt16(method.rawValue),
                 payload,
                 timeoutMilliseconds: Self.milliseconds(timeout),
@@ -268,7 +268,7 @@ package final class RPCClient: Sendable {
 
     /// Calls a method that answers with a stream, with messages in their binary form.
     package func stream(_ method: WireMethod, payload: ByteBuffer, timeout: Duration? = nil) -> RPCByteStream {
-        let stream = takeStream()
+        let stream = allocateStreamID()
         let storage = RPCStreamStorage(stream: stream, window: window, queue: queue)
         queue.push(
             .call(
@@ -290,7 +290,7 @@ package final class RPCClient: Sendable {
         _ method: WireMethod,
         _ request: some Message,
         timeout: Duration? = nil,
-        further: Further.Type = Further.self,
+        sending: Further.Type = Further.self,
         reply: Reply.Type = Reply.self
     ) -> RPCExchange<Further, Reply> {
         RPCExchange(bytes: exchange(method, payload: ByteBuffer(message: request), timeout: timeout))
@@ -298,10 +298,10 @@ package final class RPCClient: Sendable {
 
     /// Calls a method that streams both ways, with messages in their binary form.
     package func exchange(_ method: WireMethod, payload: ByteBuffer, timeout: Duration? = nil) -> RPCByteExchange {
-        let stream = takeStream()
+        let stream = allocateStreamID()
         let outbox = Outbox(stream: stream, frameLimit: agentFrameLimit, queue: queue)
         let storage = RPCStreamStorage(stream: stream, window: window, queue: queue, outbox: outbox)
-        if version >= .bothWays {
+        if version >= .bidirectionalStreams {
             queue.push(
                 .call(
                     stream: stream,
@@ -313,9 +313,10 @@ package final class RPCClient: Sendable {
             )
         } else {
             let reason =
-                "this call streams both ways, which takes protocol version \(ProtocolVersion.bothWays), but \(peer)"
+                "this call streams both ways, which takes protocol version \(ProtocolVersion.bidirectionalStreams), "
+                + "but \(peer)"
                 + " (\(quoted(agentSoftware))) speaks version \(version): upgrade that agent"
-            storage.finish(.failure(RPCFailure(.unimplemented, reason, wasNotBegun: true)))
+            storage.finish(.failure(RPCFailure(.unimplemented, reason, isSafeToRetry: true)))
         }
         return RPCByteExchange(storage, outbox)
     }
@@ -332,7 +333,7 @@ package final class RPCClient: Sendable {
     ) {
         connection.value.receiveOnLoop(
             .call(
-                stream: takeStream(),
+                stream: allocateStreamID(),
                 method: UInt16(method.rawValue),
                 payload,
                 timeoutMilliseconds: Self.milliseconds(timeout),
@@ -358,7 +359,7 @@ package final class RPCClient: Sendable {
     /// Allocates the next stream ID.
     ///
     /// IDs wrap around at 32 bits, so a collision needs a call that stays open during four billion later calls.
-    private func takeStream() -> UInt32 {
+    private func allocateStreamID() -> UInt32 {
         while true {
             let stream = nextStream.wrappingAdd(1, ordering: .relaxed).oldValue
             if stream != 0 { return stream }
@@ -373,11 +374,11 @@ package final class RPCClient: Sendable {
         return whole.overflow ? .max : max(1, UInt32(clamping: whole.partialValue + part))
     }
 
-    private static func connectFailure(_ error: any Error, place: String, timeout: TimeAmount) -> RPCFailure {
+    private static func connectFailure(_ error: any Error, peerName: String, timeout: TimeAmount) -> RPCFailure {
         let reason: String
         switch error {
         case let error as RPCFailure: return error
-        case let error as TLSError: return RPCFailure(.forbidden, "\(place): \(error.message)", reason: error.reason)
+        case let error as TLSError: return RPCFailure(.forbidden, "\(peerName): \(error.message)", reason: error.reason)
         case let error as IOError where error.errnoCode == ECONNREFUSED:
             reason = "connection refused: is godwitd running there?"
         case let error as IOError where [EHOSTUNREACH, ENETUNREACH].contains(error.errnoCode):
@@ -393,12 +394,12 @@ package final class RPCClient: Sendable {
             if error.dnsAError != nil || error.dnsAAAAError != nil, error.connectionErrors.isEmpty {
                 reason = "the name is not known: check it, or use the machine's address"
             } else if let first = error.connectionErrors.first {
-                return connectFailure(first.error, place: place, timeout: timeout)
+                return connectFailure(first.error, peerName: peerName, timeout: timeout)
             } else {
                 reason = "no address could be reached"
             }
         default: reason = "\(error)"
         }
-        return RPCFailure(.unavailable, "no agent answers at \(place): \(reason)")
+        return RPCFailure(.unavailable, "no agent answers at \(peerName): \(reason)")
     }
 }

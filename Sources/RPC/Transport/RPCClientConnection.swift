@@ -26,7 +26,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     private let configuration: RPCClientConfiguration
     private let identity: PeerIdentity
     private var cluster: ClusterID { identity.cluster }
-    private let place: String
+    private let peerName: String
     private let greeting: EventLoopPromise<ClientGreeting>
     private var state = State.handshaking
     private var certificate: CertificateSummary?
@@ -41,19 +41,19 @@ final class RPCClientConnection: ChannelInboundHandler {
     private var agentFrameLimit = 1 << 20
     private var agentStreamLimit = 128
     private var wakeUpAt: NIODeadline?
-    private var hasHeardSinceCheck = true
+    private var hasReceivedSinceCheck = true
     private var keepaliveTimer: Scheduled<Void>?
     private var hasGreeted = false
 
     init(
         configuration: RPCClientConfiguration,
         identity: PeerIdentity,
-        place: String,
+        peerName: String,
         greeting: EventLoopPromise<ClientGreeting>
     ) {
         self.configuration = configuration
         self.identity = identity
-        self.place = place
+        self.peerName = peerName
         self.greeting = greeting
     }
 
@@ -62,7 +62,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        end(RPCFailure(.unavailable, "the connection to \(place) was closed"))
+        end(RPCFailure(.unavailable, "the connection to \(peerName) was closed"))
         self.context = nil
     }
 
@@ -70,7 +70,8 @@ final class RPCClientConnection: ChannelInboundHandler {
         end(
             RPCFailure(
                 .unavailable,
-                "the agent at \(place) closed the connection: it stopped, or its machine did; try again, or ask another agent"
+                "the agent at \(peerName) closed the connection: it stopped, or its machine did; try again, "
+                    + "or ask another agent"
             )
         )
         context.fireChannelInactive()
@@ -84,11 +85,14 @@ final class RPCClientConnection: ChannelInboundHandler {
                 case .truncated, .handshakeTimedOut, .notTLS, .library: .unavailable
                 default: .forbidden
                 }
-            end(RPCFailure(code, "\(place): \(error.message)", reason: error.reason))
+            end(RPCFailure(code, "\(peerName): \(error.message)", reason: error.reason))
             if error.code == .truncated { context.close(promise: nil) }
         default:
             end(
-                RPCFailure(.unavailable, "the connection to \(place) broke (\(error)): try again, or ask another agent")
+                RPCFailure(
+                    .unavailable,
+                    "the connection to \(peerName) broke (\(error)): try again, or ask another agent"
+                )
             )
             context.close(promise: nil)
         }
@@ -102,12 +106,13 @@ final class RPCClientConnection: ChannelInboundHandler {
     private func finishHandshake(_ context: ChannelHandlerContext, _ completion: TLSHandshakeCompletion) {
         certificate = completion.certificate
         switch completion.peer {
-        case .failure(let error): abandon(RPCFailure(.forbidden, "\(place): \(error.message)"))
+        case .failure(let error): abandon(RPCFailure(.forbidden, "\(peerName): \(error.message)"))
         case .success(let peer) where peer.cluster != cluster:
             abandon(
                 RPCFailure(
                     .forbidden,
-                    "the agent at \(place) belongs to cluster \(peer.cluster), our certificate to cluster \(cluster):"
+                    "the agent at \(peerName) belongs to cluster \(peer.cluster), "
+                        + "our certificate to cluster \(cluster):"
                         + " use the identity file of cluster \(peer.cluster), or another address"
                 )
             )
@@ -115,11 +120,12 @@ final class RPCClientConnection: ChannelInboundHandler {
             abandon(
                 RPCFailure(
                     .forbidden,
-                    "the server at \(place) presents the certificate of user \(user), not of an agent: do not trust this address"
+                    "the server at \(peerName) presents the certificate of user \(user), not of an agent: "
+                        + "do not trust this address"
                 )
             )
         case .success(let peer) where !identity.mayCall(peer):
-            abandon(RPCFailure(.forbidden, "\(place) is \(peer), which serves only its owner: use another agent"))
+            abandon(RPCFailure(.forbidden, "\(peerName) is \(peer), which serves only its owner: use another agent"))
         case .success(let peer):
             let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: configuration.limits.handshakeTimeout) {
                 [weak self] () -> Void in
@@ -127,7 +133,7 @@ final class RPCClientConnection: ChannelInboundHandler {
                 self.abandon(
                     RPCFailure(
                         .unavailable,
-                        "the agent at \(self.place) did not complete the handshake in time: ask another agent"
+                        "the agent at \(self.peerName) did not complete the handshake in time: ask another agent"
                     )
                 )
             }
@@ -156,7 +162,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if case .ended = state { return }
         isReading = true
-        hasHeardSinceCheck = true
+        hasReceivedSinceCheck = true
         reader.append(unwrapInboundIn(data))
         do {
             while let (header, payload) = try reader.next() {
@@ -168,7 +174,8 @@ final class RPCClientConnection: ChannelInboundHandler {
             abandon(
                 RPCFailure(
                     .unavailable,
-                    "the server at \(place) does not follow the Godwit protocol (\(error)): check the address and the versions"
+                    "the server at \(peerName) does not follow the Godwit protocol (\(error)): "
+                        + "check the address and the versions"
                 )
             )
         }
@@ -195,7 +202,8 @@ final class RPCClientConnection: ChannelInboundHandler {
             abandon(
                 RPCFailure(
                     .unavailable,
-                    "the agent at \(place) sent a \(header.kind) frame out of place: the versions are incompatible, upgrade the older side"
+                    "the agent at \(peerName) sent a \(header.kind) frame out of place: "
+                        + "the versions are incompatible, upgrade the older side"
                 )
             )
         }
@@ -209,7 +217,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             abandon(
                 RPCFailure(
                     .unavailable,
-                    "the agent at \(place) sent no Hello message: check the address and the versions"
+                    "the agent at \(peerName) sent no Hello message: check the address and the versions"
                 )
             )
             return
@@ -221,7 +229,8 @@ final class RPCClientConnection: ChannelInboundHandler {
             abandon(
                 RPCFailure(
                     .unimplemented,
-                    "the agent at \(place) (\(quoted(hello.software))) speaks protocol versions \(agentVersions.text), this client"
+                    "the agent at \(peerName) (\(quoted(hello.software))) speaks protocol versions "
+                        + "\(agentVersions.text), this client"
                         + " (\(configuration.software)) \(configuration.versions.text): upgrade the \(older), which is older"
                 )
             )
@@ -259,7 +268,9 @@ final class RPCClientConnection: ChannelInboundHandler {
             }
         case .stream(let storage):
             guard storage.receive(payload) else {
-                abandon(RPCFailure(.unavailable, "the agent at \(place) exceeded its flow-control window: upgrade it"))
+                abandon(
+                    RPCFailure(.unavailable, "the agent at \(peerName) exceeded its flow-control window: upgrade it")
+                )
                 return
             }
             if header.endsStream {
@@ -272,16 +283,16 @@ final class RPCClientConnection: ChannelInboundHandler {
     private func receiveTrailer(_ stream: UInt32, _ payload: ByteBuffer) {
         guard let call = calls.removeValue(forKey: stream) else { return }
         guard let trailer = try? WireTrailer(serializedBytes: payload.readableBytesSpan) else {
-            answer(
+            completeCall(
                 call,
-                .failure(RPCFailure(.internal, "the agent at \(place) ended the call with an unreadable trailer"))
+                .failure(RPCFailure(.internal, "the agent at \(peerName) ended the call with an unreadable trailer"))
             )
             return
         }
         if trailer.hasFailure {
-            answer(call, .failure(RPCFailure(trailer.failure)))
+            completeCall(call, .failure(RPCFailure(trailer.failure)))
         } else {
-            answer(call, .success(()))
+            completeCall(call, .success(()))
         }
     }
 
@@ -320,7 +331,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             start(stream, method, payload, timeout, receiver)
         case .cancel(let stream):
             guard let call = calls.removeValue(forKey: stream) else { return }
-            answer(call, .failure(RPCFailure(.cancelled, "the call was cancelled")))
+            completeCall(call, .failure(RPCFailure(.cancelled, "the call was cancelled")))
             outbound.writeFrame(.cancel, stream: stream)
             closeIfDrained()
         case .credit(let stream, let bytes):
@@ -346,7 +357,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         let deadline = timeoutMilliseconds == 0 ? nil : NIODeadline.now() + .milliseconds(Int64(timeoutMilliseconds))
         let call = Call(receiver: receiver, deadline: deadline)
         if let refusal = refusal(of: stream, payload) {
-            answer(call, .failure(refusal))
+            completeCall(call, .failure(refusal))
             return
         }
         calls[stream] = call
@@ -358,47 +369,47 @@ final class RPCClientConnection: ChannelInboundHandler {
             timeoutMilliseconds: timeoutMilliseconds,
             payload
         )
-        if let deadline { wakeUp(at: deadline) }
+        if let deadline { armDeadlineTimer(at: deadline) }
         if outbound.readableBytes > flushThreshold { flushFrames() }
     }
 
     private func refusal(of stream: UInt32, _ payload: ByteBuffer) -> RPCFailure? {
         if case .ended(var failure) = state {
-            failure.wasNotBegun = true
+            failure.isSafeToRetry = true
             return failure
         }
         if isDraining {
             return RPCFailure(
                 .unavailable,
-                "the agent at \(place) is stopping: ask another agent, or again in a moment",
-                wasNotBegun: true
+                "the agent at \(peerName) is stopping: ask another agent, or again in a moment",
+                isSafeToRetry: true
             )
         }
         if payload.readableBytes + RequestPrefix.byteCount > agentFrameLimit {
             return RPCFailure(
                 .exhausted,
                 "the request is \(payload.readableBytes) bytes long, more than the \(agentFrameLimit) that the agent takes: shorten it",
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
         if calls.count >= agentStreamLimit || calls[stream] != nil {
             return RPCFailure(
                 .exhausted,
                 "\(calls.count) calls are in progress on this connection, the most that the agent takes: wait for one to end",
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
         return nil
     }
 
-    private func answer(_ call: Call, _ result: Result<Void, RPCFailure>) {
+    private func completeCall(_ call: Call, _ result: Result<Void, RPCFailure>) {
         switch (call.receiver, result) {
         case (.unary(let complete), .failure(let failure)): complete(.failure(failure))
         case (.unary(let complete), .success):
             if let answer = call.answer {
                 complete(.success(answer))
             } else {
-                complete(.failure(RPCFailure(.internal, "the agent at \(place) ended the call without an answer")))
+                complete(.failure(RPCFailure(.internal, "the agent at \(peerName) ended the call without an answer")))
             }
         case (.stream(let storage), .failure(let failure)): storage.finish(.failure(failure))
         case (.stream(let storage), .success): storage.finish(.success(()))
@@ -412,32 +423,33 @@ final class RPCClientConnection: ChannelInboundHandler {
 
     // MARK: Deadlines and keepalive
 
-    private func wakeUp(at deadline: NIODeadline) {
+    private func armDeadlineTimer(at deadline: NIODeadline) {
         if let wakeUpAt, wakeUpAt <= deadline { return }
         wakeUpAt = deadline
         context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in
             guard let self, self.wakeUpAt == deadline else { return }
             self.wakeUpAt = nil
-            self.expire(.now())
+            self.expireCalls(.now())
         }
     }
 
-    private func expire(_ now: NIODeadline) {
+    private func expireCalls(_ now: NIODeadline) {
         for stream in calls.filter({ $0.value.deadline.map { $0 <= now } ?? false }).keys.sorted() {
             guard let call = calls.removeValue(forKey: stream) else { continue }
-            answer(
+            completeCall(
                 call,
                 .failure(
                     RPCFailure(
                         .deadlineExceeded,
-                        "the agent at \(place) did not answer in time: allow more time, or look at its load with `godwit status`"
+                        "the agent at \(peerName) did not answer in time: allow more time, "
+                            + "or look at its load with `godwit status`"
                     )
                 )
             )
             outbound.writeFrame(.cancel, stream: stream)
         }
         flushFrames()
-        if let next = calls.values.compactMap(\.deadline).min() { wakeUp(at: next) }
+        if let next = calls.values.compactMap(\.deadline).min() { armDeadlineTimer(at: next) }
     }
 
     /// Pings a silent agent, and closes the connection if it stays silent.
@@ -449,9 +461,9 @@ final class RPCClientConnection: ChannelInboundHandler {
             guard let self else { return }
             if self.calls.isEmpty {
                 self.keepaliveTimer = nil
-                self.hasHeardSinceCheck = true
-            } else if self.hasHeardSinceCheck {
-                self.hasHeardSinceCheck = false
+                self.hasReceivedSinceCheck = true
+            } else if self.hasReceivedSinceCheck {
+                self.hasReceivedSinceCheck = false
                 self.outbound.writeFrame(.ping, stream: 0, ByteBuffer(integer: UInt64(0)))
                 self.flushFrames()
                 self.scheduleKeepalive()
@@ -459,7 +471,8 @@ final class RPCClientConnection: ChannelInboundHandler {
                 self.abandon(
                     RPCFailure(
                         .unavailable,
-                        "the agent at \(self.place) has not answered for \(interval.seconds) s: its machine or the network is"
+                        "the agent at \(self.peerName) has not answered for \(interval.seconds) s: "
+                            + "its machine or the network is"
                             + " down; ask another agent"
                     )
                 )
@@ -471,7 +484,7 @@ final class RPCClientConnection: ChannelInboundHandler {
 
     private func close() {
         flushFrames()
-        end(RPCFailure(.unavailable, "the connection to \(place) was closed"))
+        end(RPCFailure(.unavailable, "the connection to \(peerName) was closed"))
         context?.close(promise: nil)
     }
 
@@ -491,7 +504,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         let open = calls
         calls = [:]
         for stream in open.keys.sorted() {
-            if let call = open[stream] { answer(call, .failure(failure)) }
+            if let call = open[stream] { completeCall(call, .failure(failure)) }
         }
     }
 

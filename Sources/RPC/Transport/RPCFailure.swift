@@ -54,20 +54,20 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
     /// Whether the call certainly had no effect, so that it is safe to retry.
     ///
     /// If false, the call may or may not have been executed.
-    package var wasNotBegun: Bool
+    package var isSafeToRetry: Bool
 
     package init(
         _ code: Code,
         _ message: String,
         reason: Reason? = nil,
         problems: [DocumentProblem] = [],
-        wasNotBegun: Bool = false
+        isSafeToRetry: Bool = false
     ) {
         self.reason = reason ?? code.reason
         self.code = code
         self.message = message
         self.problems = problems
-        self.wasNotBegun = wasNotBegun
+        self.isSafeToRetry = isSafeToRetry
     }
 
     package var description: String { ([message] + problems.map(\.description)).joined(separator: "\n") }
@@ -79,10 +79,10 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
         code = Code(rawValue: wire.code.rawValue) ?? .internal
         message = wire.message
         reason = Reason(wire.reason) ?? LegacyMessages.reason(ofFailure: wire.message) ?? code.reason
-        wasNotBegun = wire.notBegun
+        isSafeToRetry = wire.notBegun
         problems = wire.problems.map { problem in
             DocumentProblem(
-                place: SourcePosition(line: Int(problem.line), column: Int(problem.column)),
+                position: SourcePosition(line: Int(problem.line), column: Int(problem.column)),
                 path: problem.path,
                 message: problem.message
             )
@@ -95,11 +95,11 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
             failure.code = WireFailure.Code(rawValue: code.rawValue) ?? .internal
             failure.message = message
             failure.reason = reason.wire
-            failure.notBegun = wasNotBegun
+            failure.notBegun = isSafeToRetry
             failure.problems = problems.map { problem in
                 WireDocumentProblem.with { wire in
-                    wire.line = UInt32(clamping: problem.place.line)
-                    wire.column = UInt32(clamping: problem.place.column)
+                    wire.line = UInt32(clamping: problem.position.line)
+                    wire.column = UInt32(clamping: problem.position.column)
                     wire.path = problem.path
                     wire.message = problem.message
                 }

@@ -73,7 +73,7 @@ package struct RPCRequest: Sendable {
     }
 
     /// Throws unless the caller has the role; the message says who can grant it.
-    package func require(_ right: UserRight) throws {
+    package func require(_ right: AccessRole) throws {
         guard let role = peer.right, role.satisfies(right) else {
             let nodeNote = peer.node == nil ? "" : ", which no node has"
             throw RPCFailure(
@@ -135,7 +135,7 @@ package final class RPCCall: Sendable {
     }
 
     /// Throws `RPCFailure` with code `forbidden` unless the caller has the role.
-    package func require(_ right: UserRight) throws { try request.require(right) }
+    package func require(_ right: AccessRole) throws { try request.require(right) }
 
     /// Sends the reply of a unary call.
     ///

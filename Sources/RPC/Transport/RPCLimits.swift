@@ -77,7 +77,7 @@ extension RPCLimits {
     func adjusted(_ peer: PeerIdentity) -> RPCLimits {
         var limits = self
         // A visitor is a client that has not logged in yet.
-        if peer.isVisitor {
+        if peer.isAnonymous {
             limits.maximumFrameBytes = min(maximumFrameBytes, 256 << 10)
             limits.maximumStreamsPerConnection = 2
         }
@@ -102,6 +102,6 @@ let lingerTime = TimeAmount.seconds(1)
 /// How long a deferred reply may wait: a little longer than the caller's keepalive interval of two seconds.
 let deferralLimit = TimeAmount.milliseconds(2250)
 /// The batch size of deferred replies; less than the callers' limit on requests in flight.
-let deferredAnswerLimit = 8
+let deferredReplyLimit = 8
 /// Outgoing frames are flushed to TLS once this many bytes are buffered, even in the middle of a burst.
 let flushThreshold = 256 << 10

@@ -29,24 +29,24 @@ package struct RPCServerConfiguration: Sendable {
     /// Whether a call streams until it is cancelled.
     ///
     /// Shutdown does not wait for such calls.
-    package var isEndless: @Sendable (RPCRequest) -> Bool
+    package var isLongRunning: @Sendable (RPCRequest) -> Bool
     /// Whether the agent is still starting and refuses users, which the hello frame reports.
     package var isStarting: @Sendable () -> Bool = { false }
     /// Creates a handler that sees each accepted TCP connection's bytes before TLS does.
-    package var prelude: (@Sendable () -> any ChannelHandler)?
+    package var makePreTLSHandler: (@Sendable () -> any ChannelHandler)?
 
     package init(
         software: String,
         limits: RPCLimits = .agent,
         versions: ClosedRange<ProtocolVersion> = ProtocolVersion.supported,
         observe: @escaping @Sendable (RPCServerEvent) -> Void = { _ in },
-        isEndless: @escaping @Sendable (RPCRequest) -> Bool = { _ in false }
+        isLongRunning: @escaping @Sendable (RPCRequest) -> Bool = { _ in false }
     ) {
         self.software = software
         self.limits = limits
         self.versions = versions
         self.observe = observe
-        self.isEndless = isEndless
+        self.isLongRunning = isLongRunning
     }
 }
 
@@ -127,7 +127,7 @@ package final class RPCServer: Sendable {
             .childChannelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 512 << 10))
             .childChannelInitializer { [self] channel in
                 accept(channel).flatMapThrowing { [self] in
-                    guard let handler = configuration.prelude?() else { return }
+                    guard let handler = configuration.makePreTLSHandler?() else { return }
                     // Fails only if `accept` has rejected and closed the channel.
                     try? channel.pipeline.syncOperations.addHandler(handler, position: .first)
                 }
@@ -224,7 +224,8 @@ package final class RPCServer: Sendable {
         }
         // The certificate may have been revoked after libssl checked it, but before `disconnect` could see it.
         if let certificate, tls.revocations.revokes(certificate) { queue?.push(.disconnect(Self.noLongerTrusted)) }
-        if certificate?.identity.isVisitor == true, certificates.count(where: \.identity.isVisitor) > Self.visitorLimit
+        if certificate?.identity.isAnonymous == true,
+            certificates.count(where: \.identity.isAnonymous) > Self.anonymousLimit
         {
             queue?.push(.disconnect(RPCFailure(.unavailable, "too many people are logging in at once; try again")))
         }
@@ -245,7 +246,7 @@ package final class RPCServer: Sendable {
     /// The limit on connections of clients that have yet to log in.
     ///
     /// Anybody can open such a connection, so without a limit they could crowd out authenticated users.
-    private static let visitorLimit = 64
+    private static let anonymousLimit = 64
 
     /// The certificates of the connected peers, one per connection.
     package var certificates: [CertificateSummary] {
@@ -259,7 +260,7 @@ package final class RPCServer: Sendable {
     )
 
     /// The failure for a peer whose token or login has ended.
-    package static let keyEnded = RPCFailure(
+    package static let credentialEnded = RPCFailure(
         .forbidden,
         "this login or token has ended, or its role has changed: try again, run `godwit login`, or create a new token",
         reason: Reason(.keyUnknown)

@@ -14,7 +14,7 @@ extension RPCServerConnection {
         var deadline: NIODeadline?
         var request: RPCRequest
         var requestByteCount: Int
-        var waiting: [(bytes: ByteBuffer, continuation: CheckedContinuation<Void, any Error>?)] = []
+        var queuedMessages: [(bytes: ByteBuffer, continuation: CheckedContinuation<Void, any Error>?)] = []
         /// Whether no more frames are sent.
         ///
         /// The entry stays until the handler returns, so that the stream limit also limits running handlers.
@@ -68,7 +68,7 @@ extension RPCServerConnection {
             return RPCFailure(
                 .exhausted,
                 "\(streams.count) calls are in progress on this connection, which is this agent's limit: wait for one to end",
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
         if isBidirectional, inboxes.count >= limits.maximumExchangesPerConnection {
@@ -76,14 +76,14 @@ extension RPCServerConnection {
                 .exhausted,
                 "\(inboxes.count) bidirectional calls are open on this connection, which is this agent's limit:"
                     + " wait for one to end",
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
         if requestByteCount + byteCount > limits.maximumRequestBytesInProgress {
             return RPCFailure(
                 .exhausted,
                 "the requests in progress on this connection hold \(requestByteCount) bytes: wait for one to end",
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
         return nil
@@ -106,7 +106,7 @@ extension RPCServerConnection {
         if timeoutMilliseconds > 0 {
             let deadline = NIODeadline.now() + .milliseconds(Int64(timeoutMilliseconds))
             opened.deadline = deadline
-            wakeUp(at: deadline)
+            armDeadlineTimer(at: deadline)
         }
         opened.task = Self.start(server.handler, call, stream, queue)
         streams[stream] = opened
@@ -181,24 +181,24 @@ extension RPCServerConnection {
             return
         }
         if isLast { streams[stream]?.handlerResult = .some(nil) }
-        streams[stream]?.waiting.append((bytes, continuation))
+        streams[stream]?.queuedMessages.append((bytes, continuation))
         queuedByteCount += bytes.readableBytes
-        sendWaiting(stream)
+        sendQueued(stream)
         if queuedByteCount > limits.maximumHeldBytes {
             disconnectSlowReader("\(queuedByteCount) bytes are queued for it")
         }
     }
 
     /// Sends queued messages while the stream has credit and the connection is writable.
-    func sendWaiting(_ stream: UInt32) {
+    func sendQueued(_ stream: UInt32) {
         guard let context, var entry = streams[stream], !entry.isSendClosed else { return }
-        while let (bytes, continuation) = entry.waiting.first {
-            let isLast = continuation == nil && entry.waiting.count == 1
+        while let (bytes, continuation) = entry.queuedMessages.first {
+            let isLast = continuation == nil && entry.queuedMessages.count == 1
             // The one message of a unary answer needs no credit: its caller waits for it and can do nothing else.
             guard context.channel.isWritable, isLast || entry.credit > 0 else { break }
             outbound.writeFrame(.message, flags: isLast ? FrameHeader.endFlag : 0, stream: stream, bytes)
             queuedByteCount -= bytes.readableBytes
-            entry.waiting.removeFirst()
+            entry.queuedMessages.removeFirst()
             if isLast {
                 entry.isSendClosed = true
             } else {
@@ -213,7 +213,8 @@ extension RPCServerConnection {
             guard let updatedEntry = streams[stream] else { return }
             entry = updatedEntry
         }
-        if entry.waiting.isEmpty, case .some(let failure) = entry.handlerResult, !entry.isSendClosed, entry.task == nil
+        if entry.queuedMessages.isEmpty, case .some(let failure) = entry.handlerResult, !entry.isSendClosed,
+            entry.task == nil
         {
             outbound.writeTrailer(stream: stream, failure)
             entry.isSendClosed = true
@@ -227,7 +228,7 @@ extension RPCServerConnection {
         entry.task = nil
         if entry.handlerResult == nil || failure != nil { entry.handlerResult = .some(failure) }
         streams[stream] = entry
-        sendWaiting(stream)
+        sendQueued(stream)
         removeIfDone(stream)
     }
 
@@ -247,8 +248,8 @@ extension RPCServerConnection {
     }
 
     func stopSending(_ stream: UInt32) {
-        guard let waiting = streams[stream]?.waiting, !waiting.isEmpty else { return }
-        streams[stream]?.waiting = []
+        guard let waiting = streams[stream]?.queuedMessages, !waiting.isEmpty else { return }
+        streams[stream]?.queuedMessages = []
         for (bytes, continuation) in waiting {
             queuedByteCount -= bytes.readableBytes
             continuation?.resume(throwing: CancellationError())
@@ -268,24 +269,24 @@ extension RPCServerConnection {
     func addCredit(_ bytes: Int, to stream: UInt32) {
         guard let credit = streams[stream]?.credit else { return }
         streams[stream]?.credit = min(credit + bytes, creditLimit)
-        sendWaiting(stream)
+        sendQueued(stream)
         resumeReading()
     }
 
     // MARK: Time
 
     /// Arms the timer that all calls share, unless it is already set for an earlier deadline.
-    private func wakeUp(at deadline: NIODeadline) {
+    private func armDeadlineTimer(at deadline: NIODeadline) {
         if let wakeUpAt, wakeUpAt <= deadline { return }
         wakeUpAt = deadline
         context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in
             guard let self, self.wakeUpAt == deadline else { return }
             self.wakeUpAt = nil
-            self.expire(.now())
+            self.expireCalls(.now())
         }
     }
 
-    private func expire(_ now: NIODeadline) {
+    private func expireCalls(_ now: NIODeadline) {
         for stream in streams.filter({ $0.value.deadline.map { $0 <= now } ?? false }).keys.sorted() {
             abortStream(
                 stream,
@@ -296,7 +297,7 @@ extension RPCServerConnection {
             )
         }
         flushFrames()
-        if let next = streams.values.compactMap(\.deadline).min() { wakeUp(at: next) }
+        if let next = streams.values.compactMap(\.deadline).min() { armDeadlineTimer(at: next) }
     }
 }
 

@@ -35,7 +35,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
     var outbound = ByteBuffer()
     private var spareBuffer = ReusedBuffer()
     /// Deferred replies that wait to be sent in one batch.
-    private var deferred = (frames: ByteBuffer(), count: 0)
+    private var deferredReplies = (frames: ByteBuffer(), count: 0)
     private var deferralTimer: Scheduled<Void>?
     var queue: LoopQueue<ServerEvent>?
     var context: ChannelHandlerContext?
@@ -193,7 +193,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         if context.channel.isWritable {
             slowReaderCheck?.cancel()
             slowReaderCheck = nil
-            for stream in streams.keys.sorted() { sendWaiting(stream) }
+            for stream in streams.keys.sorted() { sendQueued(stream) }
             flushFrames()
             resumeReading()
         } else if slowReaderCheck == nil {
@@ -224,8 +224,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
         case (.open, .message), (.draining, .message), (.open, .trailer), (.draining, .trailer):
             receiveStreamFrame(header, payload)
         case (.draining, .request):
-            var refusal = Self.stopping
-            refusal.wasNotBegun = true
+            var refusal = Self.shutdownFailure
+            refusal.isSafeToRetry = true
             outbound.writeTrailer(stream: header.stream, refusal)
         case (.open, .cancel), (.draining, .cancel): cancel(header.stream)
         case (.open, .credit), (.draining, .credit):
@@ -281,7 +281,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
             )
             return
         }
-        allowsBidirectional = version >= .bothWays
+        allowsBidirectional = version >= .bidirectionalStreams
         initialCredit = Int(hello.receiveWindowBytes)
         peerFrameLimit = hello.maximumFrameBytes == 0 ? 1 << 20 : Int(hello.maximumFrameBytes)
         peerFrameLimit = min(peerFrameLimit, FrameHeader.absolutePayloadLimit)
@@ -307,7 +307,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         }
     }
 
-    private static let stopping = RPCFailure(
+    private static let shutdownFailure = RPCFailure(
         .unavailable,
         "this agent is stopping: ask another agent, or this one again in a moment"
     )
@@ -318,8 +318,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
             state = .draining(peer)
             outbound.writeFrame(.goodbye, stream: 0)
             for (stream, entry) in streams.sorted(by: { $0.key < $1.key })
-            where server.configuration.isEndless(entry.request) {
-                abortStream(stream, Self.stopping)
+            where server.configuration.isLongRunning(entry.request) {
+                abortStream(stream, Self.shutdownFailure)
             }
             flushFrames()
             if streams.isEmpty { flushAndClose() }
@@ -329,7 +329,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     func abort() {
-        for stream in streams.keys.sorted() { abortStream(stream, Self.stopping) }
+        for stream in streams.keys.sorted() { abortStream(stream, Self.shutdownFailure) }
         flushFrames()
         flushAndClose()
     }
@@ -381,9 +381,9 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     func writeDeferred(_ answer: ByteBuffer, _ stream: UInt32) {
-        deferred.frames.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
-        deferred.count += 1
-        guard deferred.count < deferredAnswerLimit else { return takeDeferred() }
+        deferredReplies.frames.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
+        deferredReplies.count += 1
+        guard deferredReplies.count < deferredReplyLimit else { return takeDeferred() }
         guard deferralTimer == nil else { return }
         deferralTimer = context?.eventLoop.assumeIsolated().scheduleTask(in: deferralLimit) { [weak self] in
             guard let self else { return }
@@ -393,10 +393,10 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     private func takeDeferred() {
-        guard deferred.count > 0 else { return }
-        outbound.writeBuffer(&deferred.frames)
-        deferred.frames.clear()
-        deferred.count = 0
+        guard deferredReplies.count > 0 else { return }
+        outbound.writeBuffer(&deferredReplies.frames)
+        deferredReplies.frames.clear()
+        deferredReplies.count = 0
         deferralTimer?.cancel()
         deferralTimer = nil
     }

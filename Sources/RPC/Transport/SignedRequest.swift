@@ -49,7 +49,7 @@ package struct SignedRequest: Sendable {
                 signedPrefix(signer.identity.cluster, method, time, nonce) + content.readableBytesView
             )
         } catch {
-            throw RPCFailure(.internal, "the request cannot be signed: \(error)", wasNotBegun: true)
+            throw RPCFailure(.internal, "the request cannot be signed: \(error)", isSafeToRetry: true)
         }
         var signed = WireSignedRequest()
         signed.proof.timeUnixNanoseconds = time.rawValue

@@ -13,7 +13,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// The request that is being answered.
     private struct Exchange {
         let head: HTTPRequestHead
-        var unread = ByteBuffer()
+        var unreadBody = ByteBuffer()
         var isBodyComplete = false
         var reader: EventLoopPromise<ByteBuffer?>?
         /// The remaining time budget for reading the body; each received byte adds to it.
@@ -61,7 +61,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        close(after: limits.firstRequest)
+        close(after: limits.firstRequestTimeout)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -99,10 +99,10 @@ final class HTTPConnection: ChannelDuplexHandler {
         case .body(var bytes) where !isLingering:
             guard let timeBudget = exchange?.timeBudget else { return }
             let extraTime = TimeAmount.microseconds(
-                Int64(bytes.readableBytes * 1_000_000 / limits.slowestBytesPerSecond)
+                Int64(bytes.readableBytes * 1_000_000 / limits.minimumBytesPerSecond)
             )
-            exchange?.timeBudget = min(timeBudget + extraTime, limits.stall)
-            exchange?.unread.writeBuffer(&bytes)
+            exchange?.timeBudget = min(timeBudget + extraTime, limits.stallTimeout)
+            exchange?.unreadBody.writeBuffer(&bytes)
             serveReader()
         case .end where !isLingering:
             exchange?.isBodyComplete = true
@@ -113,7 +113,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     func read(context: ChannelHandlerContext) {
-        isReadDeferred = exchange?.unread.readableBytes ?? 0 >= Self.unreadLimit
+        isReadDeferred = exchange?.unreadBody.readableBytes ?? 0 >= Self.unreadLimit
         if !isReadDeferred { context.read() }
     }
 
@@ -124,7 +124,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         requestCount += 1
         exchange = Exchange(
             head: head,
-            timeBudget: limits.stall,
+            timeBudget: limits.stallTimeout,
             mustSendContinue: head.version == .http1_1
                 && head.headers.first(name: "expect")?.lowercased() == "100-continue"
         )
@@ -164,10 +164,10 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     private func serveReader() {
-        guard let chunk = exchange?.unread, chunk.readableBytes > 0 || exchange?.isBodyComplete == true,
+        guard let chunk = exchange?.unreadBody, chunk.readableBytes > 0 || exchange?.isBodyComplete == true,
             let reader = exchange?.reader.take()
         else { return }
-        exchange?.unread = ByteBuffer()
+        exchange?.unreadBody = ByteBuffer()
         reader.succeed(chunk.readableBytes > 0 ? chunk : nil)
         resumeReading()
     }
@@ -207,7 +207,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard let context, exchange?.isBodyComplete == true else { throw HTTPListener.BodyFailure.connectionClosed }
         let pipeline = context.pipeline.syncOperations
         let input = UpgradedInput { bytes in
-            self.exchange?.unread.writeImmutableBuffer(bytes)
+            self.exchange?.unreadBody.writeImmutableBuffer(bytes)
             self.serveReader()
         }
         try pipeline.addHandler(input, position: .before(pipeline.handler(type: HTTPResponseEncoder.self)))
@@ -247,7 +247,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     private func flush(_ data: NIOAny, _ context: ChannelHandlerContext) -> EventLoopFuture<Void> {
-        let limit = context.eventLoop.assumeIsolated().scheduleTask(in: limits.stall) { self.abort() }
+        let limit = context.eventLoop.assumeIsolated().scheduleTask(in: limits.stallTimeout) { self.abort() }
         return context.writeAndFlush(data).always { _ in limit.cancel() }
     }
 
@@ -258,7 +258,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         done.reader?.fail(HTTPListener.BodyFailure.connectionClosed)
         isLingering = done.isLast
         // Set the timer first, because writing the end of the response lets the next request in.
-        close(after: done.isLast ? Self.lingerTime : limits.idle)
+        close(after: done.isLast ? Self.lingerTime : limits.idleTimeout)
         let end = flush(wrapOutboundOut(.end(nil)), context)
         if done.isLast, done.isBodyComplete { end.assumeIsolated().whenComplete { _ in self.abort() } }
         resumeReading()

@@ -30,15 +30,15 @@ package struct HTTPListener: Service {
         /// The maximum size of the request line and all headers.
         package var headerBytes = 32 << 10
         /// The time allowed from connecting until the headers of the first request are complete.
-        package var firstRequest = TimeAmount.seconds(10)
+        package var firstRequestTimeout = TimeAmount.seconds(10)
         /// The time from the end of a response until the headers of the next request are complete.
-        package var idle = TimeAmount.minutes(5)
+        package var idleTimeout = TimeAmount.minutes(5)
         /// The longest pause in sending a body, or in reading a response.
-        package var stall = TimeAmount.seconds(30)
+        package var stallTimeout = TimeAmount.seconds(30)
         /// The minimum upload rate.
         ///
         /// Reading a slower request body fails.
-        package var slowestBytesPerSecond = 1024
+        package var minimumBytesPerSecond = 1024
 
         package init() {}
     }
@@ -101,12 +101,12 @@ package struct HTTPListener: Service {
         switch security {
         case .mutual(let context, let certificate):
             try pipeline.addHandler(
-                TLSHandler(context: context, handshakeTimeout: limits.firstRequest, showing: certificate)
+                TLSHandler(context: context, handshakeTimeout: limits.firstRequestTimeout, showing: certificate)
             )
             // Each request has its own handshake, so a revoked or expired certificate is refused at once.
             keepsAlive = false
         case .server(let certificate):
-            try pipeline.addHandler(TLSHandler(serving: certificate(), handshakeTimeout: limits.firstRequest))
+            try pipeline.addHandler(TLSHandler(serving: certificate(), handshakeTimeout: limits.firstRequestTimeout))
         case nil: break
         }
         var decoder = NIOHTTPDecoderLimitConfiguration()

@@ -4,13 +4,13 @@ import Transport
 
 /// Rejects users' requests until the agent has reattached to its containers and caught up with the cluster.
 package final class AgentReadiness: Sendable {
-    private let isOpen = Mutex(false)
+    private let isReady = Mutex(false)
     /// Possible reasons why the agent cannot reach its cluster, one sentence each.
     private let problems: @Sendable () -> [String]
 
     private let refuses: @Sendable (CertificateSummary) -> Bool
 
-    /// Creates a readiness check that rejects users until ``open()`` is called.
+    /// Creates a readiness check that rejects users until ``markReady()`` is called.
     ///
     /// `refuses` says whether a certificate is currently untrusted.
     package init(
@@ -27,27 +27,27 @@ package final class AgentReadiness: Sendable {
     /// authentication.
     func admit(_ request: RPCRequest) throws {
         guard request.peer.node == nil else { return }
-        try requireOpen()
+        try requireReady()
         // The connection may predate this agent learning of a revocation, and closing it takes a moment.
         if let certificate = request.certificate, refuses(certificate) {
-            throw certificate.keyHash == nil ? RPCServer.noLongerTrusted : RPCServer.keyEnded
+            throw certificate.keyHash == nil ? RPCServer.noLongerTrusted : RPCServer.credentialEnded
         }
     }
 
     /// Starts accepting users' requests.
-    package func open() { isOpen.withLock { $0 = true } }
+    package func markReady() { isReady.withLock { $0 = true } }
 
     /// Whether users' requests are still rejected.
-    package var isStarting: Bool { !isOpen.withLock(\.self) }
+    package var isStarting: Bool { !isReady.withLock(\.self) }
 
-    func requireOpen() throws {
+    func requireReady() throws {
         guard !isStarting else {
             throw RPCFailure(
                 .unavailable,
                 (["this agent is starting and has not found its cluster yet; try again, or ask another agent"]
                     + problems())
                     .joined(separator: ". "),
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
     }

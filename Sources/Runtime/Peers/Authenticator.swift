@@ -7,7 +7,7 @@ package import TLS
 package import Transport
 
 /// How the caller of a request was authenticated.
-package enum CallEvidence: Sendable, Equatable {
+package enum CallAuthentication: Sendable, Equatable {
     /// By mutual TLS with this agent.
     case connection
     /// By the caller's signature on a request that another agent forwarded.
@@ -32,21 +32,21 @@ package protocol Authenticating: Sendable {
     /// this node is the leader.
     func caller(
         of request: RPCRequest,
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         from sender: PeerIdentity,
         isForHolder: Bool
-    ) async throws -> (PeerIdentity, CallEvidence)
+    ) async throws -> (PeerIdentity, CallAuthentication)
 
     /// Adapts a request for forwarding to a node, which may run an older release.
     ///
     /// Throws `RPCFailure` if that node would reveal more than the caller may see.
-    func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) async throws -> RPCRequest
+    func forwardable(_ request: RPCRequest, _ method: MethodDescriptor, to node: NodeID) async throws -> RPCRequest
 
     /// Runs an operation on the leader, so that it is audited and each signature takes effect only once.
-    func record(
+    func runAudited(
         _ request: RPCRequest,
-        _ method: MethodFacts,
-        _ evidence: CallEvidence,
+        _ method: MethodDescriptor,
+        _ evidence: CallAuthentication,
         _ body: @Sendable () async throws -> Void
     ) async throws
 }
@@ -78,18 +78,18 @@ package struct Authenticator: Authenticating {
                 await replica.state.refusal(
                     ofOwned: caller,
                     in: request.peer.cluster,
-                    issued: request.certificate?.issued ?? .epoch
+                    issued: request.certificate?.issuedAt ?? .epoch
                 )
             }
-        if let refusal { throw RPCFailure(.forbidden, refusal.message, wasNotBegun: true) }
+        if let refusal { throw RPCFailure(.forbidden, refusal.message, isSafeToRetry: true) }
     }
 
     package func caller(
         of request: RPCRequest,
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         from sender: PeerIdentity,
         isForHolder: Bool
-    ) async throws -> (PeerIdentity, CallEvidence) {
+    ) async throws -> (PeerIdentity, CallAuthentication) {
         let request = narrowedBySignature(request)
         let named = request.peer
         let agent = NodeID(rawValue: sender.commonName)
@@ -98,25 +98,25 @@ package struct Authenticator: Authenticating {
             // A user-owned node is never trusted to assert who the caller is, and it must not be able to replay another
             // user's signature.
             guard named.node == nil, named.mayCall(sender) else {
-                throw RPCFailure(.forbidden, "node \(agent) may forward only its owner's requests", wasNotBegun: true)
+                throw RPCFailure(.forbidden, "node \(agent) may forward only its owner's requests", isSafeToRetry: true)
             }
-            do { return (named, .signature(try stamp(of: request), through: agent)) } catch {
+            do { return (named, .signature(try verifiedStamp(of: request), through: agent)) } catch {
                 let message = "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)"
-                throw RPCFailure(.forbidden, message, wasNotBegun: true)
+                throw RPCFailure(.forbidden, message, isSafeToRetry: true)
             }
         }
-        if await replica.votes(agent) {
+        if await replica.isVoter(agent) {
             if method.effect == .read { return (named, .assertion(of: agent)) }
             if case .forwarded = method.effect, isForHolder { return (named, .recorded) }
         }
         do {
-            return (named, .signature(try stamp(of: request), through: agent))
+            return (named, .signature(try verifiedStamp(of: request), through: agent))
         } catch {
             let allowsUnsigned = await !replica.state.access.isEnforced(.unsignedActs)
             // If unsigned requests are allowed, an unverifiable signature is tolerated too, because the forwarding
             // agent could simply have removed it.
             if allowsUnsigned, !error.isFinal { return (named, .assertion(of: agent)) }
-            guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
+            guard method.permission == .user(.read), method.scope != .jobOutput, !error.isFinal else {
                 throw RPCFailure(
                     .forbidden,
                     "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)"
@@ -128,12 +128,12 @@ package struct Authenticator: Authenticating {
                 throw RPCFailure(
                     .forbidden,
                     "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)",
-                    wasNotBegun: true
+                    isSafeToRetry: true
                 )
             }
             // The caller gets no more access than the forwarding agent has.
             guard case .user(let cluster, let user, let right) = named else { return (sender, .connection) }
-            let reducedRole = UserRight(right.permissions.intersection(.read))
+            let reducedRole = AccessRole(right.permissions.intersection(.read))
             return (.user(cluster: cluster, user: user, right: reducedRole), .assertion(of: agent))
         }
     }
@@ -147,18 +147,24 @@ package struct Authenticator: Authenticating {
         return (try? SignedRequest(request)?.signer(verifiedBy: signer)) == narrowed.peer ? narrowed : request
     }
 
-    package func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) async throws -> RPCRequest {
+    package func forwardable(
+        _ request: RPCRequest,
+        _ method: MethodDescriptor,
+        to node: NodeID
+    ) async throws -> RPCRequest {
         guard request.peer.right == .readOwn else { return request }
         let state = await replica.state
-        guard !state.mayUse(.limitedReadKeys), state.node(node)?.knows(.limitedReadKeys) != true else { return request }
+        guard !state.mayUse(.limitedReadKeys), state.node(node)?.supports(.limitedReadKeys) != true else {
+            return request
+        }
         // That node knows only the role `read`. With privacy off, the wider role exposes only additional data sets,
         // which any agent can list.
-        let isPublic = !state.access.isEnforced(.privacy) && method.place != .leaderElseHere
-        if isPublic || method.scope == .own || method.number == .functionNotify { return request.with(.read) }
+        let isPublic = !state.access.isEnforced(.privacy) && method.routing != .leaderOrLocal
+        if isPublic || method.scope == .ownResource || method.number == .functionNotify { return request.with(.read) }
         throw RPCFailure(
             .conflict,
             "node \(node) cannot limit a read-only token to its user's work; upgrade that node, or use your own login",
-            wasNotBegun: true
+            isSafeToRetry: true
         )
     }
 
@@ -170,7 +176,7 @@ package struct Authenticator: Authenticating {
         var isFinal = false
     }
 
-    private func stamp(of request: RPCRequest) throws(Unauthenticated) -> RequestStamp {
+    private func verifiedStamp(of request: RPCRequest) throws(Unauthenticated) -> RequestStamp {
         guard let signed = SignedRequest(request) else {
             throw Unauthenticated(
                 text:
@@ -204,10 +210,10 @@ package struct Authenticator: Authenticating {
 
     // MARK: Audit log
 
-    package func record(
+    package func runAudited(
         _ request: RPCRequest,
-        _ method: MethodFacts,
-        _ evidence: CallEvidence,
+        _ method: MethodDescriptor,
+        _ evidence: CallAuthentication,
         _ body: @Sendable () async throws -> Void
     ) async throws {
         let origin = RequestOrigin(agent: node, address: request.address, isProved: true)
@@ -229,7 +235,7 @@ package struct Authenticator: Authenticating {
                 try await auditDelegation(userRequest, to: verb, request, method)
                 do { return try await body() } catch var failure as RPCFailure {
                     // The signature is now used, so a retry would be refused as a replay and would hide this failure.
-                    failure.wasNotBegun = false
+                    failure.isSafeToRetry = false
                     throw failure
                 }
             }
@@ -246,7 +252,7 @@ package struct Authenticator: Authenticating {
         _ userRequest: UserRequest,
         to verb: String,
         _ request: RPCRequest,
-        _ method: MethodFacts
+        _ method: MethodDescriptor
     ) async throws {
         _ = try request.decode(WireSignedRequest.self)
         let state = await replica.state
@@ -282,7 +288,7 @@ extension PeerIdentity {
 
 extension RPCRequest {
     /// The same request of the same user, with another role.
-    fileprivate func with(_ right: UserRight) -> RPCRequest {
+    fileprivate func with(_ right: AccessRole) -> RPCRequest {
         guard case .user(let cluster, let user, _) = peer else { return self }
         let caller = PeerIdentity.user(cluster: cluster, user: user, right: right)
         return RPCRequest(method: method, payload: payload, peer: caller, address: address)

@@ -4,5 +4,5 @@ package import Transport
 /// Audits each call once, on the first cluster member that the call reaches.
 package protocol CallAuditing: Sendable {
     /// Runs a call, and notes it for the audit log if it is refused or reads another user's data.
-    func audit(_ request: RPCRequest, _ method: MethodFacts, _ body: () async throws -> Void) async throws
+    func audit(_ request: RPCRequest, _ method: MethodDescriptor, _ body: () async throws -> Void) async throws
 }

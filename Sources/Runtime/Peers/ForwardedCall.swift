@@ -24,12 +24,12 @@ struct ForwardedCall: Sendable {
     /// The original request, with the original caller's identity.
     var request: RPCRequest
     /// The streaming mode of the original method.
-    var flow: MethodFlow
+    var streaming: StreamingMode
     var target: Target
     /// The original caller's deadline.
     var deadline: ContinuousClock.Instant?
     /// The messages that follow the first request of a bidirectional call.
-    var further = RPCIncoming()
+    var incoming = RPCIncoming()
 }
 
 extension ForwardedCall {
@@ -49,7 +49,7 @@ extension ForwardedCall {
 
 extension Method<WireForwardRequest, Google_Protobuf_Empty> {
     /// Forwards a call to the agent that can answer it, and returns the replies of the forwarded method.
-    static let forward = Self(.forward, place: .here, right: .node, on: .content)
+    static let forward = Self(.forward, routing: .local, permission: .node, on: .wrappedContent)
 }
 
 extension PeerLink {
@@ -57,20 +57,20 @@ extension PeerLink {
     ///
     /// Cancelling the task also cancels the call on that node.
     func forward(_ forwarded: ForwardedCall, to node: NodeID, answering sink: any RPCSink) async throws {
-        let method = Method.forward.facts
+        let method = Method.forward.descriptor
         let deadline = forwarded.deadline
         let payload = ByteBuffer(message: forwarded.wire)
-        switch forwarded.flow {
-        case .once: sink.reply(try await call(method, payload: payload, on: node, until: deadline))
-        case .replies:
+        switch forwarded.streaming {
+        case .unary: sink.reply(try await call(method, payload: payload, on: node, until: deadline))
+        case .serverStream:
             try await stream(method, payload: payload, from: node, connectingWithin: nil, until: deadline) {
                 try await sink.send($0)
             }
-        case .bothWays:
+        case .bidirectional:
             try await exchange(
                 method,
                 payload: payload,
-                then: forwarded.further,
+                then: forwarded.incoming,
                 with: node,
                 until: deadline,
                 answering: sink

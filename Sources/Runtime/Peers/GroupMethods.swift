@@ -12,16 +12,23 @@ import Transport
 
 extension Method<WireRaftDelivery, WireRaftReceipt> {
     /// Delivers Raft messages.
-    static let raft = Self(.raft, place: .here, right: .node, on: .content, lane: .cluster, lineage: .field(\.lineage))
+    static let raft = Self(
+        .raft,
+        routing: .local,
+        permission: .node,
+        on: .wrappedContent,
+        lane: .cluster,
+        lineage: .field(\.lineage)
+    )
 }
 
 extension Method<WireProposeRequest, WireProposeReply> {
     /// Proposes commands to the leader or, without commands, renews the calling node's lease to run jobs.
     static let propose = Self(
         .propose,
-        place: .here,
-        right: .node,
-        on: .content,
+        routing: .local,
+        permission: .node,
+        on: .wrappedContent,
         lane: .cluster,
         lineage: .field(\.lineage)
     )
@@ -29,22 +36,22 @@ extension Method<WireProposeRequest, WireProposeReply> {
 
 extension Method<WireJoinRequest, WireJoinReply> {
     /// Makes the caller a member.
-    static let join = Self(.join, place: .leader, right: .node, on: .caller, lane: .cluster)
+    static let join = Self(.join, routing: .leader, permission: .node, on: .caller, lane: .cluster)
 }
 
 extension Method<WirePeerPing, WirePeerPong> {
     /// Asks an agent for its Raft status.
-    static let peerPing = Self(.peerPing, place: .here, right: .node, on: .caller, lane: .cluster)
+    static let peerPing = Self(.peerPing, routing: .local, permission: .node, on: .caller, lane: .cluster)
 }
 
 extension PeerLink {
     /// Asks a node to append one or more commands to the replicated log.
     ///
     /// After a failure without `wasNotBegun`, it is unknown whether they were appended.
-    func propose(_ commands: [[UInt8]], to node: NodeID, timeout: Duration) async throws -> ProposeAnswer {
+    func propose(_ commands: [[UInt8]], to node: NodeID, timeout: Duration) async throws -> ProposeReply {
         precondition(!commands.isEmpty, "a request without commands asks for a lease")
         let request = WireProposeRequest.with { $0.commands = commands.map { Data($0) } }
-        return try await ProposeAnswer(
+        return try await ProposeReply(
             call(.propose, request, on: node, timeout: timeout),
             commandCount: commands.count
         )
@@ -72,11 +79,11 @@ extension PeerLink {
     }
 
     /// Asks the agent at an address to add this agent to the cluster.
-    package func join(_ request: JoinRequest, at address: PeerAddress, timeout: Duration) async throws -> JoinAnswer {
+    package func join(_ request: JoinRequest, at address: PeerAddress, timeout: Duration) async throws -> JoinReply {
         let method = Method.join
         let payload = ByteBuffer(message: request.wire)
-        return try await JoinAnswer(
-            method.reply(call(method.facts, payload: payload, at: address, until: .now + timeout))
+        return try await JoinReply(
+            method.reply(call(method.descriptor, payload: payload, at: address, until: .now + timeout))
         )
     }
 
@@ -90,7 +97,7 @@ extension PeerLink {
     package func announce(_ own: PeerAddress, at other: PeerAddress, timeout: Duration) async throws -> [PeerAddress] {
         let method = Method.peerPing
         let payload = ByteBuffer(message: WirePeerPing.with { $0.address = own.text() })
-        let pong = try await method.reply(call(method.facts, payload: payload, at: other, until: .now + timeout))
+        let pong = try await method.reply(call(method.descriptor, payload: payload, at: other, until: .now + timeout))
         return pong.voterAddresses.compactMap { try? PeerAddress($0) }
     }
 

@@ -18,7 +18,7 @@ package protocol PeerDelegate: Sendable {
     func receive(_ messages: [[UInt8]], from member: RaftMemberID)
 
     /// Appends a node's commands to the log if this agent leads; throws if that node may not propose them.
-    func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer
+    func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeReply
 
     /// Confirms leadership and renews a node's lease; returns the last log index, or nil if the lease is refused.
     func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex?
@@ -26,7 +26,7 @@ package protocol PeerDelegate: Sendable {
     /// Adds a member; called only while this agent believes that it leads.
     ///
     /// `identity` is the joining node's, taken from its certificate.
-    func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer
+    func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinReply
 
     /// Whether this Raft member was permanently removed; called on an event loop, so it must not block.
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool
@@ -56,13 +56,13 @@ package struct GroupRoutes: Sendable {
 
     /// The routes, of which Raft deliveries and pings are handled on the event loop in order of arrival.
     package var routes: [Route] {
-        var raft = Route(atOnce: .raft, deliver)
+        var raft = Route(inline: .raft, deliver)
         // Acknowledgements serve only flow control, so they can be deferred. A large delivery is acknowledged at once,
         // because the sender limits its unacknowledged bytes.
         raft.mayDeferReply = { $0.payload.readableBytes <= PeerSettings.deferredAckByteLimit }
         return [
             raft,
-            Route(atOnce: .peerPing, pong),
+            Route(inline: .peerPing, pong),
             Route(.propose, propose),
             Route(.join) { try await delegate.join(JoinRequest($0), from: $1.peer).wire },
         ]
@@ -103,7 +103,7 @@ package struct GroupRoutes: Sendable {
     private func pong(_ ping: WirePeerPing, _ request: RPCRequest) throws -> WirePeerPong {
         let node = try request.callingNode()
         var status = delegate.runtimeStatus()
-        status.callerLeft = ping.member != 0 && delegate.hasLeft(node, member: RaftMemberID(rawValue: ping.member))
+        status.isCallerRemoved = ping.member != 0 && delegate.hasLeft(node, member: RaftMemberID(rawValue: ping.member))
         var pong = status.wire(nonce: ping.nonce)
         // Only known members may update their address, so that user-owned and unknown nodes cannot enter the directory.
         if !ping.address.isEmpty, request.peer.owner == nil, !directory.addresses(of: node).isEmpty {

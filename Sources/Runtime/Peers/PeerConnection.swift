@@ -230,12 +230,12 @@ final class PeerConnection: Sendable {
                     case .backingOff(let end, let failure) where context.now() < end: return .failure(failure)
                     case .idle, .backingOff: connect(&state)
                     case .connecting: break
-                    case .ended: return .failure(Self.ended(node))
+                    case .ended: return .failure(Self.closedFailure(node))
                     }
                     state.waiters[waiter] = continuation
                     return nil
                 }
-                if let result { continuation.resume(with: result.mapError { $0.notBegun }) }
+                if let result { continuation.resume(with: result.mapError { $0.markedSafeToRetry }) }
             }
         } onCancel: {
             resume(waiter, with: RPCFailure(.cancelled, "the call was cancelled"))
@@ -243,10 +243,10 @@ final class PeerConnection: Sendable {
     }
 
     private func resume(_ waiter: UInt64, with failure: RPCFailure) {
-        state.withLock { $0.waiters.removeValue(forKey: waiter) }?.resume(throwing: failure.notBegun)
+        state.withLock { $0.waiters.removeValue(forKey: waiter) }?.resume(throwing: failure.markedSafeToRetry)
     }
 
-    private static func ended(_ node: NodeID) -> RPCFailure {
+    private static func closedFailure(_ node: NodeID) -> RPCFailure {
         RPCFailure(.unavailable, "node \(node) has left the cluster, or this agent is stopping")
     }
 
@@ -262,9 +262,9 @@ final class PeerConnection: Sendable {
         state.phase = .connecting(
             Task(name: "connect to \(node)") {
                 do throws(RPCFailure) {
-                    opened(try await connected(failureCount), attempt)
+                    handleOpened(try await openConnection(failureCount), attempt)
                 } catch {
-                    failed(error, attempt)
+                    handleFailure(error, attempt)
                 }
             }
         )
@@ -272,7 +272,7 @@ final class PeerConnection: Sendable {
 
     /// Connects, and verifies the peer's identity.
     @concurrent
-    private func connected(_ failureCount: Int) async throws(RPCFailure) -> RPCClient {
+    private func openConnection(_ failureCount: Int) async throws(RPCFailure) -> RPCClient {
         do {
             return try await context.connect(
                 to: node,
@@ -290,7 +290,7 @@ final class PeerConnection: Sendable {
         }
     }
 
-    private func opened(_ client: RPCClient, _ attempt: UInt64) {
+    private func handleOpened(_ client: RPCClient, _ attempt: UInt64) {
         let waiters = state.withLock { state -> [CheckedContinuation<RPCClient, any Error>]? in
             guard state.attempt == attempt, case .connecting = state.phase else { return nil }
             state.phase = .open(client, since: context.now())
@@ -303,11 +303,11 @@ final class PeerConnection: Sendable {
         guard let waiters else { return }
         context.observe(.connected(node))
         for waiter in waiters { waiter.resume(returning: client) }
-        client.whenClosed { [weak self] in self?.closed(attempt) }
+        client.whenClosed { [weak self] in self?.handleClosed(attempt) }
     }
 
-    private func failed(_ failure: RPCFailure, _ attempt: UInt64) {
-        let failure = failure.notBegun
+    private func handleFailure(_ failure: RPCFailure, _ attempt: UInt64) {
+        let failure = failure.markedSafeToRetry
         var isFirstFailure = false
         let waiters = state.withLock { state -> [UInt64: CheckedContinuation<RPCClient, any Error>] in
             context.counters.failed.add(1)
@@ -322,7 +322,7 @@ final class PeerConnection: Sendable {
         for (_, waiter) in waiters.sorted(by: { $0.key < $1.key }) { waiter.resume(throwing: failure) }
     }
 
-    private func closed(_ attempt: UInt64) {
+    private func handleClosed(_ attempt: UInt64) {
         // The client is released outside the lock, because closing it may run completion handlers.
         let client = state.withLock { state -> RPCClient? in
             guard state.attempt == attempt, case .open(let client, let since) = state.phase else { return nil }
@@ -331,7 +331,7 @@ final class PeerConnection: Sendable {
                 state.failureCount = 0
                 state.phase = .idle
             } else {
-                backOff(&state, RPCFailure(.unavailable, "node \(node) closed the connection").notBegun)
+                backOff(&state, RPCFailure(.unavailable, "node \(node) closed the connection").markedSafeToRetry)
             }
             context.counters.unreachable.add(state.queue.removeAll())
             return client
@@ -381,7 +381,7 @@ final class PeerConnection: Sendable {
             return (state.phase, state.waiters)
         }
         for (_, waiter) in waiters.sorted(by: { $0.key < $1.key }) {
-            waiter.resume(throwing: Self.ended(node).notBegun)
+            waiter.resume(throwing: Self.closedFailure(node).markedSafeToRetry)
         }
         switch phase {
         case .open(let client, _): await client.close()
@@ -394,9 +394,9 @@ final class PeerConnection: Sendable {
 
 extension RPCFailure {
     /// This failure, marked as safe to retry.
-    var notBegun: RPCFailure {
+    var markedSafeToRetry: RPCFailure {
         var failure = self
-        failure.wasNotBegun = true
+        failure.isSafeToRetry = true
         return failure
     }
 }

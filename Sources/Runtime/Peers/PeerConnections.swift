@@ -36,7 +36,7 @@ package final class PeerRefusals: Sendable {
     package init() {}
 
     /// Records an event; a new connection clears the refusal.
-    package func note(_ event: PeerEvent) {
+    package func record(_ event: PeerEvent) {
         refusals.withLock { refusals in
             switch event {
             case .refused(let node, let failure):
@@ -198,7 +198,7 @@ package final class PeerConnections: PeerLink {
                 } else {
                     "node \(quoted(node.rawValue)) cannot be reached: its address is not known"
                 }
-            throw RPCFailure(.unavailable, why, wasNotBegun: true)
+            throw RPCFailure(.unavailable, why, isSafeToRetry: true)
         }
         return try await connection.client(within: timeout)
     }
@@ -234,7 +234,7 @@ package final class PeerConnections: PeerLink {
     // MARK: Calls
 
     package func call(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         payload: ByteBuffer,
         on node: NodeID,
         until deadline: ContinuousClock.Instant?
@@ -244,7 +244,7 @@ package final class PeerConnections: PeerLink {
     }
 
     package func call(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         payload: ByteBuffer,
         at address: PeerAddress,
         until deadline: ContinuousClock.Instant
@@ -269,7 +269,7 @@ package final class PeerConnections: PeerLink {
     }
 
     package func stream(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         payload: ByteBuffer,
         from node: NodeID,
         connectingWithin connectTimeout: Duration?,
@@ -283,7 +283,7 @@ package final class PeerConnections: PeerLink {
     }
 
     package func exchange(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         payload: ByteBuffer,
         then further: RPCIncoming,
         with node: NodeID,

@@ -20,7 +20,7 @@ extension PeerContext {
         guard address != nil || isReachedByUplink(node) else {
             throw RPCFailure(.unavailable, "its address is not known yet")
         }
-        @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
+        @Sendable func attempt(_ approach: ConnectionRoute) async throws -> RPCClient {
             let client = try await connect(to: address, approach, isBulk: isBulk)
             guard client.peer.node == node, client.peer.owner == nil || isReachedByUplink(node) else {
                 await client.close()
@@ -41,7 +41,7 @@ extension PeerContext {
 
     /// Connects to whichever agent of this cluster answers at the address, unless its node is user-owned.
     func connect(to address: PeerAddress) async throws -> RPCClient {
-        @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
+        @Sendable func attempt(_ approach: ConnectionRoute) async throws -> RPCClient {
             let client = try await connect(to: address, approach)
             guard client.peer.owner != nil else { return client }
             await client.close()
@@ -56,7 +56,7 @@ extension PeerContext {
 
     private func connect(
         to address: PeerAddress?,
-        _ approach: PeerApproach,
+        _ approach: ConnectionRoute,
         isBulk: Bool = false
     ) async throws -> RPCClient {
         var configuration = clientConfiguration
@@ -74,7 +74,12 @@ extension PeerContext {
         case .over(let channel, let place):
             if isBulk { configuration.limits.receiveWindowBytes = PeerSettings.relayedWindowBytes }
             let connected = channel.eventLoop.makeSucceededFuture(channel)
-            return try await RPCClient.connect(over: connected, place: place, tls: tls(), configuration: configuration)
+            return try await RPCClient.connect(
+                over: connected,
+                peerName: place,
+                tls: tls(),
+                configuration: configuration
+            )
         }
     }
 

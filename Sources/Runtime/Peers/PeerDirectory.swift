@@ -23,13 +23,13 @@ package final class PeerDirectory: Sendable {
     }
 
     /// One source's entry for a node.
-    private struct Claim {
+    private struct SourceEntry {
         var member: RaftMemberID?
         var address: PeerAddress?
     }
 
     private struct State {
-        var claims: [NodeID: [Source: Claim]] = [:]
+        var sourceEntries: [NodeID: [Source: SourceEntry]] = [:]
         var lineage: UInt64? = 0
         var uplinks: [NodeID: NodeID] = [:]
         var ownAddress: PeerAddress?
@@ -38,7 +38,7 @@ package final class PeerDirectory: Sendable {
 
         mutating func deriveMembers() {
             nodes = [:]
-            for (node, claims) in claims.sorted(by: { $0.key < $1.key }) {
+            for (node, claims) in sourceEntries.sorted(by: { $0.key < $1.key }) {
                 for (source, claim) in claims {
                     guard let member = claim.member else { continue }
                     if let owner = nodes[member], owner.source <= source { continue }
@@ -87,16 +87,16 @@ package final class PeerDirectory: Sendable {
         from source: Source
     ) -> Bool {
         state.withLock { state in
-            let existingClaim = state.claims[node]?[source]
+            let existingClaim = state.sourceEntries[node]?[source]
             // Fast path: this is called for every batch of Raft messages, usually with unchanged values.
             if let existingClaim, member == nil || existingClaim.member == member,
                 address == nil || existingClaim.address == address
             {
                 return true
             }
-            if state.claims[node] == nil, state.claims.count >= nodeLimit { return false }
+            if state.sourceEntries[node] == nil, state.sourceEntries.count >= nodeLimit { return false }
             if let member, let owner = state.nodes[member], owner.node != node, owner.source <= source { return false }
-            state.claims[node, default: [:]][source] = Claim(
+            state.sourceEntries[node, default: [:]][source] = SourceEntry(
                 member: member ?? existingClaim?.member,
                 address: address ?? existingClaim?.address
             )
@@ -108,12 +108,15 @@ package final class PeerDirectory: Sendable {
     /// Replaces all entries of a source.
     package func replace(with entries: [PeerMember], from source: Source) {
         state.withLock { state in
-            for node in state.claims.keys { state.claims[node]?[source] = nil }
+            for node in state.sourceEntries.keys { state.sourceEntries[node]?[source] = nil }
             for entry in entries {
-                guard state.claims[entry.node] != nil || state.claims.count < nodeLimit else { continue }
-                state.claims[entry.node, default: [:]][source] = Claim(member: entry.member, address: entry.address)
+                guard state.sourceEntries[entry.node] != nil || state.sourceEntries.count < nodeLimit else { continue }
+                state.sourceEntries[entry.node, default: [:]][source] = SourceEntry(
+                    member: entry.member,
+                    address: entry.address
+                )
             }
-            state.claims = state.claims.filter { !$0.value.isEmpty }
+            state.sourceEntries = state.sourceEntries.filter { !$0.value.isEmpty }
             state.deriveMembers()
         }
     }
@@ -121,7 +124,7 @@ package final class PeerDirectory: Sendable {
     /// Forgets a node that has left.
     package func forget(_ node: NodeID) {
         state.withLock { state in
-            state.claims[node] = nil
+            state.sourceEntries[node] = nil
             state.deriveMembers()
         }
     }
@@ -132,7 +135,7 @@ package final class PeerDirectory: Sendable {
     /// The node's current Raft member ID, according to the most reliable source.
     func member(of node: NodeID) -> RaftMemberID? {
         state.withLock { state in
-            state.claims[node]?.sorted { $0.key < $1.key }.lazy.compactMap(\.value.member).first
+            state.sourceEntries[node]?.sorted { $0.key < $1.key }.lazy.compactMap(\.value.member).first
         }
     }
 
@@ -140,7 +143,7 @@ package final class PeerDirectory: Sendable {
     package func addresses(of node: NodeID) -> [PeerAddress] {
         state.withLock { state in
             var addresses: [PeerAddress] = []
-            for (_, claim) in (state.claims[node] ?? [:]).sorted(by: { $0.key < $1.key }) {
+            for (_, claim) in (state.sourceEntries[node] ?? [:]).sorted(by: { $0.key < $1.key }) {
                 if let address = claim.address, !addresses.contains(address) { addresses.append(address) }
             }
             return addresses
@@ -148,5 +151,5 @@ package final class PeerDirectory: Sendable {
     }
 
     /// All known nodes that are not user-owned, sorted by name.
-    package var nodes: [NodeID] { state.withLock { $0.claims.keys.sorted() } }
+    package var nodes: [NodeID] { state.withLock { $0.sourceEntries.keys.sorted() } }
 }

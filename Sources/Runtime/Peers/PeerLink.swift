@@ -27,7 +27,7 @@ package protocol PeerLink: Sendable {
 
     /// Sends a request to a node and returns the reply, waiting indefinitely if there is no deadline.
     func call(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         payload: ByteBuffer,
         on node: NodeID,
         until deadline: ContinuousClock.Instant?
@@ -37,7 +37,7 @@ package protocol PeerLink: Sendable {
     ///
     /// The request is signed, since that agent may pass it on.
     func call(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         payload: ByteBuffer,
         at address: PeerAddress,
         until deadline: ContinuousClock.Instant
@@ -47,7 +47,7 @@ package protocol PeerLink: Sendable {
     ///
     /// An error thrown by `receive` ends the call and is rethrown.
     func stream(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         payload: ByteBuffer,
         from node: NodeID,
         connectingWithin connectTimeout: Duration?,
@@ -59,7 +59,7 @@ package protocol PeerLink: Sendable {
     ///
     /// Both directions have backpressure.
     func exchange(
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         payload: ByteBuffer,
         then further: RPCIncoming,
         with node: NodeID,
@@ -83,7 +83,9 @@ extension PeerLink {
         timeout: Duration? = nil
     ) async throws -> Reply {
         let deadline = ContinuousClock.now + (timeout ?? method.timeout(request))
-        return try await method.reply(call(method.facts, payload: payload(method, request), on: node, until: deadline))
+        return try await method.reply(
+            call(method.descriptor, payload: payload(method, request), on: node, until: deadline)
+        )
     }
 
     /// Calls a method that answers with a stream; the next reply comes when `receive` has returned.
@@ -95,7 +97,8 @@ extension PeerLink {
         receive: @escaping @Sendable (Reply) async throws -> Void
     ) async throws {
         let payload = payload(method, request)
-        try await stream(method.facts, payload: payload, from: node, connectingWithin: connectTimeout, until: nil) {
+        try await stream(method.descriptor, payload: payload, from: node, connectingWithin: connectTimeout, until: nil)
+        {
             try await receive(method.reply($0))
         }
     }

@@ -10,7 +10,7 @@ import Transport
 // The messages between agents, as Swift values; `proto/peer.proto` documents each field.
 
 /// The reply to a forwarded proposal.
-package enum ProposeAnswer: Sendable, Equatable {
+package enum ProposeReply: Sendable, Equatable {
     /// The commands are in the leader's log, ending at `index`; their outcomes are known once that entry is applied.
     case appended(term: UInt64, index: UInt64)
     /// Nothing was appended; names the leader if it is known.
@@ -35,7 +35,7 @@ package struct JoinRequest: Sendable, Equatable {
     /// The agent's release.
     package var version: String
     /// The newest state format that the agent supports.
-    package var speaks = ClusterState.newestVersion
+    package var supportedFormat = ClusterState.newestVersion
     /// The node's labels, within `labelLimits`.
     package var labels: [String: String] = [:]
 
@@ -75,7 +75,7 @@ package struct PeerMember: Sendable, Equatable {
 }
 
 /// The reply to a successful join.
-package struct JoinAnswer: Sendable, Equatable {
+package struct JoinReply: Sendable, Equatable {
     /// All members including the new one; at most `Raft.Membership.memberLimit`.
     package var members: [PeerMember]
     package var leader: NodeID?
@@ -102,37 +102,37 @@ package struct PeerRuntimeStatus: Sendable, Equatable {
     /// The latest Raft term that the agent knows.
     package var term: UInt64
     /// Whether the agent believes that it leads, without having asked a quorum.
-    package var leads: Bool
+    package var isLeader: Bool
     package var leader: NodeID?
     /// Log index of the last entry applied.
-    package var applied: UInt64
+    package var appliedIndex: UInt64
     /// The agent's release.
     package var version: String
     /// The agent's wall-clock time.
     package var time: Timestamp
     /// Whether the agent knows that the caller was permanently removed from the cluster.
-    package var callerLeft = false
+    package var isCallerRemoved = false
     /// The voters that the agent knows; empty if its release does not report them.
     package var voters: [RaftMemberID] = []
 
     package init(
         member: RaftMemberID? = nil,
         term: UInt64,
-        leads: Bool,
+        isLeader: Bool,
         leader: NodeID? = nil,
-        applied: UInt64,
+        appliedIndex: UInt64,
         version: String,
         time: Timestamp,
-        callerLeft: Bool = false
+        isCallerRemoved: Bool = false
     ) {
         self.member = member
         self.term = term
-        self.leads = leads
+        self.isLeader = isLeader
         self.leader = leader
-        self.applied = applied
+        self.appliedIndex = appliedIndex
         self.version = version
         self.time = time
-        self.callerLeft = callerLeft
+        self.isCallerRemoved = isCallerRemoved
     }
 }
 
@@ -147,7 +147,7 @@ private func readAddress(_ text: String, of what: String) throws -> PeerAddress 
     }
 }
 
-extension ProposeAnswer {
+extension ProposeReply {
     /// The wire message for a proposal of this many commands.
     func wire(commandCount: Int) -> WireProposeReply {
         .with { reply in
@@ -194,7 +194,7 @@ extension JoinRequest {
             request.memoryBytes = UInt64(max(0, memory.rawValue))
             request.deviceCount = UInt32(clamping: deviceCount)
             request.version = version
-            request.speaks = UInt32(speaks)
+            request.speaks = UInt32(supportedFormat)
             request.labels = labels
         }
     }
@@ -225,11 +225,11 @@ extension JoinRequest {
             labels: wire.labels
         )
         // Agents that do not send this field support state format 6.
-        speaks = wire.speaks == 0 ? 6 : Int(wire.speaks)
+        supportedFormat = wire.speaks == 0 ? 6 : Int(wire.speaks)
     }
 }
 
-extension JoinAnswer {
+extension JoinReply {
     /// The wire message.
     var wire: WireJoinReply {
         .with { reply in
@@ -274,12 +274,12 @@ extension PeerRuntimeStatus {
             pong.nonce = nonce
             pong.member = member?.rawValue ?? 0
             pong.term = term
-            pong.leads = leads
+            pong.leads = isLeader
             pong.leader = leader?.rawValue ?? ""
-            pong.applied = applied
+            pong.applied = appliedIndex
             pong.version = version
             pong.timeUnixSeconds = time.seconds
-            pong.callerLeft = callerLeft
+            pong.callerLeft = isCallerRemoved
             pong.voters = voters.map(\.rawValue)
         }
     }
@@ -290,12 +290,12 @@ extension PeerRuntimeStatus {
         self.init(
             member: wire.member == 0 ? nil : RaftMemberID(rawValue: wire.member),
             term: wire.term,
-            leads: wire.leads,
+            isLeader: wire.leads,
             leader: wire.leader.isEmpty ? nil : NodeID(rawValue: wire.leader),
-            applied: wire.applied,
+            appliedIndex: wire.applied,
             version: wire.version,
             time: Timestamp(seconds: seconds),
-            callerLeft: wire.callerLeft
+            isCallerRemoved: wire.callerLeft
         )
         voters = wire.voters.map(RaftMemberID.init(rawValue:))
     }

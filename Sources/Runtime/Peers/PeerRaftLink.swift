@@ -36,9 +36,9 @@ package struct PeerRaftLink: RaftLink {
         guard let node = node(leader) else {
             throw .notAppended("the node of the leader, member \(leader), is not known")
         }
-        let answer: ProposeAnswer
+        let answer: ProposeReply
         do { answer = try await peers.propose(proposals, to: node, timeout: timeout) } catch {
-            if let failure = error as? RPCFailure, failure.wasNotBegun {
+            if let failure = error as? RPCFailure, failure.isSafeToRetry {
                 throw .notAppended("\(node) cannot be reached: \(failure)")
             }
             throw .unknown("\(node) has not answered: \(error)")

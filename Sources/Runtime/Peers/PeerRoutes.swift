@@ -5,7 +5,7 @@ package import TLS
 package import Transport
 
 /// How a connection gets to an agent.
-package enum PeerApproach: Sendable {
+package enum ConnectionRoute: Sendable {
     /// Directly to its address; nil uses the default connect timeout.
     case direct(within: Duration?)
     /// Over a channel that leads to its server.
@@ -30,7 +30,7 @@ package protocol PeerRoutes: Sendable {
     func connect(
         to node: NodeID,
         isBulk: Bool,
-        attempt: @Sendable (PeerApproach) async throws -> RPCClient
+        attempt: @Sendable (ConnectionRoute) async throws -> RPCClient
     ) async throws -> RPCClient
 
     /// The links that are up; ``connect(to:isBulk:attempt:)`` reaches their other ends.
@@ -39,7 +39,7 @@ package protocol PeerRoutes: Sendable {
     /// Connects to whatever agent is at an address.
     func connect(
         at address: PeerAddress,
-        attempt: @Sendable (PeerApproach) async throws -> RPCClient
+        attempt: @Sendable (ConnectionRoute) async throws -> RPCClient
     ) async throws -> RPCClient
 
     /// Sends an unreliable datagram; false if there is no route.

@@ -15,11 +15,11 @@ extension Method<WireTunnelPiece, WireTunnelPiece> {
     /// Carries the bytes of a connection to a node's server; the first reply confirms that the tunnel is open.
     static let tunnel = Self(
         .tunnel,
-        place: .here,
-        right: .node,
-        on: .content,
-        flow: .bothWays,
-        isEndless: { _ in true }
+        routing: .local,
+        permission: .node,
+        on: .wrappedContent,
+        streaming: .bidirectional,
+        isLongRunning: { _ in true }
     )
 }
 
@@ -97,15 +97,15 @@ extension PeerConnections {
     ///
     /// For a tunnel that ends at this node, it calls `serve` on the channel's event loop.
     package func tunnelRoute(serve: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>) -> Route {
-        Route(exchanging: .tunnel) { [context, node] request, further, replies in
+        Route(bidirectional: .tunnel) { [context, node] request, further, replies in
             guard request.node != node.rawValue else {
                 let (_, socket) = try await socketPair(on: context.group.next(), initializer: serve)
-                return try await Self.carry(socket, further, replies)
+                return try await Self.relayTunnel(socket, further, replies)
             }
             let target = NodeID(rawValue: request.node)
             let call = replies.call
             let isForeign = call.peer.owner.map { context.directory.uplinks[target] != nil && target.owner != $0 }
-            guard isLabel(request.node), isForeign != true, request.hopCount < PeerContext.hopLimit else {
+            guard isDNSLabel(request.node), isForeign != true, request.hopCount < PeerContext.hopLimit else {
                 throw RPCFailure(.forbidden, "node \(node) refuses to open a tunnel to \(quoted(request.node))")
             }
             let client = try await context.connect(to: context.nextHop(to: target))
@@ -121,7 +121,7 @@ extension PeerConnections {
         }
     }
 
-    private static func carry(
+    private static func relayTunnel(
         _ socket: TunnelledSocket,
         _ further: AsyncThrowingMapSequence<RPCIncoming, WireTunnelPiece>,
         _ replies: Replies<WireTunnelPiece>
@@ -142,7 +142,8 @@ extension PeerConnections {
 extension Route {
     /// The route for an agent without peer connections, which refuses every tunnel.
     package static var withoutTunnels: Route {
-        Route(exchanging: .tunnel) { _, _, _ in throw RPCFailure(.unimplemented, "this agent does not support tunnels")
+        Route(bidirectional: .tunnel) { _, _, _ in
+            throw RPCFailure(.unimplemented, "this agent does not support tunnels")
         }
     }
 }

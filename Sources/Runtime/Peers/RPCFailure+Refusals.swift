@@ -31,7 +31,7 @@ extension RPCFailure {
         switch error {
         case let failure as RPCFailure: self = failure
         case let refusal as Refusal: self.init(refusal)
-        case let error as MissingKey: self.init(.notFound, error.description)
+        case let error as MissingKeyError: self.init(.notFound, error.description)
         case let error as ReplicationError: self.init(.unavailable, "\(error)")
         case let error as StorageError:
             self.init(

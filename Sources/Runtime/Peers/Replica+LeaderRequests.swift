@@ -8,11 +8,11 @@ extension Replica {
     /// Throws unless the caller is a Raft voter, since only a voter can be the leader.
     package nonisolated func requireVoter(_ call: RPCCall) async throws {
         let caller = try call.request.callingNode()
-        guard await !votes(caller) else { return }
+        guard await !isVoter(caller) else { return }
         throw RPCFailure(
             .forbidden,
             "node \(caller) is not a voter, and only a leader may request machines and certificates",
-            wasNotBegun: true
+            isSafeToRetry: true
         )
     }
 
@@ -20,6 +20,6 @@ extension Replica {
     package nonisolated func state(on node: NodeID, with hasRecord: (ClusterState) -> Bool) async throws -> ClusterState
     {
         if let state = try await wait(within: .seconds(3), until: { hasRecord($0) }) { return state }
-        throw RPCFailure(.unavailable, "node \(node) has not learned of this from the leader yet", wasNotBegun: true)
+        throw RPCFailure(.unavailable, "node \(node) has not learned of this from the leader yet", isSafeToRetry: true)
     }
 }

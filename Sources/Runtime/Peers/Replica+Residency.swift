@@ -52,7 +52,7 @@ extension Replica {
     }
 
     /// The voters among these nodes.
-    package func voters(among nodes: [NodeRecord]) -> [NodeID] { nodes.map(\.node).filter { votes($0) } }
+    package func voters(among nodes: [NodeRecord]) -> [NodeID] { nodes.map(\.node).filter { isVoter($0) } }
 }
 
 extension Reason.Code {

@@ -14,14 +14,14 @@ package import Transport
 package struct RouteTable: RPCHandler {
     let directory: PeerDirectory
     private let routes: [WireMethod: Route]
-    let gate: AgentReadiness?
+    let readiness: AgentReadiness?
     private let metrics: AgentMetrics
 
     /// Takes at most one route for each method; the readiness check keeps users out while the agent starts.
-    package init(_ routes: [Route], directory: PeerDirectory, gate: AgentReadiness? = nil, metrics: AgentMetrics) {
+    package init(_ routes: [Route], directory: PeerDirectory, readiness: AgentReadiness? = nil, metrics: AgentMetrics) {
         self.routes = Dictionary(uniqueKeysWithValues: routes.map { ($0.method.number, $0) })
         self.directory = directory
-        self.gate = gate
+        self.readiness = readiness
         self.metrics = metrics
     }
 
@@ -37,7 +37,8 @@ package struct RouteTable: RPCHandler {
     }
 
     package func answerInline(_ request: RPCRequest) -> ByteBuffer? {
-        guard let route = routes[request.method], route.method.place == .here, let answer = route.atOnce else {
+        guard let route = routes[request.method], route.method.routing == .local, let answer = route.inlineHandler
+        else {
             return nil
         }
         do {
@@ -55,12 +56,12 @@ package struct RouteTable: RPCHandler {
 
     package func handle(_ call: RPCCall) async throws {
         let route = try route(of: call.method)
-        let isUserRequest = route.method.right != .node
+        let isUserRequest = route.method.permission != .node
         if isUserRequest { metrics.requests.increment() }
         do {
             try admit(call.request, to: route.method)
             try await Viewer.$present.withValue(call.peer.viewer) {
-                try await route.answer(call) { try requireLineage($0, of: call.request.callingNode()) }
+                try await route.handler(call) { try requireLineage($0, of: call.request.callingNode()) }
             }
         } catch {
             guard let failure = RPCFailure(refusing: error) else { throw error }
@@ -76,29 +77,29 @@ package struct RouteTable: RPCHandler {
         for user: PeerIdentity
     ) async throws -> Reply {
         precondition(
-            method.facts.effect == .read && method.facts.flow == .once,
+            method.descriptor.effect == .read && method.descriptor.streaming == .unary,
             "only a unary read may bypass the router"
         )
         let buffer = BufferedReply()
-        let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: request), peer: user)
+        let request = RPCRequest(method: method.descriptor.number, payload: ByteBuffer(message: request), peer: user)
         try await handle(RPCCall(request: request, deadline: nil, sink: buffer))
         return try method.reply(buffer.bytes ?? ByteBuffer())
     }
 
     /// Refuses a caller without the role that the method requires.
-    func admit(_ request: RPCRequest, to method: MethodFacts) throws {
+    func admit(_ request: RPCRequest, to method: MethodDescriptor) throws {
         guard request.peer.owner == nil || method.number.isOpenToOwnedNodes else {
             throw RPCFailure(
                 .forbidden,
                 "\(request.peer) may not use method \(method.number.rawValue): an owned node may ask only for what its "
                     + "own jobs need",
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
-        switch method.right {
+        switch method.permission {
         case .node: _ = try request.callingNode()
-        case .newcomer:
-            try gate?.requireOpen()
+        case .unenrolled:
+            try readiness?.requireReady()
             guard request.peer.right == nil else {
                 throw RPCFailure(
                     .forbidden,
@@ -106,7 +107,7 @@ package struct RouteTable: RPCHandler {
                 )
             }
         case .user(let right):
-            try gate?.requireOpen()
+            try readiness?.requireReady()
             try request.require(right)
         }
     }
@@ -114,7 +115,7 @@ package struct RouteTable: RPCHandler {
     /// Refuses a request from a node whose cluster history (lineage) has diverged from ours through `godwitd recover`.
     private func requireLineage(_ peerLineage: UInt64, of node: NodeID) throws {
         guard let localLineage = directory.lineage else {
-            throw RPCFailure(.unavailable, "this agent has not joined a cluster yet; try again", wasNotBegun: true)
+            throw RPCFailure(.unavailable, "this agent has not joined a cluster yet; try again", isSafeToRetry: true)
         }
         guard localLineage != peerLineage else { return }
         let remedy =
@@ -126,7 +127,7 @@ package struct RouteTable: RPCHandler {
                     + "node \(node), \(remedy)"
                 : "node \(node) and this one are of two different histories of the cluster, because `godwitd "
                     + "recover` was used; on the node whose history is to be discarded, \(remedy)",
-            wasNotBegun: true
+            isSafeToRetry: true
         )
     }
 }

@@ -15,7 +15,7 @@ package enum KnownLeader: Sendable, Equatable {
 }
 
 /// Which node holds a job.
-package enum JobHolder: Sendable, Equatable {
+package enum JobLocation: Sendable, Equatable {
     case here
     case at(NodeID)
     /// The job is known, but it is not on any node that could answer the call.
@@ -39,9 +39,9 @@ package protocol CallRouting: Sendable {
     func require(version: Int) async throws
 
     /// Whether a node is at another site that the leader has marked as partitioned.
-    func isCutOff(_ node: NodeID) async -> Bool
+    func isPartitioned(_ node: NodeID) async -> Bool
     /// Resolves a job's name or ID for a viewer, and returns the node that holds the job.
-    func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder
+    func holder(ofJob reference: String, for viewer: Viewer) async -> JobLocation
 
     /// The requests per second that a user without the admin role may make; nil when there is no limit.
     func requestRate() async -> Int?
@@ -91,18 +91,18 @@ package struct RoutingHandler: RPCHandler {
     package func mayDeferReply(_ request: RPCRequest) -> Bool { routes.mayDeferReply(request) }
 
     /// Whether a request, or the forwarded request inside it, streams until its caller disconnects.
-    package func isEndless(_ request: RPCRequest) -> Bool {
+    package func isLongRunning(_ request: RPCRequest) -> Bool {
         var request = request
         if request.method == .forward, let forward = try? request.decode(WireForwardRequest.self),
             let method = WireMethod(rawValue: Int(forward.method))
         {
             request = RPCRequest(method: method, payload: ByteBuffer(bytes: forward.payload), peer: request.peer)
         }
-        return (try? routes.route(of: request.method))?.method.isEndless(request) ?? false
+        return (try? routes.route(of: request.method))?.method.isLongRunning(request) ?? false
     }
 
     package func handle(_ call: RPCCall) async throws {
-        try routes.gate?.admit(call.request)
+        try routes.readiness?.admit(call.request)
         guard call.peer.owner != nil else { return try await handleAdmitted(call) }
         try await authenticator.admit(owned: call.request)
         try await limiter.run(for: UserID(rawValue: call.peer.commonName), perSecond: Self.ownedNodeRateLimit) {
@@ -111,43 +111,47 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func handleAdmitted(_ call: RPCCall) async throws {
-        if call.method == .forward { return try await answerForwarded(call) }
+        if call.method == .forward { return try await handleForwarded(call) }
         let method = try routes.route(of: call.method).method
         try await audited(call.request, method) { try await handleDirect(call, method) }
     }
 
-    private func audited(_ request: RPCRequest, _ method: MethodFacts, _ body: () async throws -> Void) async throws {
+    private func audited(
+        _ request: RPCRequest,
+        _ method: MethodDescriptor,
+        _ body: () async throws -> Void
+    ) async throws {
         guard let auditor, case .user = request.peer else { return try await body() }
         try await auditor.audit(request, method, body)
     }
 
-    private func handleDirect(_ call: RPCCall, _ method: MethodFacts) async throws {
+    private func handleDirect(_ call: RPCCall, _ method: MethodDescriptor) async throws {
         // Authorize before routing, so that an unauthorized caller cannot make this agent call another agent.
-        if method.right == .node { _ = try call.request.callingNode() }
-        if method.right == .newcomer || call.peer.right == nil { try routes.admit(call.request, to: method) }
+        if method.permission == .node { _ = try call.request.callingNode() }
+        if method.permission == .unenrolled || call.peer.right == nil { try routes.admit(call.request, to: method) }
         try await route(DeclaredCall(rpc: call, method: method, evidence: .connection), .fromCaller)
     }
 
     /// How a call reached this agent.
-    private enum Arrival: Equatable {
+    private enum CallOrigin: Equatable {
         case fromCaller
         case forwarded(ForwardedCall.Target)
     }
 
-    private func route(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+    private func route(_ call: DeclaredCall, _ arrival: CallOrigin) async throws {
         guard case .user(_, let user, let right) = call.rpc.peer, right != .admin,
             let rate = await routing.requestRate()
         else { return try await routeAdmitted(call, arrival) }
         try await limiter.run(for: user, perSecond: rate) { try await routeAdmitted(call, arrival) }
     }
 
-    private func routeAdmitted(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+    private func routeAdmitted(_ call: DeclaredCall, _ arrival: CallOrigin) async throws {
         guard call.method.effect != .read, call.evidence != .recorded, await authenticator.auditsOnLeader else {
             return try await dispatchWithRedirect(call, arrival)
         }
         try await sendToLeader(call, arrival, fallsBackToLocal: false) { call in
             try routes.admit(call.rpc.request, to: call.method)
-            try await authenticator.record(call.rpc.request, call.method, call.evidence) {
+            try await authenticator.runAudited(call.rpc.request, call.method, call.evidence) {
                 try await dispatch(call, .forwarded(.leader))
             }
         }
@@ -156,22 +160,22 @@ package struct RoutingHandler: RPCHandler {
     /// Routes a call, and follows at most one data-residency redirect.
     ///
     /// A leader outside a job's allowed sites redirects the call instead of relaying the job's data.
-    private func dispatchWithRedirect(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+    private func dispatchWithRedirect(_ call: DeclaredCall, _ arrival: CallOrigin) async throws {
         do {
             try await dispatchAndFilter(call, arrival)
         } catch let failure as RPCFailure where failure.reason.code == .dataResidency && arrival == .fromCaller {
-            guard let other = failure.reason.node, call.method.flow != .bothWays else { throw failure }
+            guard let other = failure.reason.node, call.method.streaming != .bidirectional else { throw failure }
             if other == node {
-                try await answer(call)
+                try await handleLocally(call)
             } else {
-                try await sendToHolder(call, other, fallsBackToLocal: false)
+                try await sendToJobNode(call, other, fallsBackToLocal: false)
             }
         }
     }
 
     /// Lets the route filter the reply before the caller gets it.
-    private func dispatchAndFilter(_ call: DeclaredCall, _ arrival: Arrival) async throws {
-        guard let review = try routes.route(of: call.rpc.method).review else {
+    private func dispatchAndFilter(_ call: DeclaredCall, _ arrival: CallOrigin) async throws {
+        guard let review = try routes.route(of: call.rpc.method).redactReply else {
             return try await dispatch(call, arrival)
         }
         let buffer = BufferedReply()
@@ -180,12 +184,12 @@ package struct RoutingHandler: RPCHandler {
         if let bytes = buffer.bytes { call.rpc.sink.reply(try await review(bytes, call.rpc.request)) }
     }
 
-    private func dispatch(_ call: DeclaredCall, _ arrival: Arrival) async throws {
-        if arrival == .forwarded(.holder) { return try await answer(call) }
-        switch call.method.place {
-        case .here: try await answer(call)
+    private func dispatch(_ call: DeclaredCall, _ arrival: CallOrigin) async throws {
+        if arrival == .forwarded(.holder) { return try await handleLocally(call) }
+        switch call.method.routing {
+        case .local: try await handleLocally(call)
         case .leader: try await sendToLeader(call, arrival, fallsBackToLocal: false)
-        case .leaderElseHere: try await sendToLeader(call, arrival, fallsBackToLocal: true)
+        case .leaderOrLocal: try await sendToLeader(call, arrival, fallsBackToLocal: true)
         case .namedNode(let fallsBackToLocal):
             let name = call.subject.name
             // An unknown node name is handled locally, so that the handler can report the error.
@@ -193,29 +197,29 @@ package struct RoutingHandler: RPCHandler {
             if targetNode == node
                 || !routes.directory.nodes.contains(targetNode) && routes.directory.uplinks[targetNode] == nil
             {
-                try await answer(call)
+                try await handleLocally(call)
             } else {
-                try await sendToHolder(call, targetNode, fallsBackToLocal: fallsBackToLocal)
+                try await sendToJobNode(call, targetNode, fallsBackToLocal: fallsBackToLocal)
             }
         case .jobsNode(let fallsBackToLocal):
             let reference = call.subject.name
             switch reference.isEmpty ? .nobody : await routing.holder(ofJob: reference, for: call.rpc.peer.viewer) {
-            case .here: try await answer(call)
-            case .at(let holder): try await sendToHolder(call, holder, fallsBackToLocal: fallsBackToLocal)
+            case .here: try await handleLocally(call)
+            case .at(let holder): try await sendToJobNode(call, holder, fallsBackToLocal: fallsBackToLocal)
             case .nobody, .unknown:
                 // Ask the leader, which may know a job that has not been replicated here yet. A call that was already
                 // forwarded to the leader is answered there.
                 if arrival == .fromCaller {
                     try await sendToLeader(call, arrival, fallsBackToLocal: true)
                 } else {
-                    try await answer(call)
+                    try await handleLocally(call)
                 }
             }
         }
     }
 
-    private func answer(_ call: DeclaredCall) async throws {
-        if let version = call.method.since { try await routing.require(version: version) }
+    private func handleLocally(_ call: DeclaredCall) async throws {
+        if let version = call.method.minimumFormat { try await routing.require(version: version) }
         let rpc = call.rpc
         guard call.method.effect == .read, rpc.peer.node == nil, let time = await routing.leaderlessTime() else {
             return try await routes.handle(rpc)
@@ -226,27 +230,27 @@ package struct RoutingHandler: RPCHandler {
         )
     }
 
-    private func sendToHolder(_ call: DeclaredCall, _ holder: NodeID, fallsBackToLocal: Bool) async throws {
+    private func sendToJobNode(_ call: DeclaredCall, _ holder: NodeID, fallsBackToLocal: Bool) async throws {
         // Answer locally during a partition. Forwarding would hang just when the user is investigating the outage.
-        if fallsBackToLocal, call.method.scope != .output, await routing.isCutOff(holder) {
-            return try await answer(call)
+        if fallsBackToLocal, call.method.scope != .jobOutput, await routing.isPartitioned(holder) {
+            return try await handleLocally(call)
         }
         do {
             try await forward(call.forwarded(to: .holder), call.method, to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where fallsBackToLocal && call.mayBeAnsweredElsewhere(after: failure) {
             // Try the leader. Nodes that ran the job earlier release its output only to a Raft voter, and this node may
             // not be a voter.
-            if call.method.scope == .output, case .at(let leader) = await routing.leader(), leader != holder {
-                return try await sendToHolder(call, leader, fallsBackToLocal: true)
+            if call.method.scope == .jobOutput, case .at(let leader) = await routing.leader(), leader != holder {
+                return try await sendToJobNode(call, leader, fallsBackToLocal: true)
             }
-            try await answer(call)
+            try await handleLocally(call)
         }
     }
 
     /// Sends a call to the leader; `asLeader` replaces the plain handler if this agent leads.
     private func sendToLeader(
         _ call: DeclaredCall,
-        _ arrival: Arrival,
+        _ arrival: CallOrigin,
         fallsBackToLocal: Bool,
         asLeader: ((DeclaredCall) async throws -> Void)? = nil
     ) async throws {
@@ -263,11 +267,11 @@ package struct RoutingHandler: RPCHandler {
             switch await routing.leader() {
             case .here where fallsBackToLocal:
                 // A deposed leader must not serve stale reads.
-                if await routing.isUpToDate() { return try await answer(call) }
+                if await routing.isUpToDate() { return try await handleLocally(call) }
                 refusal = RPCFailure(
                     .unavailable,
                     "node \(node) cannot confirm that it is the leader; try again",
-                    wasNotBegun: true
+                    isSafeToRetry: true
                 )
                 if arrival != .fromCaller { throw refusal }
                 if case .at = await routing.leader() { continue }
@@ -276,13 +280,13 @@ package struct RoutingHandler: RPCHandler {
                 let call =
                     firstRefusal == nil
                     ? call : call.replacingPayload(by: (idempotentRequest ?? call.rpc.request).payload)
-                guard let asLeader else { return try await answer(call) }
+                guard let asLeader else { return try await handleLocally(call) }
                 return try await asLeader(call)
             case .at(let leader) where arrival == .fromCaller:
                 do {
                     return try await forwardToLeader(call, idempotentRequest, to: leader)
                 } catch let failure as RPCFailure
-                    where failure.wasNotBegun || fallsBackToLocal && call.mayBeAnsweredElsewhere(after: failure)
+                    where failure.isSafeToRetry || fallsBackToLocal && call.mayBeAnsweredElsewhere(after: failure)
                 {
                     refusal = failure
                 } catch let failure as RPCFailure where failure.code == .unavailable {
@@ -296,7 +300,7 @@ package struct RoutingHandler: RPCHandler {
                 throw RPCFailure(
                     .unavailable,
                     "node \(node) does not lead any more, node \(leader) does; try again",
-                    wasNotBegun: true
+                    isSafeToRetry: true
                 )
             case .unknown(let answering, let voters):
                 timeout = leaderTimeout * (answering > voters / 2 ? Self.electionFactor : 1)
@@ -306,11 +310,11 @@ package struct RoutingHandler: RPCHandler {
                         + (answering > voters / 2
                             ? "try again"
                             : "ask an agent that reaches a quorum, or see what `godwit status` says of this one"),
-                    wasNotBegun: true
+                    isSafeToRetry: true
                 )
                 if arrival != .fromCaller { throw refusal }
             }
-            if fallsBackToLocal { return try await answer(call) }
+            if fallsBackToLocal { return try await handleLocally(call) }
             if let firstRefusal, ContinuousClock.now >= firstRefusal + timeout { throw ambiguousFailure ?? refusal }
             firstRefusal = firstRefusal ?? ContinuousClock.now
             // An election takes tens of milliseconds, and this is the only place that waits for one.
@@ -330,7 +334,7 @@ package struct RoutingHandler: RPCHandler {
         let method = call.method
         let forwarded = ForwardedCall(
             request: idempotentRequest,
-            flow: .once,
+            streaming: .unary,
             target: .leader,
             deadline: call.rpc.deadline
         )
@@ -349,7 +353,7 @@ package struct RoutingHandler: RPCHandler {
                     throw RPCFailure(
                         .unavailable,
                         "node \(leader) does not lead any more; try again",
-                        wasNotBegun: true
+                        isSafeToRetry: true
                     )
                 }
                 defer { group.cancelAll() }
@@ -365,7 +369,7 @@ package struct RoutingHandler: RPCHandler {
 
     private func forward(
         _ call: ForwardedCall,
-        _ method: MethodFacts,
+        _ method: MethodDescriptor,
         to node: NodeID,
         answering sink: any RPCSink
     ) async throws {
@@ -374,18 +378,18 @@ package struct RoutingHandler: RPCHandler {
         try await link.forward(call, to: node, answering: sink)
     }
 
-    private func answerForwarded(_ call: RPCCall) async throws {
+    private func handleForwarded(_ call: RPCCall) async throws {
         let sender = try call.request.callingNode()
         let forward = try call.decode(WireForwardRequest.self)
         let number = WireMethod(rawValue: Int(forward.method)) ?? .unspecified
-        guard let method = number == .forward ? Method.forward.facts : try? routes.route(of: number).method else {
+        guard let method = number == .forward ? Method.forward.descriptor : try? routes.route(of: number).method else {
             throw RPCFailure(
                 .unimplemented,
                 "node \(node) does not know method \(forward.method), which node \(sender) forwarded: upgrade node \(node)",
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
-        guard method.right != .node || method.place != .here else {
+        guard method.permission != .node || method.routing != .local else {
             throw RPCFailure(.invalid, "node \(sender) forwarded method \(forward.method), which cannot be forwarded")
         }
         let identity: PeerIdentity
@@ -412,7 +416,7 @@ package struct RoutingHandler: RPCHandler {
         let path: [NodeID] = forward.via.map(NodeID.init(rawValue:)) + [sender]
         let inner = RPCCall(request: request, deadline: call.deadline, sink: call.sink, incoming: call.incoming)
         let declared = DeclaredCall(rpc: inner, method: method, evidence: evidence)
-        let arrival = Arrival.forwarded(forward.target == .holder ? .holder : .leader)
+        let arrival = CallOrigin.forwarded(forward.target == .holder ? .holder : .leader)
         try await CallPath.$nodes.withValue(path) {
             // A user-owned node writes no audit entries, so the calls that it forwards are audited here.
             guard call.peer.owner != nil else { return try await route(declared, arrival) }
@@ -424,8 +428,8 @@ package struct RoutingHandler: RPCHandler {
 /// A call with the declaration of its method.
 private struct DeclaredCall {
     let rpc: RPCCall
-    let method: MethodFacts
-    let evidence: CallEvidence
+    let method: MethodDescriptor
+    let evidence: CallAuthentication
 
     var subject: MethodSubject { method.subject(rpc.request) }
 
@@ -433,7 +437,7 @@ private struct DeclaredCall {
     ///
     /// Reads are safe to repeat, but replies that a stream has already delivered cannot be taken back.
     func mayBeAnsweredElsewhere(after failure: RPCFailure) -> Bool {
-        failure.wasNotBegun || (failure.code == .unavailable && method.flow == .once)
+        failure.isSafeToRetry || (failure.code == .unavailable && method.streaming == .unary)
     }
 
     func replacingPayload(by payload: ByteBuffer) -> DeclaredCall {
@@ -452,10 +456,10 @@ private struct DeclaredCall {
     func forwarded(to target: ForwardedCall.Target) -> ForwardedCall {
         ForwardedCall(
             request: rpc.request,
-            flow: method.flow,
+            streaming: method.streaming,
             target: target,
             deadline: rpc.deadline,
-            further: rpc.incoming
+            incoming: rpc.incoming
         )
     }
 }

@@ -6,7 +6,7 @@ import Synchronization
 /// Changes accumulate in one set per subscriber, so a slow subscriber misses nothing and holds each job only once.
 package final class ChangeHub: Sendable {
     private let subscriptions = Mutex<[UInt64: Subscription]>([:])
-    private let next = Mutex<UInt64>(0)
+    private let lastSubscriptionID = Mutex<UInt64>(0)
 
     package init() {}
 
@@ -19,7 +19,7 @@ package final class ChangeHub: Sendable {
     ///
     /// With `toAll`, changes that concern no job wake the subscriber too.
     package func subscribe(toAll: Bool = false) -> Subscription {
-        let id = next.withLock { number in
+        let id = lastSubscriptionID.withLock { number in
             number += 1
             return number
         }
@@ -41,7 +41,7 @@ package final class ChangeHub: Sendable {
         defer { subscription.end() }
         await withTaskGroup(of: Void.self) { group in
             group.addTask(name: "\(name).changes") {
-                for await _ in subscription.changes { await changed(subscription.take()) }
+                for await _ in subscription.changes { await changed(subscription.takeChangedJobs()) }
             }
             group.addTask(name: "\(name).tick") { while !Task.isCancelled { await regularly() } }
             await group.waitForAll()
@@ -77,7 +77,7 @@ package final class ChangeHub: Sendable {
         package func wake() { signal.yield() }
 
         /// The jobs that changed since the last call, sorted.
-        package func take() -> [JobID] {
+        package func takeChangedJobs() -> [JobID] {
             pending.withLock { jobs in
                 defer { jobs = [] }
                 return jobs.sorted()

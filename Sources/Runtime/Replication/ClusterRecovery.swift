@@ -27,7 +27,7 @@ package struct ClusterRecovery: Sendable {
     private let member: RaftMemberID
     private let term: Term
     private let decisions: [NumberedDecision]
-    private let forgotten: [JobID]
+    private let prunedJobs: [JobID]
     private var archived: [ArchivedJob] = []
     /// The audit and usage records that replaying the log produces.
     ///
@@ -49,7 +49,7 @@ package struct ClusterRecovery: Sendable {
             throw Refusal(description: "This node has never been a member of a cluster: there is nothing to recover.")
         }
         member = RaftMemberID(rawValue: number)
-        let persisted = try ReplicaDisk.persisted(stored)
+        let persisted = try ReplicaDisk.persistedState(stored)
         var membership = persisted.snapshot.metadata.membership
         var state = try ReplicaDisk.state(of: persisted.snapshot)
         var (decisions, forgotten): ([NumberedDecision], [JobID]) = ([], [])
@@ -91,14 +91,14 @@ package struct ClusterRecovery: Sendable {
             )
         }
         node = record.node
-        records = replayedRecords.waiting
+        records = replayedRecords.buffer
         self.membership = membership
         self.state = state
         self.decisions = decisions
-        self.forgotten = forgotten
+        self.prunedJobs = forgotten
         lastIndex = persisted.entries.last?.index ?? persisted.snapshot.metadata.index
         term = persisted.hardState.term
-        lastTime = stored.retained.reversed().reduce(Self.newestTime(of: stored.entries)) { found, entry in
+        lastTime = stored.retainedEntries.reversed().reduce(Self.newestTime(of: stored.entries)) { found, entry in
             found ?? Self.newestTime(of: [entry])
         }
     }
@@ -127,7 +127,7 @@ package struct ClusterRecovery: Sendable {
         self.term = term
         lastTime = time
         decisions = []
-        forgotten = []
+        prunedJobs = []
     }
 
     private static func newestTime(of entries: [LogEntry]) -> Timestamp? {
@@ -141,7 +141,7 @@ package struct ClusterRecovery: Sendable {
     }
 
     /// The other nodes that are members according to the log, with their addresses.
-    package var others: [(node: NodeID, address: String)] {
+    package var otherMembers: [(node: NodeID, address: String)] {
         state.nodes.filter { $0.node != node && $0.state != .left }.map { ($0.node, $0.address) }
     }
 
@@ -188,9 +188,9 @@ package struct ClusterRecovery: Sendable {
         var batch = StateBatch(
             member: member.rawValue,
             hardState: hardState.encoded(),
-            snapshot: ReplicaDisk.stored(snapshot),
+            snapshot: ReplicaDisk.storedSnapshot(snapshot),
             decisions: decisions,
-            forgotten: forgotten
+            purgedJobs: prunedJobs
         )
         batch.archived = archived
         // A backup lacks the archive of ended jobs and no other node can supply it, so mark the archive as synced.

@@ -22,7 +22,7 @@ extension ClusterState {
 
     /// Decodes a snapshot off the caller's actor.
     @concurrent
-    static func reading(snapshot bytes: [UInt8]) async -> Result<ClusterState, any Error> {
+    static func decoding(snapshot bytes: [UInt8]) async -> Result<ClusterState, any Error> {
         Result { try ClusterState(snapshot: bytes) }
     }
 

@@ -19,7 +19,7 @@ struct ElectionBackoff {
     private static let resetDelay = Duration.seconds(60)
 
     /// Records that a term has a leader, idempotently; returns whether the timeout was raised.
-    mutating func hasLeader(in term: Term, at now: ContinuousClock.Instant, isHandedOver: Bool = false) -> Bool {
+    mutating func recordLeader(in term: Term, at now: ContinuousClock.Instant, isHandedOver: Bool = false) -> Bool {
         guard leadership?.term != term else { return false }
         defer { leadership = (term, now) }
         guard let leadership, !isHandedOver, now < leadership.since + Self.shortTerm else { return false }
@@ -30,7 +30,7 @@ struct ElectionBackoff {
     }
 
     /// Records that the connection to the leader has closed, so that its term does not count as a short term.
-    mutating func leaderEnded() { leadership?.since -= Self.shortTerm }
+    mutating func recordLeaderDisconnect() { leadership?.since -= Self.shortTerm }
 
     /// The multiplier for the configured election timeout.
     func factor(at now: ContinuousClock.Instant) -> Int {

@@ -19,7 +19,7 @@ struct LoggedCommand {
     /// The maximum uncompressed size of a command, because decoding it delays later entries on every member.
     static let commandByteLimit = 4 << 20
     private static let version: UInt8 = 1
-    private static let packedVersion: UInt8 = 2
+    private static let compressedVersion: UInt8 = 2
     private static let headerBytes = 17
 
     init(proposer: RaftMemberID, number: UInt64, command: Command) {
@@ -29,7 +29,7 @@ struct LoggedCommand {
     }
 
     init(decoding bytes: [UInt8]) throws {
-        guard bytes.count > Self.headerBytes, [Self.version, Self.packedVersion].contains(bytes[0]) else {
+        guard bytes.count > Self.headerBytes, [Self.version, Self.compressedVersion].contains(bytes[0]) else {
             throw StorageError(
                 .tooNew,
                 "The replicated log holds a command of a format that this version of godwitd does not know: upgrade this agent."
@@ -38,7 +38,7 @@ struct LoggedCommand {
         proposer = RaftMemberID(rawValue: Self.number(in: bytes[1..<9]))
         number = Self.number(in: bytes[9..<17])
         let body = Array(bytes[Self.headerBytes...])
-        guard bytes[0] == Self.packedVersion else {
+        guard bytes[0] == Self.compressedVersion else {
             command = try StateCoding.decode(Command.self, from: body)
             return
         }
@@ -61,7 +61,7 @@ struct LoggedCommand {
         if mayCompress, isLong, body.count + reservedBytes <= Self.commandByteLimit {
             var parts = PackedParts()
             try parts.append(command)
-            bytes = [Self.packedVersion]
+            bytes = [Self.compressedVersion]
             body = parts.bytes
         }
         for value in [proposer.rawValue, number] {
@@ -106,9 +106,9 @@ final class ProposalWaiter {
 /// per write.
 struct ForwardQueue {
     /// Proposals of one waiter, encoded.
-    typealias Forwarded = (encoded: [[UInt8]], waiter: ProposalWaiter)
+    typealias QueuedProposal = (encoded: [[UInt8]], waiter: ProposalWaiter)
 
-    private var waiting: [Forwarded] = []
+    private var waiting: [QueuedProposal] = []
     private var callsInFlight = 0
 
     /// The limit on calls in flight, which lets a second batch travel while the leader handles the first.
@@ -120,12 +120,12 @@ struct ForwardQueue {
 
     var isIdle: Bool { waiting.isEmpty && callsInFlight == 0 }
 
-    mutating func append(_ forwarded: Forwarded) { waiting.append(forwarded) }
+    mutating func append(_ forwarded: QueuedProposal) { waiting.append(forwarded) }
 
     /// The next batch; the caller must record the end of the call that sends it.
     ///
     /// It is empty if nothing is queued or the limit on calls in flight is reached.
-    mutating func takeBatch() -> [Forwarded] {
+    mutating func takeBatch() -> [QueuedProposal] {
         guard callsInFlight < Self.callLimit, !waiting.isEmpty else { return [] }
         var byteCount = 0
         let count = waiting.prefix(Self.batchLimits.count).prefix { forwarded in
@@ -139,7 +139,7 @@ struct ForwardQueue {
     }
 
     /// Records that a call has been answered, or was given up.
-    mutating func ended() { callsInFlight -= 1 }
+    mutating func recordCallEnd() { callsInFlight -= 1 }
 
     /// Removes and returns the unsent proposals after a change of leader.
     mutating func removeUnsent() -> [ProposalWaiter] {
@@ -156,9 +156,9 @@ struct LostProposal: Error {
 /// This agent's pending proposals by command number, and its queues for forwarding them.
 ///
 /// Each waiter is resumed exactly once, with its outcomes or with an error.
-struct OpenProposals {
+struct PendingProposals {
     private var waiters: [UInt64: ProposalWaiter] = [:]
-    private var forwards: [RaftMemberID: ForwardQueue] = [:]
+    private var forwardQueues: [RaftMemberID: ForwardQueue] = [:]
     private var nextNumber: UInt64
 
     /// `seed` must differ at every start of the agent, so that command numbers are not reused.
@@ -167,7 +167,7 @@ struct OpenProposals {
     var isEmpty: Bool { waiters.isEmpty }
 
     /// Allocates unused command numbers.
-    mutating func takeNumbers(_ count: Int) -> Range<UInt64> {
+    mutating func allocateNumbers(_ count: Int) -> Range<UInt64> {
         defer { nextNumber &+= UInt64(count) }
         return nextNumber..<nextNumber &+ UInt64(count)
     }
@@ -176,7 +176,7 @@ struct OpenProposals {
         for number in waiter.numbers { waiters[number] = waiter }
     }
 
-    mutating func end(_ waiter: ProposalWaiter, with result: Result<[Outcome], any Error>) {
+    mutating func complete(_ waiter: ProposalWaiter, with result: Result<[Outcome], any Error>) {
         for number in waiter.numbers { waiters[number] = nil }
         waiter.resume(with: result)
     }
@@ -188,23 +188,23 @@ struct OpenProposals {
     }
 
     /// Passes the outcome of one of this agent's commands to its waiter.
-    mutating func applied(_ number: UInt64, _ outcome: Outcome) {
+    mutating func recordOutcome(_ number: UInt64, _ outcome: Outcome) {
         guard let waiter = waiters[number] else { return }
         waiter.outcomes.append(outcome)
-        if waiter.isComplete { end(waiter, with: .success(waiter.outcomes)) }
+        if waiter.isComplete { complete(waiter, with: .success(waiter.outcomes)) }
     }
 
     /// Tells proposers whose place in the log was taken by another entry to try again.
     mutating func failOverwritten(appliedThrough applied: LogIndex) {
         for waiter in waiters.values {
             guard let position = waiter.position, position.lastIndex <= applied else { continue }
-            end(waiter, with: .failure(LostProposal(outcomes: waiter.outcomes)))
+            complete(waiter, with: .failure(LostProposal(outcomes: waiter.outcomes)))
         }
     }
 
     /// Fails the waiters whose deadline has passed.
     mutating func failExpired(at now: ContinuousClock.Instant, with error: @autoclosure () -> any Error) {
-        for waiter in waiters.values where waiter.deadline <= now { end(waiter, with: .failure(error())) }
+        for waiter in waiters.values where waiter.deadline <= now { complete(waiter, with: .failure(error())) }
     }
 
     /// Caps every waiter's deadline.
@@ -214,28 +214,28 @@ struct OpenProposals {
 
     // MARK: Forwarding to the leader
 
-    mutating func enqueue(_ forwarded: ForwardQueue.Forwarded, for leader: RaftMemberID) {
-        forwards[leader, default: ForwardQueue()].append(forwarded)
+    mutating func enqueue(_ forwarded: ForwardQueue.QueuedProposal, for leader: RaftMemberID) {
+        forwardQueues[leader, default: ForwardQueue()].append(forwarded)
     }
 
     /// Returns the next batch for a leader.
     ///
     /// Unless it is empty, the caller must call `callEnded` after sending it.
-    mutating func takeBatch(for leader: RaftMemberID) -> [ForwardQueue.Forwarded] {
-        forwards[leader]?.takeBatch() ?? []
+    mutating func takeBatch(for leader: RaftMemberID) -> [ForwardQueue.QueuedProposal] {
+        forwardQueues[leader]?.takeBatch() ?? []
     }
 
     /// Records that a call to a leader has been answered.
     mutating func callEnded(_ leader: RaftMemberID) {
-        forwards[leader]?.ended()
-        if forwards[leader]?.isIdle == true { forwards[leader] = nil }
+        forwardQueues[leader]?.recordCallEnd()
+        if forwardQueues[leader]?.isIdle == true { forwardQueues[leader] = nil }
     }
 
     /// Fails the proposals that are queued for any other member, so that they are retried.
-    mutating func leaderIs(_ leader: RaftMemberID) {
-        for other in forwards.keys where other != leader {
-            for waiter in forwards[other]?.removeUnsent() ?? [] {
-                end(waiter, with: .failure(ForwardingError.notAppended("another member leads now")))
+    mutating func handleLeaderChange(_ leader: RaftMemberID) {
+        for other in forwardQueues.keys where other != leader {
+            for waiter in forwardQueues[other]?.removeUnsent() ?? [] {
+                complete(waiter, with: .failure(ForwardingError.notAppended("another member leads now")))
             }
         }
     }
@@ -244,7 +244,7 @@ struct OpenProposals {
 /// A proposal has failed, or its outcome is unknown.
 package struct ReplicationError: Error, CustomStringConvertible {
     /// Whether the change may still be made.
-    package var isUnknown: Bool
+    package var isOutcomeUnknown: Bool
     package var description: String
 }
 
@@ -265,7 +265,7 @@ package struct ReplicaStatus: Sendable {
     /// The time after which a lack of messages from the leader counts as silence.
     ///
     /// It is later than the last contact if an idle cluster has announced a longer interval between messages.
-    var leaderHeardUntil: ContinuousClock.Instant?
+    var leaderSilenceStart: ContinuousClock.Instant?
     /// The replication status of the other members, if this one leads.
     package var peers: [PeerStatus]
     /// Why this member has stopped applying entries; nil if it has not.
@@ -276,6 +276,6 @@ package struct ReplicaStatus: Sendable {
 
     /// Whether this member leads or has heard from a leader in the last three seconds, excluding announced idle pauses.
     package func hasLeaderContact(at now: ContinuousClock.Instant) -> Bool {
-        isLeader || [lastLeaderContact, leaderHeardUntil].contains { $0.map { now < $0 + .seconds(3) } == true }
+        isLeader || [lastLeaderContact, leaderSilenceStart].contains { $0.map { now < $0 + .seconds(3) } == true }
     }
 }

@@ -20,7 +20,7 @@ extension Replica {
         if let record = state.job(id) ?? state.implicitTask(id) { return record }
         if let record = try await archived(.id(id)).first { return record }
         // The ID may name an array task that was cancelled before it got its own record, so look in its array.
-        guard let (parent, index) = id.lineage, let array = try await job(parent),
+        guard let (parent, index) = id.parentAndIndex, let array = try await job(parent),
             let task = try? array.task(at: array.position(ofTask: index))
         else { return nil }
         return task.id == id ? task : nil

@@ -5,7 +5,7 @@ package import Raft
 // Authorization of other members. Voters are fully trusted, since Raft lets them write any entry; learners are not.
 extension Replica {
     /// Whether a node has a vote, as far as this member knows.
-    package func votes(_ other: NodeID) -> Bool {
+    package func isVoter(_ other: NodeID) -> Bool {
         guard let record = state.node(other), record.owner == nil else { return false }
         return membership.isVoter(RaftMemberID(rawValue: record.member))
     }
@@ -22,16 +22,16 @@ extension Replica {
     ///
     /// - Returns: nil when this member does not lead.
     /// - Throws: a `Refusal` if that node may not propose one of them, in which case none is appended.
-    package func take(
+    package func appendForwarded(
         _ proposals: [[UInt8]],
         of other: NodeID,
         site: SiteID,
         role: NodeRole
     ) throws(Refusal) -> RaftLogPosition? {
         guard node.isLeader else { return nil }
-        let isTrusted = !state.mayUse(.attributedCommands) || votes(other)
+        let isTrusted = !state.mayUse(.attributedCommands) || isVoter(other)
         let admitted = isTrusted ? proposals : try attributed(proposals, to: other, site, role)
-        return try? take(admitted)
+        return try? appendForwarded(admitted)
     }
 
     private func attributed(

@@ -6,7 +6,7 @@ package import Raft
 // Raft status, membership changes and leadership transfer.
 extension Replica {
     /// Whether this is the group's only member.
-    package var isAlone: Bool { node.membership.isOnly(member) }
+    package var isOnlyMember: Bool { node.membership.isSoleMember(member) }
 
     /// The ID of this log's cluster history, which `godwitd recover` changes; nil while the log is empty.
     package var lineage: UInt64? { membership.isEmpty ? nil : state.lineage }
@@ -50,12 +50,13 @@ extension Replica {
             term: followedGroup?.term ?? node.term,
             leader: leader,
             membership: membership,
-            isAlone: isAlone,
+            isAlone: isOnlyMember,
             applied: applied,
             committed: node.commitIndex,
             lastIndex: node.lastIndex,
-            lastLeaderContact: [node.lastLeaderContact, ledUntil, followedGroup?.contact].compactMap(\.self).max(),
-            leaderHeardUntil: node.leaderHeardUntil,
+            lastLeaderContact: [node.lastLeaderContact, lastQuorumConfirmation, followedGroup?.lastLeaderContact]
+                .compactMap(\.self).max(),
+            leaderSilenceStart: node.leaderHeardUntil,
             peers: node.peers,
             haltReason: haltReason
         )
@@ -66,17 +67,17 @@ extension Replica {
         guard haltReason == nil, !isClosed else { return }
         let now = clock()
         for message in messages { node.receive(message, now: now) }
-        pump()
+        drainReadies()
     }
 
     /// Records a node's lease request, which replaces heartbeats while the group is quiescent.
-    package func wasAsked(by other: NodeID, pause: Duration) {
+    package func recordLeaseRequest(by other: NodeID, pause: Duration) {
         guard node.isQuiescent, let record = state.node(other), record.owner == nil else { return }
         node.recordRequest(from: RaftMemberID(rawValue: record.member), pause: pause, now: clock())
     }
 
     /// Records that a member has renewed this node's lease, which proves that it leads.
-    package func wasAnswered(by leader: RaftMemberID, pause: Duration) {
+    package func recordLeaseGrant(by leader: RaftMemberID, pause: Duration) {
         if !isView { node.recordReply(from: leader, pause: pause, now: clock()) }
     }
 
@@ -85,7 +86,7 @@ extension Replica {
         guard !isView, let record = state.node(other), record.owner == nil else { return }
         let member = RaftMemberID(rawValue: record.member)
         if node.leader == member {
-            electionBackoff.leaderEnded()
+            electionBackoff.recordLeaderDisconnect()
             // The disconnect cancels any announced pause in lease renewals, so wake the loop that asks the leader.
             idleBackoff.noteChange(.jobs)
         }
@@ -100,15 +101,15 @@ extension Replica {
     {
         if let term, leadingTerm != term { throw .notLeader(node.leader) }
         let index = try node.changeMembership(change, now: clock())
-        pump()
+        drainReadies()
         return index
     }
 
     /// Transfers leadership to another voter, for example before a planned stop, and waits for success or a timeout.
-    package func handOver(to successor: RaftMemberID? = nil) async {
+    package func transferLeadership(to successor: RaftMemberID? = nil) async {
         guard node.isLeader, node.membership.voters.count > 1 else { return }
         do throws(TransferError) { try node.transferLeadership(to: successor, now: clock()) } catch { return }
-        pump()
+        drainReadies()
         let deadline = clock() + node.configuration.electionTimeout * 2
         // Poll in a separate task. If the caller's task is cancelled, its sleeps return at once, and the loop would
         // spin and starve incoming messages.

@@ -43,11 +43,11 @@ extension Replica {
         // An older member would halt at an entry that it cannot read, so such commands are refused.
         let refusals = commands.map(state.versionRefusal(to:))
         let admitted = zip(commands, refusals).filter { $0.1 == nil }.map(\.0)
-        var outcomes = admitted.isEmpty ? [] : try await log(admitted, in: term)[...]
+        var outcomes = admitted.isEmpty ? [] : try await commitToLog(admitted, in: term)[...]
         return refusals.map { $0.map(Outcome.refused) ?? outcomes.removeFirst() }
     }
 
-    private func log(_ commands: [Command], in term: Term?) async throws -> [Outcome] {
+    private func commitToLog(_ commands: [Command], in term: Term?) async throws -> [Outcome] {
         guard proposalCount < queueLimit else {
             throw StorageError(.failed, "\(queueLimit) changes are waiting for the disk; try again later.")
         }
@@ -55,7 +55,7 @@ extension Replica {
         defer { proposalCount -= 1 }
         let began = clock()
         defer { metrics.commit.record(duration: began.duration(to: clock())) }
-        let numbers = proposals.takeNumbers(commands.count)
+        let numbers = proposals.allocateNumbers(commands.count)
         let encoded = try zip(numbers, commands).map { number, command in
             try entry(of: AuditedOperation.current?.attributed(command) ?? command, number: number)
         }
@@ -94,22 +94,22 @@ extension Replica {
         while true {
             let remainingCommands = encoded.dropFirst(done.count).map { $0 }
             let remainingNumbers = numbers.dropFirst(done.count)
-            if let haltReason { throw ReplicationError(isUnknown: false, description: haltReason) }
+            if let haltReason { throw ReplicationError(isOutcomeUnknown: false, description: haltReason) }
             if isClosed {
-                throw ReplicationError(isUnknown: false, description: "This agent has stopped; ask another one.")
+                throw ReplicationError(isOutcomeUnknown: false, description: "This agent has stopped; ask another one.")
             }
             if let term, leadingTerm != term {
                 throw ReplicationError(
-                    isUnknown: false,
+                    isOutcomeUnknown: false,
                     description:
                         "The change was not made: it was decided in term \(term), and this agent is no longer "
                         + "that term's leader."
                 )
             }
-            if !node.isLeader, isAlone {
+            if !node.isLeader, isOnlyMember {
                 node.tick(now: clock())
-                pump()
-                while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
+                drainReadies()
+                while isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
                 if !node.isLeader, let lastFailure { throw lastFailure }
             }
             if node.isLeader {
@@ -147,9 +147,9 @@ extension Replica {
     ) async throws -> [Outcome] {
         let receipt = try node.propose(entries(of: encoded), now: clock())
         guard case .appended(let term, let range) = receipt else { throw LostProposal(outcomes: []) }
-        return try await applied(numbers, deadline) { waiter in
+        return try await waitForOutcomes(numbers, deadline) { waiter in
             waiter.position = RaftLogPosition(term: term.rawValue, lastIndex: range.upperBound - 1)
-            pumpUnlessWriting()
+            drainReadiesUnlessWriting()
         }
     }
 
@@ -160,7 +160,7 @@ extension Replica {
         _ deadline: ContinuousClock.Instant
     ) async throws -> [Outcome] {
         // Register the waiter first, because the entries may be applied here before the leader's reply arrives.
-        try await applied(numbers, deadline) { waiter in
+        try await waitForOutcomes(numbers, deadline) { waiter in
             proposals.enqueue((encoded, waiter), for: leader)
             forwardNextBatch(to: leader)
         }
@@ -176,7 +176,7 @@ extension Replica {
                 proposals.failOverwritten(appliedThrough: applied)
             } catch {
                 if case .notAppended = error {
-                    for (_, waiter) in batch { proposals.end(waiter, with: .failure(error)) }
+                    for (_, waiter) in batch { proposals.complete(waiter, with: .failure(error)) }
                 }
             }
             proposals.callEnded(leader)
@@ -185,7 +185,7 @@ extension Replica {
     }
 
     /// Waits for the commands' outcomes; throws ``LostProposal`` if another leader has overwritten some of them.
-    private func applied(
+    private func waitForOutcomes(
         _ numbers: Range<UInt64>,
         _ deadline: ContinuousClock.Instant,
         _ start: (ProposalWaiter) -> Void
@@ -199,12 +199,12 @@ extension Replica {
     }
 
     /// Answers a forwarded proposal: appends it when this member leads.
-    package func take(_ proposals: [[UInt8]]) throws(ForwardingError) -> RaftLogPosition {
+    package func appendForwarded(_ proposals: [[UInt8]]) throws(ForwardingError) -> RaftLogPosition {
         do {
             guard case .appended(let term, let range) = try node.propose(entries(of: proposals), now: clock()) else {
                 throw ForwardingError.notAppended("this agent does not lead")
             }
-            pumpUnlessWriting()
+            drainReadiesUnlessWriting()
             return RaftLogPosition(term: term.rawValue, lastIndex: range.upperBound - 1)
         } catch let error as ForwardingError {
             throw error
@@ -215,7 +215,7 @@ extension Replica {
 
     /// Limits pending and future proposals to one second, because this agent is stopping and may be unreachable.
     package func shortenTimeouts() {
-        guard !isAlone, shutdownStart == nil else { return }
+        guard !isOnlyMember, shutdownStart == nil else { return }
         shutdownStart = clock()
         proposals.shortenTimeouts(until: clock() + shutdownTimeout)
         rescheduleTimer()
@@ -231,7 +231,7 @@ extension Replica {
         let now = clock()
         guard now < deadline else {
             throw ReplicationError(
-                isUnknown: false,
+                isOutcomeUnknown: false,
                 description:
                     "The change was not made: \(reason). Look at `godwit status`: a quorum of voters must answer."
             )

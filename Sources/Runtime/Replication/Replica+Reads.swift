@@ -10,14 +10,14 @@ extension Replica {
     /// With `waitsForHeartbeat`, an idle Raft group confirms the read with its next heartbeat, to save messages.
     package func isUpToDate(waitsForHeartbeat: Bool = false) async -> Bool {
         guard node.isLeader else { return false }
-        if isAlone { return true }
+        if isOnlyMember { return true }
         nextRead += 1
         let context = nextRead
         let mode: ReadMode = waitsForHeartbeat ? .nextHeartbeat : .lease
         do throws(ReadError) { try node.requestRead(context, mode: mode, now: clock()) } catch { return false }
         return await withCheckedContinuation { continuation in
             reads[context] = continuation
-            pump()
+            drainReadies()
         }
     }
 

@@ -8,7 +8,7 @@ import Storage
 // The history of decisions and the snapshots, which are stored beside the log.
 extension Replica {
     /// Flushes pending history after a short delay, unless a log write includes it first.
-    func scheduleHistory() {
+    func scheduleHistoryWrite() {
         guard historyTimer == nil else { return }
         historyTimer = Task(name: "replica.history") {
             try? await Task.sleep(for: .milliseconds(200))
@@ -27,11 +27,11 @@ extension Replica {
 
     /// Replaces the log by a snapshot; a failure is logged and tried again later, since the log still holds everything.
     package func saveSnapshot() async {
-        await snapshotting?.value
+        await snapshotTask?.value
         wantsSnapshot = true
-        pump()
-        while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
-        await snapshotting?.value
+        drainReadies()
+        while isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
+        await snapshotTask?.value
     }
 
     /// A problem message if the newest snapshot is larger than other members accept.
@@ -49,49 +49,52 @@ extension Replica {
     }
 
     /// Saves a snapshot at shutdown, unless the state has so many jobs that this would take seconds.
-    package func saveLastSnapshot() async {
+    package func saveShutdownSnapshot() async {
         if state.jobCount <= 10_000 { await saveSnapshot() } else { try? await history.write() }
     }
 
     /// Erases all applied entries from this node's files, keeping only the state, and records `number` in the store.
     package func eraseLog(noting number: Int) async throws {
-        erasesThrough = applied
+        pendingEraseIndex = applied
         await saveSnapshot()
-        guard erasesThrough == nil else { throw StorageError(.failed, "No snapshot could be written.") }
+        guard pendingEraseIndex == nil else { throw StorageError(.failed, "No snapshot could be written.") }
         try await store.erase(recording: number)
     }
 
     /// Starts saving a snapshot of the current state in the background, while the log keeps growing.
     func takeSnapshot() {
         wantsSnapshot = false
-        let eraseIndex = erasesThrough
+        let eraseIndex = pendingEraseIndex
         let state = state
-        guard !isView, snapshotting == nil, applied > snapshotSchedule.index || eraseIndex != nil,
+        guard !isView, snapshotTask == nil, applied > snapshotSchedule.index || eraseIndex != nil,
             let metadata = node.snapshotMetadata(at: applied)
         else { return }
-        snapshotting = Task(name: "replica.snapshot") {
+        snapshotTask = Task(name: "replica.snapshot") {
             await save(state, as: metadata, erasingThrough: eraseIndex)
-            snapshotting = nil
+            snapshotTask = nil
         }
     }
 
     private func save(_ state: ClusterState, as metadata: SnapshotMetadata, erasingThrough eraseIndex: LogIndex?) async
     {
-        let keepsNothing = isAlone || eraseIndex != nil
+        let keepsNothing = isOnlyMember || eraseIndex != nil
         do {
             let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())
             // Wait for history writes in progress first, because a failed write requeues a batch that must be flushed.
             await history.waitForWrites()
             try await history.write()
             await writeRecords()
-            try await store.save(ReplicaDisk.stored(snapshot), keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
+            try await store.save(
+                ReplicaDisk.storedSnapshot(snapshot),
+                keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries
+            )
             _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
             snapshotSchedule.noteSaved(snapshot)
             snapshotJobCount = state.jobCount
             if let problem = snapshotProblem {
                 logger.error("state.snapshot.oversized", metadata: ["reason": "\(problem)"])
             }
-            if erasesThrough == eraseIndex { erasesThrough = nil }
+            if pendingEraseIndex == eraseIndex { pendingEraseIndex = nil }
         } catch {
             guard !isClosed else { return }
             snapshotSchedule.noteFailure(at: applied)

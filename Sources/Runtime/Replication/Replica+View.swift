@@ -41,7 +41,7 @@ struct FollowedGroup {
     var term = Term(rawValue: 0)
     /// The leader; nil while no updates arrive.
     var leader: RaftMemberID?
-    var contact: ContinuousClock.Instant?
+    var lastLeaderContact: ContinuousClock.Instant?
 }
 
 // The replica of an owned node. It is not a member of the Raft group, and its state is a view that the leader sends.
@@ -55,25 +55,25 @@ extension Replica {
     package func becomeView(of source: any ViewSource) { followedGroup = FollowedGroup(source: source) }
 
     /// Applies an update from the leader.
-    package func follow(_ update: ViewUpdate) {
+    package func applyViewUpdate(_ update: ViewUpdate) {
         guard !isClosed else { return }
         let voters = update.voters.map { RaftMemberID(rawValue: $0) }
         followedGroup?.membership = Raft.Membership(voters: voters, learners: [member])
         followedGroup?.term = Term(rawValue: update.term)
         followedGroup?.leader = RaftMemberID(rawValue: update.leader)
-        followedGroup?.contact = clock()
+        followedGroup?.lastLeaderContact = clock()
         applied = update.index
-        if !update.changes.isEmpty { change(by: update.changes) }
+        if !update.changes.isEmpty { updateView(by: update.changes) }
         for waiter in exchange(&leaderWaiters, with: [:]).values { waiter.resume() }
     }
 
     /// Records that updates from the leader have stopped.
-    package func loseLeader() { followedGroup?.leader = nil }
+    package func recordLeaderLoss() { followedGroup?.leader = nil }
 
     /// Returns those of the given jobs that are not in the archive.
     ///
     /// The caller has already looked for them in the state.
-    package func forgotten(among jobs: [JobID]) async throws -> [JobID] {
+    package func jobsMissingFromArchive(among jobs: [JobID]) async throws -> [JobID] {
         guard let source = followedGroup?.source else { return try await archive().unknown(among: jobs) }
         var known: Set<JobID> = []
         for start in stride(from: 0, to: jobs.count, by: 100) {
@@ -83,11 +83,11 @@ extension Replica {
     }
 
     func propose(_ commands: [Command], through source: any ViewSource) async throws -> [Outcome] {
-        scheduleHistory()
+        scheduleHistoryWrite()
         let began = clock()
         while true {
             guard !isClosed else {
-                throw ReplicationError(isUnknown: false, description: "This agent has stopped; ask another one.")
+                throw ReplicationError(isOutcomeUnknown: false, description: "This agent has stopped; ask another one.")
             }
             let timeout = clock().duration(to: deadline(of: began))
             // Use an unstructured task, so that cancelling the caller does not cancel the proposal.
@@ -102,7 +102,7 @@ extension Replica {
                 let why =
                     if case ForwardingError.unknown(let why) = error { why } else { "the leader stopped responding" }
                 throw ReplicationError(
-                    isUnknown: true,
+                    isOutcomeUnknown: true,
                     description: "It is not known whether the change was made: \(why)."
                 )
             }

@@ -40,8 +40,8 @@ package actor Replica {
     private var listener: (@Sendable ([JobID]) -> Void)?
 
     /// `Ready` values that wait to be persisted, sent and applied, oldest first.
-    private var work: [Ready] = []
-    var isWorking = false
+    private var pendingReadies: [Ready] = []
+    var isProcessingReadies = false
     let history: ReplicaHistory
     var historyTimer: Task<Void, Never>?
     var records = ReplicaRecords()
@@ -51,17 +51,17 @@ package actor Replica {
     /// The number of jobs in the last snapshot that this process wrote.
     var snapshotJobCount = Int.max
     /// The task that is writing a snapshot in the background, if any.
-    var snapshotting: Task<Void, Never>?
+    var snapshotTask: Task<Void, Never>?
     /// The index up to which the log must be compacted without keeping entries for lagging members; nil once done.
-    var erasesThrough: LogIndex?
+    var pendingEraseIndex: LogIndex?
     var workWaiters: [CheckedContinuation<Void, Never>] = []
 
-    var proposals: OpenProposals
+    var proposals: PendingProposals
     var proposalCount = 0
     var leaderWaiters: [UInt64: CheckedContinuation<Void, Never>] = [:]
     var nextLeaderWaiter: UInt64 = 0
     var reads: [UInt64: CheckedContinuation<Bool, Never>] = [:]
-    var waitingReads: [ReadAnswer] = []
+    var waitingReads: [ReadIndexResult] = []
     var nextRead: UInt64 = 0
     private var ticker: (task: Task<Void, Never>, at: ContinuousClock.Instant)?
     /// The error of the last log write; nil if it succeeded.
@@ -76,7 +76,7 @@ package actor Replica {
     private(set) var lastLeader: RaftMemberID?
     var electionBackoff = ElectionBackoff()
     /// When a quorum last confirmed this member as leader; its state was current until then.
-    var ledUntil: ContinuousClock.Instant?
+    var lastQuorumConfirmation: ContinuousClock.Instant?
 
     /// The maximum number of pending proposals.
     ///
@@ -124,7 +124,7 @@ package actor Replica {
         )
         lastIndexAtStartup = node.lastIndex
         uncommittedTrustChanges = UncommittedTrustChange.all(in: opened.persisted)
-        proposals = OpenProposals(seed: seed)
+        proposals = PendingProposals(seed: seed)
         self.store = store
         history = ReplicaHistory(store: store, logger: logger, summary: summary)
         self.link = link
@@ -139,17 +139,17 @@ package actor Replica {
     private func begin() async {
         records.skip(to: state, at: applied)
         node.tick(now: clock())
-        pump()
-        while isWorking { await withCheckedContinuation { workWaiters.append($0) } }
+        drainReadies()
+        while isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
     }
 
     /// Sets the listener for changed and deleted jobs; it is called after the commit, and before the proposer resumes.
-    package func listen(_ listener: @escaping @Sendable ([JobID]) -> Void) { self.listener = listener }
+    package func setChangeListener(_ listener: @escaping @Sendable ([JobID]) -> Void) { self.listener = listener }
 
     // MARK: Processing Raft's output
 
     /// Drains the Raft node's `Ready` values, and starts processing them.
-    func pump() {
+    func drainReadies() {
         guard haltReason == nil, !isClosed else { return }
         let clusterTimeout = state.sites.electionTimeout
         node.extendTimeouts(
@@ -161,41 +161,43 @@ package actor Replica {
         while let ready = node.ready() {
             if !ready.immediateMessages.isEmpty { link.send(ready.immediateMessages) }
             // Heartbeats are sent inline. Applying may take long, so it runs in a task and does not block the caller.
-            if isWorking || !work.isEmpty || ready.needsPersisting || !ready.committed.isEmpty || !ready.reads.isEmpty {
-                work.append(ready)
+            if isProcessingReadies || !pendingReadies.isEmpty || ready.needsPersisting || !ready.committed.isEmpty
+                || !ready.reads.isEmpty
+            {
+                pendingReadies.append(ready)
             } else if !ready.messages.isEmpty {
                 link.send(ready.messages)
             }
         }
-        noteLeadership()
+        updateLeadership()
         rescheduleTimer()
-        guard !isWorking else { return }
-        guard !work.isEmpty || wantsSnapshot else {
-            if !history.isEmpty { scheduleHistory() }
+        guard !isProcessingReadies else { return }
+        guard !pendingReadies.isEmpty || wantsSnapshot else {
+            if !history.isEmpty { scheduleHistoryWrite() }
             return
         }
-        isWorking = true
-        Task(name: "replica.work") { await processWork() }
+        isProcessingReadies = true
+        Task(name: "replica.work") { await processReadies() }
     }
 
     /// Defers proposals that arrive during a write, so that they are sent and written in one batch.
-    func pumpUnlessWriting() {
-        if !isWorking { pump() }
+    func drainReadiesUnlessWriting() {
+        if !isProcessingReadies { drainReadies() }
     }
 
-    private func processWork() async {
-        while haltReason == nil, !isClosed, !work.isEmpty || wantsSnapshot {
-            let readyValues = work
-            work = []
+    private func processReadies() async {
+        while haltReason == nil, !isClosed, !pendingReadies.isEmpty || wantsSnapshot {
+            let readyValues = pendingReadies
+            pendingReadies = []
             var batch = ReplicaDisk.batch(of: readyValues)
             if readyValues.contains(where: \.needsPersisting) {
-                let historyBatch = history.take()
+                let historyBatch = history.takeBatch()
                 batch.add(historyBatch)
                 do {
                     try await store.commit(batch)
-                    history.ended(historyBatch, isWritten: true)
+                    history.finishWrite(historyBatch, isWritten: true)
                 } catch {
-                    history.ended(historyBatch, isWritten: false)
+                    history.finishWrite(historyBatch, isWritten: false)
                     // A sole voter elects itself again at once, and would spin on a disk that stays full.
                     if lastFailure != nil { try? await Task.sleep(for: .milliseconds(100)) }
                     await reloadFromDisk(after: error)
@@ -204,7 +206,7 @@ package actor Replica {
                 lastFailure = nil
             }
             for ready in readyValues { await finish(ready) }
-            pump()
+            drainReadies()
             if wantsSnapshot
                 || snapshotSchedule.isDue(
                     at: applied,
@@ -215,12 +217,12 @@ package actor Replica {
                 takeSnapshot()
             }
         }
-        isWorking = false
-        if !history.isEmpty, !isClosed { scheduleHistory() }
+        isProcessingReadies = false
+        if !history.isEmpty, !isClosed { scheduleHistoryWrite() }
         let waiting = workWaiters
         workWaiters = []
         for waiter in waiting { waiter.resume() }
-        pump()
+        drainReadies()
     }
 
     /// After the write: confirms it to Raft, sends messages, applies entries and answers reads.
@@ -236,10 +238,10 @@ package actor Replica {
     private func install(_ snapshot: Raft.Snapshot) async {
         do {
             let before = state
-            state = try await ClusterState.reading(snapshot: snapshot.data).get()
+            state = try await ClusterState.decoding(snapshot: snapshot.data).get()
             applied = snapshot.metadata.index
             records.skip(to: state, at: applied)
-            scheduleRecords()
+            scheduleRecordWrite()
             snapshotSchedule.noteSaved(snapshot)
             node.applied(through: applied)
             idleBackoff.noteChange(.cluster)
@@ -265,7 +267,7 @@ package actor Replica {
             records.add(accepted, after: state, at: applied)
             snapshotSchedule.noteApplied(entry)
         }
-        scheduleRecords()
+        scheduleRecordWrite()
         node.applied(through: applied)
         proposals.failOverwritten(appliedThrough: applied)
     }
@@ -277,13 +279,13 @@ package actor Replica {
             idleBackoff.noteChange(logged.command.changesOnlyJobs ? .jobs : .cluster)
             listener?(acceptance.changed + acceptance.pruned)
         }
-        if logged.proposer == member { proposals.applied(logged.number, outcome) }
+        if logged.proposer == member { proposals.recordOutcome(logged.number, outcome) }
         return outcome.acceptance
     }
 
     /// Applies the leader's changes to the partial state of a user-owned node.
-    func change(by changes: ViewChanges) {
-        let jobs = state.follow(changes)
+    func updateView(by changes: ViewChanges) {
+        let jobs = state.applyViewChanges(changes)
         listener?(jobs)
     }
 
@@ -295,7 +297,7 @@ package actor Replica {
         lastFailure = error
         do {
             let stored = try await store.load()
-            let persisted = try ReplicaDisk.persisted(stored)
+            let persisted = try ReplicaDisk.persistedState(stored)
             node = try RaftNode(
                 id: member,
                 configuration: raft,
@@ -305,22 +307,22 @@ package actor Replica {
                 now: clock()
             )
             // Drops the old node's pending work, including any added during the reload: none of it is on disk.
-            work = []
+            pendingReadies = []
         } catch {
             return halt("The log cannot be read again after a failed write: \(error)")
         }
         // The outcome is unknown, because other members may have stored the entries that this one could not.
         let unknown = "It is not known whether the change was made: \(error)"
-        proposals.failAll(with: isAlone ? error : ReplicationError(isUnknown: true, description: unknown))
+        proposals.failAll(with: isOnlyMember ? error : ReplicationError(isOutcomeUnknown: true, description: unknown))
         failReads()
-        noteLeadership()
+        updateLeadership()
         rescheduleTimer()
     }
 
     private func halt(_ reason: String) {
         haltReason = reason
         logger.critical("replica.standstill", metadata: ["reason": "\(reason)"])
-        proposals.failAll(with: ReplicationError(isUnknown: true, description: reason))
+        proposals.failAll(with: ReplicationError(isOutcomeUnknown: true, description: reason))
         failReads()
         ticker?.task.cancel()
         ticker = nil
@@ -328,7 +330,7 @@ package actor Replica {
 
     private var backedOffElectionTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
 
-    private func noteLeadership() {
+    private func updateLeadership() {
         // Copied once, because each access to the stored property would copy the whole node.
         let node = node
         if node.leader != knownLeader {
@@ -338,8 +340,8 @@ package actor Replica {
         if let leader = node.leader {
             lastLeader = leader
             // Only voters warn: a learner cannot recognise a leadership transfer, and never starts an election.
-            if electionBackoff.hasLeader(in: node.term, at: clock(), isHandedOver: node.transferTerm == node.term),
-                !isAlone,
+            if electionBackoff.recordLeader(in: node.term, at: clock(), isHandedOver: node.transferTerm == node.term),
+                !isOnlyMember,
                 node.membership.isVoter(member)
             {
                 logger.warning(
@@ -350,7 +352,7 @@ package actor Replica {
                     ]
                 )
             }
-            proposals.leaderIs(leader)
+            proposals.handleLeaderChange(leader)
             let waiting = leaderWaiters
             leaderWaiters = [:]
             for waiter in waiting.values { waiter.resume() }
@@ -370,8 +372,8 @@ package actor Replica {
     /// Sets the timer for the next Raft deadline or proposal timeout; a single node needs no heartbeat.
     func rescheduleTimer() {
         let node = node
-        if node.isLeader { ledUntil = node.lastLeaderContact }
-        var next = node.isLeader && node.membership.isOnly(member) ? nil : node.deadline
+        if node.isLeader { lastQuorumConfirmation = node.lastLeaderContact }
+        var next = node.isLeader && node.membership.isSoleMember(member) ? nil : node.deadline
         if !proposals.isEmpty {
             let sweep = clock() + .seconds(1)
             next = min(next ?? sweep, sweep)
@@ -393,21 +395,21 @@ package actor Replica {
         proposals.failExpired(
             at: now,
             with: ReplicationError(
-                isUnknown: true,
+                isOutcomeUnknown: true,
                 description:
                     "It is not known whether the change was made: no quorum has answered within "
                     + "\((shutdownStart == nil ? proposalTimeout : shutdownTimeout).text). Look at `godwit status`, and at what "
                     + "became of the change before you repeat it."
             )
         )
-        pump()
+        drainReadies()
     }
 
     /// Stops the member: it no longer receives, sends or applies anything.
     package func close() {
         isClosed = true
         let unknown = ReplicationError(
-            isUnknown: true,
+            isOutcomeUnknown: true,
             description: "It is not known whether the change was made: this agent is stopping. Ask another one."
         )
         proposals.failAll(with: unknown)
@@ -416,6 +418,6 @@ package actor Replica {
         ticker = nil
         historyTimer?.cancel()
         records.timer?.cancel()
-        snapshotting?.cancel()
+        snapshotTask?.cancel()
     }
 }

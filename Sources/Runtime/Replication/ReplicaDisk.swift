@@ -10,14 +10,14 @@ enum ReplicaDisk {
     static let keptBytes = 1 << 20
 
     /// The decoded contents of a store.
-    struct Opened {
+    struct LoadedReplica {
         var member: RaftMemberID
         var persisted: PersistedState
         var state: ClusterState
     }
 
     /// Loads a store, and initialises an empty one.
-    static func open(_ store: any StateStoring, bootstraps: Bool) async throws -> Opened {
+    static func open(_ store: any StateStoring, bootstraps: Bool) async throws -> LoadedReplica {
         var stored = try await store.load()
         let member: RaftMemberID
         if let number = stored.member {
@@ -38,12 +38,12 @@ enum ReplicaDisk {
                 )
                 let first = Snapshot(metadata: metadata, data: try StateCoding.encode(state))
                 let term = HardState(term: metadata.term, vote: nil, commit: last)
-                try await store.commit(StateBatch(hardState: term.encoded(), snapshot: Self.stored(first)))
+                try await store.commit(StateBatch(hardState: term.encoded(), snapshot: Self.storedSnapshot(first)))
                 stored = try await store.load()
             }
         }
-        let persisted = try persisted(stored)
-        return Opened(member: member, persisted: persisted, state: try state(of: persisted.snapshot))
+        let persisted = try persistedState(stored)
+        return LoadedReplica(member: member, persisted: persisted, state: try state(of: persisted.snapshot))
     }
 
     /// Replays the log of a single-node release without Raft, whose entries are plain commands.
@@ -57,7 +57,7 @@ enum ReplicaDisk {
         return (state, stored.nextIndex - 1)
     }
 
-    static func persisted(_ stored: StoredState) throws -> PersistedState {
+    static func persistedState(_ stored: StoredState) throws -> PersistedState {
         var persisted = PersistedState(founding: Raft.Membership())
         if let bytes = stored.hardState {
             persisted.hardState = try decodeOrReportDamage { try HardState.decode(bytes.span) }
@@ -86,7 +86,7 @@ enum ReplicaDisk {
         try ClusterState(snapshot: snapshot.data)
     }
 
-    static func stored(_ snapshot: Snapshot) -> StoredSnapshot {
+    static func storedSnapshot(_ snapshot: Snapshot) -> StoredSnapshot {
         StoredSnapshot(
             index: snapshot.metadata.index,
             term: snapshot.metadata.term,
@@ -100,7 +100,7 @@ enum ReplicaDisk {
         var batch = StateBatch()
         for ready in values {
             if let snapshot = ready.snapshot {
-                batch.snapshot = stored(snapshot)
+                batch.snapshot = storedSnapshot(snapshot)
                 batch.entries = []
             }
             if let hardState = ready.hardState { batch.hardState = hardState.encoded() }
@@ -120,7 +120,7 @@ extension StateBatch {
         decisions += other.decisions
         samples += other.samples
         archived += other.archived
-        forgotten += other.forgotten
+        purgedJobs += other.purgedJobs
     }
 
     /// Requeues a batch that could not be written, ahead of newer history.
@@ -128,6 +128,6 @@ extension StateBatch {
         decisions = other.decisions + decisions
         samples = other.samples + samples
         archived = other.archived + archived
-        forgotten = other.forgotten + forgotten
+        purgedJobs = other.purgedJobs + purgedJobs
     }
 }

@@ -15,7 +15,7 @@ final class ReplicaHistory {
     private let summary: @Sendable (JobRecord) -> [UInt8]
     /// Archived jobs that are not on the disk yet.
     private(set) var unwrittenJobCount = 0
-    private var writes = 0
+    private var writesInFlight = 0
     private var waiters: [CheckedContinuation<Void, Never>] = []
 
     init(store: any StateStoring, logger: Logger, summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] }) {
@@ -29,7 +29,7 @@ final class ReplicaHistory {
     /// Buffers an accepted command's decisions, and the jobs that it archived or pruned.
     func add(_ acceptance: Acceptance) {
         batch.decisions += acceptance.decisions
-        batch.forgotten += acceptance.pruned
+        batch.purgedJobs += acceptance.pruned
         let archived = acceptance.archived.compactMap { ArchivedJob($0, summary: summary) }
         batch.archived += archived
         unwrittenJobCount += archived.count
@@ -39,18 +39,18 @@ final class ReplicaHistory {
     func add(_ samples: [JobSample]) { batch.samples += samples }
 
     /// Takes the pending batch for a log write; the caller must then report whether it was written.
-    func take() -> StateBatch {
+    func takeBatch() -> StateBatch {
         defer { batch = StateBatch() }
-        if !batch.isEmpty { writes += 1 }
+        if !batch.isEmpty { writesInFlight += 1 }
         return batch
     }
 
     /// Finishes the write of a batch that was taken; an unwritten batch is requeued ahead of newer history.
-    func ended(_ taken: StateBatch, isWritten: Bool) {
+    func finishWrite(_ taken: StateBatch, isWritten: Bool) {
         guard !taken.isEmpty else { return }
         if isWritten { unwrittenJobCount -= taken.archived.count } else { batch.requeue(taken) }
-        writes -= 1
-        guard writes == 0 else { return }
+        writesInFlight -= 1
+        guard writesInFlight == 0 else { return }
         let waiting = waiters
         waiters = []
         for waiter in waiting { waiter.resume() }
@@ -60,13 +60,13 @@ final class ReplicaHistory {
     ///
     /// - Throws: the store's error, after logging it and requeueing the batch.
     func write() async throws {
-        let taken = take()
+        let taken = takeBatch()
         guard !taken.isEmpty else { return }
         do {
             try await store.commit(taken)
-            ended(taken, isWritten: true)
+            finishWrite(taken, isWritten: true)
         } catch {
-            ended(taken, isWritten: false)
+            finishWrite(taken, isWritten: false)
             logger.error("state.history.failed", metadata: ["error": "\(error)"])
             throw error
         }
@@ -76,6 +76,6 @@ final class ReplicaHistory {
     ///
     /// On a busy node, another write may have begun when it returns.
     func waitForWrites() async {
-        if writes > 0 { await withCheckedContinuation { waiters.append($0) } }
+        if writesInFlight > 0 { await withCheckedContinuation { waiters.append($0) } }
     }
 }

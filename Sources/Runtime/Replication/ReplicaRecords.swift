@@ -10,31 +10,31 @@ package import Storage
 /// form a gap, which is filled from the voters.
 struct ReplicaRecords {
     /// The limit on buffered records while writes fail.
-    static let waitingLimit = 100_000
+    static let bufferLimit = 100_000
 
-    var waiting = RecordPage()
+    var buffer = RecordPage()
     /// The last audit entry that was taken from the state.
     var lastAudit: UInt64 = 0
     /// The log index and the audit entry number up to which records may be missing.
-    var skipped: (index: LogIndex, audit: UInt64) = (0, 0)
-    var writing: Task<Void, Never>?
+    var skippedThrough: (index: LogIndex, audit: UInt64) = (0, 0)
+    var writeTask: Task<Void, Never>?
     var timer: Task<Void, Never>?
     /// Why the last write failed.
     var failure: String?
 
     /// Notes a jump to a snapshot's state, which may leave a gap, and buffers that state's audit entries.
     mutating func skip(to state: ClusterState, at index: LogIndex) {
-        skipped = (index, state.lastAudit)
+        skippedThrough = (index, state.lastAudit)
         add([], after: state, at: nil)
     }
 
     mutating func add(_ accepted: [Acceptance], after state: ClusterState, at index: LogIndex?) {
         if let index {
-            waiting.add(accepted.flatMap(\.usage), at: index)
-            waiting.add(provenance: accepted.flatMap(\.provenance), at: index)
+            buffer.add(accepted.flatMap(\.usage), at: index)
+            buffer.add(provenance: accepted.flatMap(\.provenance), at: index)
         }
         guard state.lastAudit > lastAudit else { return }
-        waiting.add(state.audit(after: lastAudit))
+        buffer.add(state.audit(after: lastAudit))
         lastAudit = state.lastAudit
     }
 }
@@ -47,21 +47,21 @@ extension Replica {
     }
 
     /// The log index up to which records may be missing; it changes whenever there may be new gaps.
-    package var recordsSkippedThrough: UInt64 { records.skipped.index }
+    package var recordsSkippedThrough: UInt64 { records.skippedThrough.index }
 
     /// Why records cannot be written; nil when they can.
     package var recordProblem: String? { records.failure }
 
     /// The numbers of the records that this agent lacks.
     package func recordGaps(in series: RecordSeries) async throws -> RangeSet<UInt64> {
-        let skipped = records.skipped
+        let skipped = records.skippedThrough
         let all = RecordPage.numbers(of: series, throughIndex: skipped.index, audit: skipped.audit)
         return RangeSet(all).subtracting(try await recordStore().numbers(of: series))
     }
 
     /// Schedules a write of the buffered records, at most once a second because it competes with the log for the disk.
-    func scheduleRecords() {
-        guard records.timer == nil, records.waiting.count > 0, !isClosed else { return }
+    func scheduleRecordWrite() {
+        guard records.timer == nil, records.buffer.count > 0, !isClosed else { return }
         records.timer = Task(name: "replica.records") {
             try? await Task.sleep(for: .seconds(1))
             records.timer = nil
@@ -73,19 +73,19 @@ extension Replica {
     ///
     /// A failure does not stop the log: it is reported, and the records wait for the next write.
     func writeRecords() async {
-        let previous = records.writing
+        let previous = records.writeTask
         let task = Task(name: "replica.records") {
             await previous?.value
-            await writeWaitingRecords()
+            await writeBufferedRecords()
         }
-        records.writing = task
+        records.writeTask = task
         await task.value
     }
 
-    private func writeWaitingRecords() async {
-        var page = records.waiting
+    private func writeBufferedRecords() async {
+        var page = records.buffer
         guard page != RecordPage() else { return }
-        records.waiting = RecordPage()
+        records.buffer = RecordPage()
         do {
             try await store.records.write(page)
             records.failure = nil
@@ -94,10 +94,10 @@ extension Replica {
                 logger.error("records.write.failed", metadata: ["error": "\(error)"])
             }
             records.failure = "\(error)"
-            page.add(records.waiting)
-            let isTooLong = page.count > ReplicaRecords.waitingLimit
-            records.waiting = isTooLong ? RecordPage() : page
-            if isTooLong { records.skipped = (applied, state.lastAudit) }
+            page.add(records.buffer)
+            let isTooLong = page.count > ReplicaRecords.bufferLimit
+            records.buffer = isTooLong ? RecordPage() : page
+            if isTooLong { records.skippedThrough = (applied, state.lastAudit) }
         }
     }
 }

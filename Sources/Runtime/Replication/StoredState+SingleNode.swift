@@ -6,9 +6,9 @@ extension StoredState {
     package func isSingleNodeCluster() throws -> Bool {
         // The earliest releases were single-node only, and stored no Raft terms.
         guard let member, hardState != nil else { return nextIndex > 1 }
-        let persisted = try ReplicaDisk.persisted(self)
+        let persisted = try ReplicaDisk.persistedState(self)
         var membership = persisted.snapshot.metadata.membership
         for case .membership(let next, _) in persisted.entries.map(\.payload) { membership = next }
-        return membership.isOnly(RaftMemberID(rawValue: member))
+        return membership.isSoleMember(RaftMemberID(rawValue: member))
     }
 }

@@ -19,7 +19,7 @@ package protocol LeaderController: Sendable {
     var period: Duration { get }
 
     /// The minimum interval between passes, zero by default.
-    var pause: Duration { get }
+    var cooldown: Duration { get }
 
     /// Whether a change to these jobs should trigger an immediate pass; false by default.
     func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool
@@ -38,7 +38,7 @@ extension LeaderController {
     package var period: Duration { LeaderLoop.tickPeriod }
 
     /// No minimum interval.
-    package var pause: Duration { .zero }
+    package var cooldown: Duration { .zero }
 
     /// By default, job changes trigger no pass.
     package func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { false }
@@ -67,7 +67,7 @@ package struct LeaderView: Sendable {
     package var monotonicNow: ContinuousClock.Instant
     package var now: Timestamp
     /// Generates the given number of cryptographically secure random bytes.
-    package var secret: @Sendable (Int) throws -> [UInt8]
+    package var randomBytes: @Sendable (Int) throws -> [UInt8]
 }
 
 /// An action of a controller; it is executed in the term that decided it, or never.

@@ -53,15 +53,15 @@ package actor LeaderLoop: Service {
                     for await _ in self.wakes.stream { await self.runDueControllers() }
                 }
                 group.addTask(name: "leader.urged") {
-                    for await _ in self.leadership.passRequests.stream { await self.pass() }
+                    for await _ in self.leadership.passRequests.stream { await self.runAllControllers() }
                 }
-                await hub.follow("leader", changed: { await self.note($0) }) { await self.tick() }
+                await hub.follow("leader", changed: { await self.handleJobChanges($0) }) { await self.tick() }
             }
         }
     }
 
     /// Runs every controller, due or not, after any pass that is in progress.
-    func pass() async {
+    func runAllControllers() async {
         for index in slots.indices { (slots[index].isDue, slots[index].isCoolingDown) = (true, false) }
         await runDueControllers()
     }
@@ -69,7 +69,7 @@ package actor LeaderLoop: Service {
     // MARK: Scheduling passes
 
     private func tick() async {
-        let concern = await concern()
+        let concern = await idleWakeScope()
         tickCount += 1
         let isLate = lastTick.map { $0.duration(to: .now) > Self.tickPeriod * 2 } ?? false
         lastTick = .now
@@ -81,7 +81,7 @@ package actor LeaderLoop: Service {
     ///
     /// Nil means that the loop must keep its normal period, because there are other nodes, machines or pending jobs to
     /// watch.
-    func concern() async -> IdleBackoff.WakeScope? {
+    func idleWakeScope() async -> IdleBackoff.WakeScope? {
         guard await replica.leadingTerm != nil else { return .cluster }
         let state = await replica.state
         guard state.isStandalone else { return nil }
@@ -90,7 +90,7 @@ package actor LeaderLoop: Service {
         return allRun && (state.shares.reservations.isEmpty || state.count(of: .live) == 0) ? .jobs : nil
     }
 
-    private func note(_ changed: [JobID]) async {
+    private func handleJobChanges(_ changed: [JobID]) async {
         guard await replica.leadingTerm != nil else { return }
         let state = await replica.state
         wake { $0.isTriggered(by: changed, in: state) }
@@ -102,7 +102,7 @@ package actor LeaderLoop: Service {
     }
 
     private func startCooldown(_ index: Int) {
-        let pause = slots[index].controller.pause
+        let pause = slots[index].controller.cooldown
         guard pause > .zero else { return }
         slots[index].isCoolingDown = true
         Task(name: "leader.rest") {
@@ -118,7 +118,9 @@ package actor LeaderLoop: Service {
         guard !isPassRunning else { return }
         isPassRunning = true
         defer { isPassRunning = false }
-        guard let term = await leadership.follow(), await replica.isUpToDate(waitsForHeartbeat: true) else { return }
+        guard let term = await leadership.syncWithReplica(), await replica.isUpToDate(waitsForHeartbeat: true) else {
+            return
+        }
         if term != self.term { (self.term, slots) = (term, controllers.map { Slot(controller: $0) }) }
         var view = await leadership.view(in: term)
         for index in slots.indices where slots[index].isDue && !slots[index].isCoolingDown {
@@ -154,7 +156,7 @@ package actor LeaderLoop: Service {
             case .propose(let command, let notice, let metadata): proposals.append((command, notice, metadata))
             case .declareLost(let node): try await leadership.declareLost(node, in: term)
             case .handOver(let successor):
-                if await replica.leadingTerm == term { await replica.handOver(to: successor) }
+                if await replica.leadingTerm == term { await replica.transferLeadership(to: successor) }
             case .changeMembers(let change, let reason):
                 do {
                     _ = try await replica.changeMembership(change, in: term)

@@ -55,9 +55,13 @@ package actor Leadership {
     ///
     /// The result is the last log index. The node uses the lease only after applying that entry, so it has seen every
     /// earlier decision about it. `pause` announces by how much its next request will be delayed.
-    package func renew(_ node: NodeID, keeping revision: UInt64 = 0, pause: Duration = .zero) async -> LogIndex? {
+    package func renew(
+        _ node: NodeID,
+        confirmedRevision revision: UInt64 = 0,
+        pause: Duration = .zero
+    ) async -> LogIndex? {
         let requestTime = monotonicNow()
-        await replica.wasAsked(by: node, pause: pause)
+        await replica.recordLeaseRequest(by: node, pause: pause)
         if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.awaitsOldLeases {
             // A sole voter that cannot write may still renew leases. No other member can declare the node lost, and a
             // new term restarts the node's timeout.
@@ -112,7 +116,7 @@ package actor Leadership {
     // MARK: Called by the leader loop
 
     /// Synchronises with the replica's leadership; returns the term that this member leads, or nil.
-    func follow() async -> Term? {
+    func syncWithReplica() async -> Term? {
         let term = await replica.leadingTerm
         if let term { beginLeadership(term) } else { liveness = nil }
         return term
@@ -139,7 +143,7 @@ package actor Leadership {
             membersBeingRevoked: Set(membersBeingRevoked.keys),
             monotonicNow: moment,
             now: now(),
-            secret: { try SecureRandom.bytes($0) }
+            randomBytes: { try SecureRandom.bytes($0) }
         )
     }
 
@@ -203,7 +207,7 @@ package actor Leadership {
         let status = await replica.status
         guard status.membership.isVoter(member) else { return true }
         let others = status.membership.voters.filter { $0 != member }
-        let respondingMembers = Set(status.peers.filter { $0.contact > moment }.map(\.id)).union([status.member])
+        let respondingMembers = Set(status.peers.filter { $0.lastContact > moment }.map(\.id)).union([status.member])
         return others.count { respondingMembers.contains($0) } > others.count / 2
     }
 }

@@ -31,7 +31,7 @@ package struct Subsystem: Sendable {
     }
 
     /// A copy without controllers or services, for a node that only forwards this subsystem's calls.
-    package var idle: Subsystem { Subsystem(name, routes: routes) }
+    package var forwardingOnly: Subsystem { Subsystem(name, routes: routes) }
 }
 
 extension [Subsystem] {

@@ -17,7 +17,7 @@ package struct AgentMetrics: Sendable {
     package let restores: Counter
     package let restoresLazy: Counter
     package let restoreRunning: Timer
-    package let memoryArrival: Timer
+    package let postCopyDuration: Timer
     package let checkpointFrozen: Timer
     package let checkpointTotal: Timer
     package let containerStart: Timer
@@ -49,7 +49,7 @@ package struct AgentMetrics: Sendable {
             "Restored containers that ran before all of their memory was there."
         )
         restoreRunning = timer("godwit_restore_seconds", "Restore, from the decision until the container runs.")
-        memoryArrival = timer(
+        postCopyDuration = timer(
             "godwit_restore_memory_seconds",
             "Restore, until all memory of a container that ran before has arrived."
         )

@@ -14,28 +14,28 @@ struct RepeatedLines: Sendable {
 
     /// The lines of one kind in the current period.
     private struct Kind {
-        var began: ContinuousClock.Instant
+        var periodStart: ContinuousClock.Instant
         var count = 0
-        var omitted = 0
+        var suppressedCount = 0
     }
     private var kinds: [String: Kind] = [:]
 
     init() {}
 
     /// Nil if the line is suppressed; otherwise the number of similar lines that were suppressed before it.
-    mutating func pass(_ line: String, now: ContinuousClock.Instant) -> Int? {
+    mutating func admit(_ line: String, now: ContinuousClock.Instant) -> Int? {
         let name = Self.withoutNumbers(line)
-        var kind = kinds[name] ?? Kind(began: now)
+        var kind = kinds[name] ?? Kind(periodStart: now)
         var omitted = 0
-        if kind.began.duration(to: now) >= Self.period {
-            omitted = kind.omitted
-            kind = Kind(began: now)
+        if kind.periodStart.duration(to: now) >= Self.period {
+            omitted = kind.suppressedCount
+            kind = Kind(periodStart: now)
         }
         kind.count += 1
         let passes = kind.count <= Self.limit
-        if !passes { kind.omitted += 1 }
+        if !passes { kind.suppressedCount += 1 }
         if kinds[name] == nil, kinds.count >= Self.kindLimit,
-            let oldest = kinds.min(by: { ($0.value.began, $0.key) < ($1.value.began, $1.key) })?.key
+            let oldest = kinds.min(by: { ($0.value.periodStart, $0.key) < ($1.value.periodStart, $1.key) })?.key
         {
             kinds[oldest] = nil
         }

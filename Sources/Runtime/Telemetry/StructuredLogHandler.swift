@@ -61,7 +61,7 @@ package struct StructuredLogHandler: LogHandler {
         var sorted = fields.sorted { $0.key < $1.key }
         if event.level >= .notice {
             let metadataText = sorted.map { "\($0.key)=\($0.value)" }.joined(separator: " ")
-            let omitted = history.repeated.withLock { $0.pass("\(label) \(event.message) \(metadataText)", now: .now) }
+            let omitted = history.repeated.withLock { $0.admit("\(label) \(event.message) \(metadataText)", now: .now) }
             guard let omitted else { return }
             if omitted > 0 { sorted.append(("omitted", "\(omitted) like this")) }
         }

@@ -10,21 +10,21 @@ package struct IterativeTrace: Sendable, Equatable {
         /// The number of sequential iterations, from 1 to a million.
         package var iterations: Int
         /// Measured seconds of one iteration on one vCPU, without the start overhead.
-        package var secondsAtOne: Double
+        package var secondsOnOneVCPU: Double
         /// The measured seconds of one iteration on two vCPUs, from 50 to 100 % of the time on one.
-        package var secondsAtTwo: Double
+        package var secondsOnTwoVCPUs: Double
         /// The declared seconds per iteration.
-        package var declared: Double
+        package var declaredSeconds: Double
         /// The deadline, in seconds after submission.
         package var deadline: Double
         /// The published lateness in seconds, which is negative for an early finish; nil if none was published.
-        package var published: Double?
+        package var publishedLateness: Double?
 
         /// The parallel part of an iteration in the model `t(c) = serial + parallel / c`, fitted to the two
         /// measurements.
-        package var divisible: Double { 2 * (secondsAtOne - secondsAtTwo) }
+        package var parallelSeconds: Double { 2 * (secondsOnOneVCPU - secondsOnTwoVCPUs) }
         /// The serial part of an iteration, in seconds, which more vCPUs do not shorten.
-        package var fixed: Double { secondsAtOne - divisible }
+        package var serialSeconds: Double { secondsOnOneVCPU - parallelSeconds }
     }
 
     package var applications: [Application]
@@ -96,13 +96,13 @@ package struct IterativeTrace: Sendable, Equatable {
         let application = Application(
             name: text("app") ?? "",
             iterations: Int(min(1e6, try number("iterations", atLeast: 1))),
-            secondsAtOne: try number("iteration_s_at_1_vcpu", atLeast: 0.001),
-            secondsAtTwo: try number("iteration_s_at_2_vcpus", atLeast: 0.001),
-            declared: try number("declared_iteration_s", atLeast: 0.001),
+            secondsOnOneVCPU: try number("iteration_s_at_1_vcpu", atLeast: 0.001),
+            secondsOnTwoVCPUs: try number("iteration_s_at_2_vcpus", atLeast: 0.001),
+            declaredSeconds: try number("declared_iteration_s", atLeast: 0.001),
             deadline: try number("deadline_s", atLeast: 1),
-            published: text("paper_end_minus_deadline_s").flatMap { Double($0) }
+            publishedLateness: text("paper_end_minus_deadline_s").flatMap { Double($0) }
         )
-        guard application.divisible >= 0, application.fixed >= 0 else {
+        guard application.parallelSeconds >= 0, application.serialSeconds >= 0 else {
             throw Problem(
                 line: line,
                 message: "an iteration cannot get slower with a second vCPU, nor more than twice as fast;"
@@ -120,56 +120,56 @@ package struct IterativeTrace: Sendable, Equatable {
         .init(
             name: "app1",
             iterations: 4,
-            secondsAtOne: 480.4,
-            secondsAtTwo: 362.2,
-            declared: 400,
+            secondsOnOneVCPU: 480.4,
+            secondsOnTwoVCPUs: 362.2,
+            declaredSeconds: 400,
             deadline: 1780,
-            published: -328
+            publishedLateness: -328
         ),
         .init(
             name: "app2",
             iterations: 4,
-            secondsAtOne: 480.4,
-            secondsAtTwo: 362.2,
-            declared: 400,
+            secondsOnOneVCPU: 480.4,
+            secondsOnTwoVCPUs: 362.2,
+            declaredSeconds: 400,
             deadline: 1780,
-            published: -340
+            publishedLateness: -340
         ),
         .init(
             name: "app3",
             iterations: 13,
-            secondsAtOne: 162.75,
-            secondsAtTwo: 113.2,
-            declared: 130,
+            secondsOnOneVCPU: 162.75,
+            secondsOnTwoVCPUs: 113.2,
+            declaredSeconds: 130,
             deadline: 2275,
-            published: 36
+            publishedLateness: 36
         ),
         .init(
             name: "app4",
             iterations: 11,
-            secondsAtOne: 162.75,
-            secondsAtTwo: 113.2,
-            declared: 130,
+            secondsOnOneVCPU: 162.75,
+            secondsOnTwoVCPUs: 113.2,
+            declaredSeconds: 130,
             deadline: 1925,
-            published: -105
+            publishedLateness: -105
         ),
         .init(
             name: "app5",
             iterations: 12,
-            secondsAtOne: 162.75,
-            secondsAtTwo: 113.2,
-            declared: 130,
+            secondsOnOneVCPU: 162.75,
+            secondsOnTwoVCPUs: 113.2,
+            declaredSeconds: 130,
             deadline: 2100,
-            published: 133
+            publishedLateness: 133
         ),
         .init(
             name: "app6",
             iterations: 14,
-            secondsAtOne: 92.36,
-            secondsAtTwo: 66.32,
-            declared: 80,
+            secondsOnOneVCPU: 92.36,
+            secondsOnTwoVCPUs: 66.32,
+            declaredSeconds: 80,
             deadline: 1750,
-            published: -290
+            publishedLateness: -290
         ),
     ])
 

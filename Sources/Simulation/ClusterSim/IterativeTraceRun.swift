@@ -55,7 +55,7 @@ package struct IterativeTraceRun: Sendable {
         var committed: [JobID: Double] = [:]
 
         func load(without job: JobID) -> Double {
-            node.residents.reduce(0) { sum, resident in
+            node.hostedJobs.reduce(0) { sum, resident in
                 let id = resident.job.declared.id
                 return resident.ended == nil && id != job ? sum + (committed[id] ?? 1) : sum
             }
@@ -79,14 +79,14 @@ package struct IterativeTraceRun: Sendable {
         }
         var time = 0.0
         var step = Double?.none
-        while time < limit, hosts.contains(where: { $0.node.residents.contains { $0.ended == nil } }) {
+        while time < timeLimit, hosts.contains(where: { $0.node.hostedJobs.contains { $0.ended == nil } }) {
             place(&hosts, &visited)
-            for index in hosts.indices { decisions += hosts[index].decide(step: step, isCapped: isCapped) }
+            for index in hosts.indices { decisions += hosts[index].updateAllocations(step: step, isCapped: isCapped) }
             for index in hosts.indices { hosts[index].node.advance(1) }
             time += 1
             step = 1
         }
-        let residents = hosts.flatMap(\.node.residents)
+        let residents = hosts.flatMap(\.node.hostedJobs)
         let results = trace.applications.compactMap { application -> TraceResult? in
             guard let resident = residents.first(where: { $0.job.declared.id.rawValue == application.name }) else {
                 return nil
@@ -98,7 +98,7 @@ package struct IterativeTraceRun: Sendable {
                 deadline: application.deadline,
                 ended: resident.ended ?? .infinity,
                 meanIteration: durations.reduce(0, +) / Double(max(1, durations.count)),
-                published: application.published
+                published: application.publishedLateness
             )
         }
         return (results, decisions)
@@ -108,8 +108,8 @@ package struct IterativeTraceRun: Sendable {
     private func place(_ hosts: inout [Host], _ visited: inout [JobID: [Int]]) {
         for from in hosts.indices {
             var index = 0
-            while index < hosts[from].node.residents.count {
-                let resident = hosts[from].node.residents[index]
+            while index < hosts[from].node.hostedJobs.count {
+                let resident = hosts[from].node.hostedJobs[index]
                 let id = resident.job.declared.id
                 let isStarting = resident.ended == nil && resident.iterations.count >= visited[id, default: []].count
                 guard isStarting else {
@@ -139,8 +139,8 @@ package struct IterativeTraceRun: Sendable {
 
     /// The longest a replay may take, in seconds of virtual time: enough for every iteration at a tenth of one vCPU,
     /// one after the other.
-    private var limit: Double {
-        trace.applications.reduce(0) { $0 + Double($1.iterations) * (10 * $1.secondsAtOne + startOverhead) } + 1
+    private var timeLimit: Double {
+        trace.applications.reduce(0) { $0 + Double($1.iterations) * (10 * $1.secondsOnOneVCPU + startOverhead) } + 1
     }
 
     private func job(_ application: IterativeTrace.Application) -> SimulatedJob {
@@ -150,7 +150,7 @@ package struct IterativeTraceRun: Sendable {
         view.maxOverprogress = maxOverprogress
         view.objective = .iterations(
             count: application.iterations,
-            expected: .seconds(application.declared),
+            expected: .seconds(application.declaredSeconds),
             startOverhead: .seconds(startOverhead),
             deadline: .seconds(application.deadline)
         )
@@ -158,8 +158,8 @@ package struct IterativeTraceRun: Sendable {
             [
                 SimulatedJob.Segment.wait(seconds: startOverhead),
                 .iterationBegins,
-                .compute(cpuSeconds: application.fixed, width: 1),
-                .compute(cpuSeconds: application.divisible, width: 2),
+                .compute(cpuSeconds: application.serialSeconds, width: 1),
+                .compute(cpuSeconds: application.parallelSeconds, width: 2),
                 .iterationEnds,
             ]
         }
@@ -169,8 +169,8 @@ package struct IterativeTraceRun: Sendable {
 
 extension IterativeTraceRun.Host {
     /// Runs the controller once, and applies its allocations.
-    fileprivate mutating func decide(step: Double?, isCapped: Bool) -> [Decision] {
-        let active = node.residents.indices.filter { node.residents[$0].ended == nil }
+    fileprivate mutating func updateAllocations(step: Double?, isCapped: Bool) -> [Decision] {
+        let active = node.hostedJobs.indices.filter { node.hostedJobs[$0].ended == nil }
         let allocations = controller.decide(
             jobs: active.map { node.view($0, step: step, reportsPressure: true) },
             capacity: VCPUCount(node.capacity),
@@ -178,7 +178,7 @@ extension IterativeTraceRun.Host {
         )
         for (index, allocation) in zip(active, allocations) {
             node.set(allocation: allocation.allocation.rawValue, of: index, isCeiling: isCapped)
-            let isPaper = node.residents[index].job.declared.policy == .paper
+            let isPaper = node.hostedJobs[index].job.declared.policy == .paper
             let need = isPaper ? allocation.allocation : (allocation.required ?? allocation.allocation)
             committed[allocation.job] = need.rawValue
         }

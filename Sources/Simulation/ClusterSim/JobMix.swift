@@ -20,13 +20,13 @@ package struct JobMix: Sendable {
         /// The maximum number of best-effort jobs, each of which would use the whole node.
         package var greedyNeighbours = 2
         /// Actual work is the declared work times `1 - error ... 1 + error`.
-        package var error = 0.5
+        package var estimateError = 0.5
         /// Fraction of the jobs that are iterative.
-        package var iterative = 0.3
+        package var iterativeFraction = 0.3
         /// Fraction of the jobs that arrive while others run.
-        package var late = 0.5
+        package var lateArrivalFraction = 0.5
         /// Fraction of the batch jobs that have serial parts or wait between computing.
-        package var uneven = 0.4
+        package var unevenFraction = 0.4
         /// CPU seconds of one job.
         package var work = 60.0...600.0
         /// The range of a deadline's slack, as a fraction of the time that the job takes in a known feasible schedule.
@@ -50,20 +50,23 @@ package struct JobMix: Sendable {
         let horizon = Double(shape.deadlineJobs) * (shape.work.lowerBound + shape.work.upperBound) / 2 / shape.capacity
         var generatedJobs: [SimulatedJob] = []
         for number in 0..<shape.deadlineJobs {
-            let arrival = generator.unit() < shape.late ? (generator.unit() * 0.6 * horizon).rounded() : 0
-            let isIterative = generator.unit() < shape.iterative
+            let arrival =
+                generator.unit() < shape.lateArrivalFraction ? (generator.unit() * 0.6 * horizon).rounded() : 0
+            let isIterative = generator.unit() < shape.iterativeFraction
             generatedJobs.append(
                 isIterative
-                    ? Self.iterative(number, arrival, shape, &generator)
-                    : Self.batch(number, arrival, shape, &generator)
+                    ? Self.randomIterativeJob(number, arrival, shape, &generator)
+                    : Self.randomBatchJob(number, arrival, shape, &generator)
             )
         }
-        let ends = Self.witness(generatedJobs, capacity: shape.capacity, &generator)
+        let ends = Self.feasibleEndTimes(generatedJobs, capacity: shape.capacity, &generator)
         for index in generatedJobs.indices {
             let arrival = generatedJobs[index].declared.submitted.seconds
             let slack = meanSlack * (0.5 + generator.unit())
             let frame = ((ends[index] - arrival) * (1 + slack)).rounded(.up) + 5
-            generatedJobs[index].declared.objective = generatedJobs[index].declared.objective?.within(.seconds(frame))
+            generatedJobs[index].declared.objective = generatedJobs[index].declared.objective?.withDeadline(
+                .seconds(frame)
+            )
         }
         let neighbours = Int(generator.unit() * Double(shape.greedyNeighbours + 1))
         for number in 0..<neighbours {
@@ -79,7 +82,7 @@ package struct JobMix: Sendable {
         jobs = generatedJobs
     }
 
-    private static func batch(
+    private static func randomBatchJob(
         _ number: Int,
         _ arrival: Double,
         _ shape: Shape,
@@ -89,17 +92,17 @@ package struct JobMix: Sendable {
         let width = generator.unit() < 0.5 ? 1.0 : shape.capacity
         var view = JobView(id: JobID(rawValue: "batch-\(number)"), submitted: Timestamp(seconds: arrival))
         view.parallelism = VCPUCount(width)
-        let declared = work / (1 - shape.error + 2 * shape.error * generator.unit())
+        let declared = work / (1 - shape.estimateError + 2 * shape.estimateError * generator.unit())
         view.objective = .cpuTime(amount: .seconds(declared), frame: .zero)
         let kind = generator.unit()
-        if kind >= shape.uneven {
+        if kind >= shape.unevenFraction {
             return SimulatedJob(declared: view, segments: [.compute(cpuSeconds: work, width: width)])
         }
         var segments: [SimulatedJob.Segment] = []
         let parts = 3 + Int(generator.unit() * 6)
         for _ in 0..<parts {
             let part = work / Double(parts)
-            if kind < shape.uneven / 2 {
+            if kind < shape.unevenFraction / 2 {
                 let serial = generator.unit() * 0.4
                 segments.append(.compute(cpuSeconds: part * serial, width: 1))
                 segments.append(.compute(cpuSeconds: part * (1 - serial), width: width))
@@ -111,7 +114,7 @@ package struct JobMix: Sendable {
         return SimulatedJob(declared: view, segments: segments)
     }
 
-    private static func iterative(
+    private static func randomIterativeJob(
         _ number: Int,
         _ arrival: Double,
         _ shape: Shape,
@@ -125,7 +128,7 @@ package struct JobMix: Sendable {
         var view = JobView(id: JobID(rawValue: "iterative-\(number)"), submitted: Timestamp(seconds: arrival))
         view.parallelism = VCPUCount(width)
         let iterationWork = work / Double(count)
-        let expected = iterationWork / (1 - shape.error + 2 * shape.error * generator.unit())
+        let expected = iterationWork / (1 - shape.estimateError + 2 * shape.estimateError * generator.unit())
         view.objective = .iterations(
             count: count,
             expected: .seconds(expected),
@@ -144,7 +147,7 @@ package struct JobMix: Sendable {
     }
 
     /// When each job ends under strict random priorities.
-    static func witness(
+    static func feasibleEndTimes(
         _ jobs: [SimulatedJob],
         capacity: Double,
         _ generator: inout SeededGenerator
@@ -155,7 +158,7 @@ package struct JobMix: Sendable {
         ranks.shuffle(using: &generator)
         var ends = [Double](repeating: 0, count: jobs.count)
         var arrived: [Int] = []
-        while arrived.count < jobs.count || node.residents.contains(where: { $0.ended == nil }) {
+        while arrived.count < jobs.count || node.hostedJobs.contains(where: { $0.ended == nil }) {
             while arrived.count < jobs.count, jobs[order[arrived.count]].declared.submitted.seconds <= node.time {
                 let index = order[arrived.count]
                 // Weights that differ by a factor of 20 only approximate priorities, which suffices: any schedule
@@ -167,7 +170,7 @@ package struct JobMix: Sendable {
             }
             node.advance(1)
         }
-        for (position, index) in arrived.enumerated() { ends[index] = node.residents[position].ended ?? node.time }
+        for (position, index) in arrived.enumerated() { ends[index] = node.hostedJobs[position].ended ?? node.time }
         return ends
     }
 }
@@ -180,7 +183,7 @@ extension SeededGenerator {
 
 extension JobSpecification.Objective {
     /// The same objective with a different deadline.
-    func within(_ time: Duration) -> Self {
+    func withDeadline(_ time: Duration) -> Self {
         switch self {
         case .cpuTime(let amount, _): .cpuTime(amount: amount, frame: time)
         case .deadline: .deadline(frame: time)

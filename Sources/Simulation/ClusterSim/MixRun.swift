@@ -48,7 +48,7 @@ package struct MixRun: Sendable {
     package var policy: JobSpecification.Policy
     package var configuration: QoSConfiguration
     /// Whether the policy is given the actual work, which shows how many misses come from wrong estimates.
-    package var isClairvoyant = false
+    package var knowsActualWork = false
 
     /// A run with the default configuration.
     package init(
@@ -66,7 +66,7 @@ package struct MixRun: Sendable {
     /// `watch` sees each second's allocations.
     package func result(watch: (Double, [JobView], [JobAllocation]) -> Void = { _, _, _ in }) -> MixResult {
         var configuration = configuration
-        if isClairvoyant {
+        if knowsActualWork {
             configuration.workUncertainty = 0.02
             configuration.overrunReserve = 0.02
         }
@@ -90,17 +90,17 @@ package struct MixRun: Sendable {
         )
         var isStarted = false
         while node.time < lastDeadline {
-            while node.residents.count < jobs.count,
-                jobs[node.residents.count].declared.submitted.seconds <= node.time
+            while node.hostedJobs.count < jobs.count,
+                jobs[node.hostedJobs.count].declared.submitted.seconds <= node.time
             {
-                node.add(jobs[node.residents.count], allocation: policy == .paper ? configuration.paperStart : 0)
+                node.add(jobs[node.hostedJobs.count], allocation: policy == .paper ? configuration.paperStart : 0)
             }
-            if node.residents.count == jobs.count,
-                node.residents.allSatisfy({ $0.ended != nil || $0.job.declared.objective == nil })
+            if node.hostedJobs.count == jobs.count,
+                node.hostedJobs.allSatisfy({ $0.ended != nil || $0.job.declared.objective == nil })
             {
                 break
             }
-            let active = node.residents.indices.filter { node.residents[$0].ended == nil }
+            let active = node.hostedJobs.indices.filter { node.hostedJobs[$0].ended == nil }
             let views = active.map { node.view($0, step: isStarted ? 1 : nil, reportsPressure: mix.reportsPressure) }
             let allocations = controller.decide(
                 jobs: views,
@@ -113,14 +113,14 @@ package struct MixRun: Sendable {
                 node.set(allocation: allocation.allocation.rawValue, of: index)
                 result.decisions += allocation.decisions.count
                 assigned += allocation.allocation.rawValue
-                usable += node.residents[index].job.declared.parallelism.rawValue
+                usable += node.hostedJobs[index].job.declared.parallelism.rawValue
             }
             watch(node.time, views, allocations)
-            let before = active.map { node.residents[$0].consumed }
+            let before = active.map { node.hostedJobs[$0].consumed }
             node.advance(1)
             isStarted = true
             for (position, index) in active.enumerated() {
-                let resident = node.residents[index]
+                let resident = node.hostedJobs[index]
                 let activeSeconds = (resident.ended ?? node.time) - (node.time - 1)
                 if resident.job.declared.objective == nil {
                     result.bestEffort += resident.consumed - before[position]
@@ -135,7 +135,7 @@ package struct MixRun: Sendable {
         }
         result.jobs = jobs.enumerated().compactMap { index, job in
             guard let deadline = job.declared.deadline else { return nil }
-            let ended = index < node.residents.count ? node.residents[index].ended : nil
+            let ended = index < node.hostedJobs.count ? node.hostedJobs[index].ended : nil
             return JobResult(
                 job: job.declared.id,
                 frame: (deadline - job.declared.submitted).inSeconds,
@@ -151,7 +151,7 @@ package struct MixRun: Sendable {
     private func prepared(_ job: SimulatedJob) -> SimulatedJob {
         var job = job
         job.declared.policy = policy
-        guard isClairvoyant else { return job }
+        guard knowsActualWork else { return job }
         switch job.declared.objective {
         case .cpuTime(_, let frame):
             job.declared.objective = .cpuTime(amount: .seconds(job.cpuSeconds), frame: frame)

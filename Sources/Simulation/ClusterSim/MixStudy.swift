@@ -64,7 +64,7 @@ package struct MixStudy: Sendable, Codable, Equatable {
         var study = MixStudy(policy: policy)
         for seed in seeds {
             var run = MixRun(mix: JobMix(seed: seed, shape: shape), policy: policy, configuration: configuration)
-            run.isClairvoyant = isClairvoyant
+            run.knowsActualWork = isClairvoyant
             study.add(run.result())
         }
         return study

@@ -8,7 +8,7 @@ package import QoS
 /// Time advances from event to event, so results do not depend on the caller's step size.
 package struct NodeSimulator: Sendable {
     /// A job on the node, and its progress.
-    package struct Resident: Sendable {
+    package struct HostedJob: Sendable {
         package let job: SimulatedJob
         /// CPU seconds since it arrived on its first node.
         package fileprivate(set) var consumed = 0.0
@@ -20,7 +20,7 @@ package struct NodeSimulator: Sendable {
         /// CPU seconds that it used in the last step.
         package fileprivate(set) var stepUsage = 0.0
         /// The seconds of the last step in which the job waited for CPU, as PSI counts them.
-        package fileprivate(set) var stepStarved = 0.0
+        package fileprivate(set) var stepStallSeconds = 0.0
         /// The vCPUs that the job is guaranteed under contention, from which `weight` is derived.
         package var allocation: Double
         var weight: Double
@@ -32,7 +32,7 @@ package struct NodeSimulator: Sendable {
         fileprivate var iterationConsumed = 0.0
         fileprivate var iterationAvailable = 0.0
 
-        fileprivate var width: Double {
+        fileprivate var usableVCPUs: Double {
             guard ended == nil, segment < job.segments.count,
                 case .compute(_, let width) = job.segments[segment]
             else { return 0 }
@@ -42,7 +42,7 @@ package struct NodeSimulator: Sendable {
 
     /// The node's vCPUs.
     package let capacity: Double
-    package private(set) var residents: [Resident] = []
+    package private(set) var hostedJobs: [HostedJob] = []
     /// The current virtual time, in seconds.
     package private(set) var time: Double
     /// vCPU seconds of the last step that nobody used.
@@ -58,130 +58,131 @@ package struct NodeSimulator: Sendable {
 
     /// Adds a job, which competes for CPU with the given allocation from now on.
     package mutating func add(_ job: SimulatedJob, allocation: Double) {
-        residents.append(Resident(job: job, allocation: allocation, weight: 0))
-        enter(residents.count - 1)
-        set(allocation: allocation, of: residents.count - 1)
+        hostedJobs.append(HostedJob(job: job, allocation: allocation, weight: 0))
+        beginSegment(hostedJobs.count - 1)
+        set(allocation: allocation, of: hostedJobs.count - 1)
     }
 
     /// Removes a job for migration, which shifts the indices of later jobs.
-    package mutating func remove(_ index: Int) -> Resident { residents.remove(at: index) }
+    package mutating func remove(_ index: Int) -> HostedJob { hostedJobs.remove(at: index) }
 
     /// Continues a job that was taken off another node at the same moment.
-    package mutating func insert(_ resident: Resident) { residents.append(resident) }
+    package mutating func insert(_ resident: HostedJob) { hostedJobs.append(resident) }
 
     /// Writes a job's cgroup weight; with `isCeiling` its quota too.
     package mutating func set(allocation: Double, of index: Int, isCeiling: Bool = false) {
-        residents[index].allocation = allocation
-        residents[index].weight = Double(
+        hostedJobs[index].allocation = allocation
+        hostedJobs[index].weight = Double(
             CgroupWeights.shares(VCPUCount(allocation), capacity: VCPUCount(capacity))
         )
-        let quota = residents[index].job.declared.cpuLimit?.rawValue
-        residents[index].ceiling = isCeiling ? min(allocation, quota ?? allocation) : quota
+        let quota = hostedJobs[index].job.declared.cpuLimit?.rawValue
+        hostedJobs[index].ceiling = isCeiling ? min(allocation, quota ?? allocation) : quota
     }
 
     /// Advances virtual time.
     package mutating func advance(_ seconds: Double) {
-        for index in residents.indices {
-            residents[index].stepUsage = 0
-            residents[index].stepStarved = 0
+        for index in hostedJobs.indices {
+            hostedJobs[index].stepUsage = 0
+            hostedJobs[index].stepStallSeconds = 0
         }
         stepIdle = 0
         stepWasted = 0
         var left = seconds
         while left > 1e-12 {
-            let widths = residents.map(\.width)
-            let rates = FluidSchedule.share(capacity, weights: residents.map(\.weight), limits: widths)
+            let widths = hostedJobs.map(\.usableVCPUs)
+            let rates = FluidSchedule.maxMinShares(capacity, weights: hostedJobs.map(\.weight), limits: widths)
             let step = min(left, segmentEnd(rates: rates, widths: widths))
-            account(step, rates: rates, widths: widths)
+            recordUsage(step, rates: rates, widths: widths)
             time += step
             left -= step
-            for index in residents.indices where residents[index].ended == nil && residents[index].remaining <= 1e-9 {
-                residents[index].segment += 1
-                enter(index)
+            for index in hostedJobs.indices where hostedJobs[index].ended == nil && hostedJobs[index].remaining <= 1e-9
+            {
+                hostedJobs[index].segment += 1
+                beginSegment(index)
             }
         }
     }
 
     /// The seconds until some job's current segment ends at the current weights; infinite on an empty node.
     package var nextChange: Double {
-        let widths = residents.map(\.width)
-        let rates = FluidSchedule.share(capacity, weights: residents.map(\.weight), limits: widths)
+        let widths = hostedJobs.map(\.usableVCPUs)
+        let rates = FluidSchedule.maxMinShares(capacity, weights: hostedJobs.map(\.weight), limits: widths)
         return segmentEnd(rates: rates, widths: widths)
     }
 
     private func segmentEnd(rates: [Double], widths: [Double]) -> Double {
         var seconds = Double.infinity
-        for index in residents.indices where residents[index].ended == nil {
+        for index in hostedJobs.indices where hostedJobs[index].ended == nil {
             if widths[index] == 0 {
-                seconds = min(seconds, max(residents[index].remaining, 0))
+                seconds = min(seconds, max(hostedJobs[index].remaining, 0))
             } else if rates[index] > 0 {
-                seconds = min(seconds, residents[index].remaining / rates[index])
+                seconds = min(seconds, hostedJobs[index].remaining / rates[index])
             }
         }
         return seconds
     }
 
-    private mutating func account(_ step: Double, rates: [Double], widths: [Double]) {
+    private mutating func recordUsage(_ step: Double, rates: [Double], widths: [Double]) {
         let idle = max(0, capacity - rates.reduce(0, +))
         stepIdle += idle * step
         var couldUse = 0.0
-        for index in residents.indices where residents[index].ended == nil {
+        for index in hostedJobs.indices where hostedJobs[index].ended == nil {
             let rate = rates[index]
             let width = widths[index]
-            residents[index].consumed += rate * step
-            residents[index].stepUsage += rate * step
-            residents[index].iterationConsumed += rate * step
-            let parallelism = residents[index].job.declared.parallelism.rawValue
-            residents[index].iterationAvailable +=
-                min(parallelism, residents[index].ceiling ?? .infinity, max(residents[index].allocation, rate + idle))
+            hostedJobs[index].consumed += rate * step
+            hostedJobs[index].stepUsage += rate * step
+            hostedJobs[index].iterationConsumed += rate * step
+            let parallelism = hostedJobs[index].job.declared.parallelism.rawValue
+            hostedJobs[index].iterationAvailable +=
+                min(parallelism, hostedJobs[index].ceiling ?? .infinity, max(hostedJobs[index].allocation, rate + idle))
                 * step
             if width > 0 {
-                residents[index].remaining -= rate * step
-                if rate < width - 1e-9 { residents[index].stepStarved += step }
-                if residents[index].job.declared.objective != nil { couldUse += width - rate }
+                hostedJobs[index].remaining -= rate * step
+                if rate < width - 1e-9 { hostedJobs[index].stepStallSeconds += step }
+                if hostedJobs[index].job.declared.objective != nil { couldUse += width - rate }
             } else {
-                residents[index].remaining -= step
+                hostedJobs[index].remaining -= step
             }
         }
         stepWasted += min(idle, couldUse) * step
     }
 
     /// Starts the current segment, skipping empty ones.
-    private mutating func enter(_ index: Int) {
-        while residents[index].segment < residents[index].job.segments.count {
-            switch residents[index].job.segments[residents[index].segment] {
+    private mutating func beginSegment(_ index: Int) {
+        while hostedJobs[index].segment < hostedJobs[index].job.segments.count {
+            switch hostedJobs[index].job.segments[hostedJobs[index].segment] {
             case .compute(let cpuSeconds, _) where cpuSeconds > 1e-9:
-                residents[index].remaining = cpuSeconds
+                hostedJobs[index].remaining = cpuSeconds
                 return
             case .wait(let seconds) where seconds > 1e-9:
-                residents[index].remaining = seconds
+                hostedJobs[index].remaining = seconds
                 return
             case .compute, .wait: break
             case .iterationBegins:
-                residents[index].iterationBegan = time
-                residents[index].iterationConsumed = 0
-                residents[index].iterationAvailable = 0
+                hostedJobs[index].iterationBegan = time
+                hostedJobs[index].iterationConsumed = 0
+                hostedJobs[index].iterationAvailable = 0
             case .iterationEnds:
-                let began = residents[index].iterationBegan ?? time
+                let began = hostedJobs[index].iterationBegan ?? time
                 let duration = max(time - began, 1e-6)
-                residents[index].iterations.append(
+                hostedJobs[index].iterations.append(
                     MeasuredIteration(
                         duration: .seconds(duration),
-                        vcpus: VCPUCount(residents[index].iterationAvailable / duration),
-                        consumed: .seconds(residents[index].iterationConsumed)
+                        vcpus: VCPUCount(hostedJobs[index].iterationAvailable / duration),
+                        consumed: .seconds(hostedJobs[index].iterationConsumed)
                     )
                 )
-                residents[index].iterationBegan = nil
+                hostedJobs[index].iterationBegan = nil
             }
-            residents[index].segment += 1
+            hostedJobs[index].segment += 1
         }
-        residents[index].ended = time
-        residents[index].iterationBegan = nil
+        hostedJobs[index].ended = time
+        hostedJobs[index].iterationBegan = nil
     }
 
     /// The policy's view of a job after a simulation step of `step` seconds; `step` is nil before the first step.
     package func view(_ index: Int, step: Double?, reportsPressure: Bool) -> JobView {
-        let resident = residents[index]
+        let resident = hostedJobs[index]
         var view = resident.job.declared
         view.started = view.started ?? view.submitted
         view.consumed = .seconds(resident.consumed)
@@ -193,7 +194,7 @@ package struct NodeSimulator: Sendable {
         view.isRunning = resident.ended == nil
         if let step {
             view.recentUsage = VCPUCount(resident.stepUsage / step)
-            if reportsPressure { view.cpuPressure = resident.stepStarved / step }
+            if reportsPressure { view.cpuPressure = resident.stepStallSeconds / step }
         }
         return view
     }

@@ -109,7 +109,8 @@ extension ClusterProfile.Name: ExpressibleByArgument {}
 
 extension ClusterStatistics {
     fileprivate var summary: String {
-        "\(jobs) jobs, \(acknowledged) acknowledged, \(reads) reads, \(containers) containers, \(fenced) fenced, \(thawed) thawed, \(lost) lost, "
+        "\(jobs) jobs, \(acknowledged) acknowledged, \(reads) reads, \(containers) containers, "
+            + "\(fencedContainers) fenced, \(thawedContainers) thawed, \(nodeLosses) lost, "
             + "\(terms) terms, \(voterChanges) voter changes, \(crashes) crashes, \(snapshots) snapshots, \(committed) entries, \(milliseconds / 1000) s"
     }
 
@@ -117,9 +118,11 @@ extension ClusterStatistics {
     fileprivate var faultSummary: String {
         let faultCounts = faults.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
         return "faults: \(faultCounts)\n"
-            + "network: \(messages) messages, \(lostMessages) lost, \(cut) cut off, \(repeated) duplicated, \(late) late by up to 3 s\n"
+            + "network: \(messages) messages, \(lostMessages) lost, \(partitionDrops) cut off, "
+            + "\(duplicatedMessages) duplicated, \(delayedMessages) late by up to 3 s\n"
             + "disks: \(stalls) stalls of 0.2 to 1.5 s, \(tornWrites) writes lost or torn by crashes\n"
-            + "checks: \(leaseReads) times a lease was relied on, \(pauses) pauses announced, \(undecided) histories undecided"
+            + "checks: \(leaseReads) times a lease was relied on, \(pauses) pauses announced, "
+            + "\(undecidedHistories) histories undecided"
     }
 
     fileprivate static func += (left: inout Self, right: Self) {
@@ -127,9 +130,9 @@ extension ClusterStatistics {
         left.acknowledged += right.acknowledged
         left.reads += right.reads
         left.containers += right.containers
-        left.fenced += right.fenced
-        left.thawed += right.thawed
-        left.lost += right.lost
+        left.fencedContainers += right.fencedContainers
+        left.thawedContainers += right.thawedContainers
+        left.nodeLosses += right.nodeLosses
         left.terms += right.terms
         left.voterChanges += right.voterChanges
         left.crashes += right.crashes
@@ -139,13 +142,13 @@ extension ClusterStatistics {
         left.faults.merge(right.faults) { $0 + $1 }
         left.pauses += right.pauses
         left.messages += right.messages
-        left.cut += right.cut
+        left.partitionDrops += right.partitionDrops
         left.lostMessages += right.lostMessages
-        left.repeated += right.repeated
-        left.late += right.late
+        left.duplicatedMessages += right.duplicatedMessages
+        left.delayedMessages += right.delayedMessages
         left.stalls += right.stalls
         left.tornWrites += right.tornWrites
         left.leaseReads += right.leaseReads
-        left.undecided += right.undecided
+        left.undecidedHistories += right.undecidedHistories
     }
 }

@@ -62,7 +62,7 @@ struct GPUsCommand: ParsableCommand {
             throw InputError(description: "Give a trace in which 1 to \(GPUSimulation.jobLimit) jobs have one GPU.")
         }
         let report = try GPUSimulation(gpus: gpus, memory: size, overhead: overhead).run(work, shares: busy != nil)
-        let times: [Double?] = [report.end, report.wait, report.response, report.responseOfLarge]
+        let times: [Double?] = [report.end, report.meanWait, report.meanResponse, report.meanWholeGPUResponse]
         let cells: [String] = times.map { $0?.text(decimals: 1) ?? "-" }
         let name = busy.map { "shared, busy \($0.documentText)" } ?? "whole devices"
         return [name] + cells + [report.slowdown.text(decimals: 2)]

@@ -94,7 +94,7 @@ struct QoSCommand: ParsableCommand {
         var shape = JobMix.Shape()
         shape.capacity = vcpus
         shape.deadlineJobs = jobs
-        shape.error = error
+        shape.estimateError = error
         if let slack { shape.slack = slack...slack }
         if explain { return printDecisions(shape) }
         let seeds = seed..<(seed + UInt64(mixes))

@@ -71,7 +71,7 @@ private struct QueuePass: ParsableCommand {
         var submissions = [Double]()
         var commands = [Command]()
         for _ in 0..<(load.runs ?? 2000) {
-            try cluster.endNext()
+            try cluster.endNextJob()
             ends.append(time { commands = cluster.plan() })
             try cluster.scheduleAll(commands)
             let (job, user, length) = cluster.randomJob(accounts: load.accounts, using: &random)
@@ -119,7 +119,7 @@ private struct QueueEstimate: ParsableCommand {
             let (job, user, length) = cluster.randomJob(accounts: load.accounts, using: &random)
             try cluster.run(until: 30)
             try cluster.scheduleAll()
-            let submissionEstimate = cluster.scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
+            let submissionEstimate = cluster.scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionQueueLimit)
                 .estimate
             try cluster.submit(job, by: user, runs: length)
             try cluster.scheduleAll()
@@ -179,9 +179,9 @@ private struct QueueReplay: ParsableCommand {
     func run() throws {
         let classes = nodes.split(separator: ",").map(String.init)
         var whole = try readFile(file) { try JobTrace(text: $0, seed: seed) }
-        for index in whole.jobs.indices.prefix(classes.count) { whole.jobs[index].length += whole.setup }
+        for index in whole.jobs.indices.prefix(classes.count) { whole.jobs[index].runSeconds += whole.setupSeconds }
         let trace = whole.jobs.dropFirst(Int(skip)).prefix(Int(jobs))
-        guard trace.reduce(0, { $0 + $1.length + ($1.pause ?? 0) }) / speed < 3e9 else {
+        guard trace.reduce(0, { $0 + $1.runSeconds + ($1.blockDelay ?? 0) }) / speed < 3e9 else {
             throw ValidationError("The jobs of \(file) take a century together; raise --speed.")
         }
         var cluster = try QueueSimulation(
@@ -191,7 +191,7 @@ private struct QueueReplay: ParsableCommand {
         )
         var rows: [String: [String]] = [:]
         for traced in trace {
-            if let pause = traced.pause, !rows.isEmpty {
+            if let pause = traced.blockDelay, !rows.isEmpty {
                 try cluster.run()
                 try cluster.run(until: cluster.seconds + pause / speed)
             }
@@ -199,7 +199,7 @@ private struct QueueReplay: ParsableCommand {
             // No container starts with less than 16 MiB.
             let mebibytes = max(16, Int64(min(1e9, traced.megabytes) / shrink))
             let cpus = (traced.cpus ?? vcpus) / shrink
-            let length = traced.length / speed
+            let length = traced.runSeconds / speed
             var job = JobSpecification(name: traced.name, kind: .batch, image: .rootFolder(path: "/r"))
             job.resources.cpus = VCPUCount(cpus)
             job.resources.memory = .mebibytes(mebibytes)

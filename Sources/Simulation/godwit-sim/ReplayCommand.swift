@@ -117,7 +117,10 @@ private struct ReplayTrace: ParsableCommand {
             guard explain else { return NamedReport(name: name, report: try replay(nil)) }
             print("\(name):")
             defer { print() }
-            return NamedReport(name: name, report: try replay { print("  \(clock($0))  \(escapingControls($1))") })
+            return NamedReport(
+                name: name,
+                report: try replay { print("  \(formatClockTime($0))  \(escapingControls($1))") }
+            )
         }
         if output == .json { try printJSON(runs) } else { printReports(runs) }
         if let figure { try writeFigure(of: runs, title: file ?? "The cluster's jobs", to: figure) }
@@ -153,7 +156,7 @@ private struct ReplayTrace: ParsableCommand {
         return (name, classes, parts.compactMap(ScalingPolicy.init(rawValue:)).last ?? policy)
     }
 
-    private func clock(_ seconds: Double) -> String {
+    private func formatClockTime(_ seconds: Double) -> String {
         let whole = Int(seconds)
         return "\(whole / 3600):"
             + [whole / 60 % 60, whole % 60].map { $0 < 10 ? "0\($0)" : "\($0)" }.joined(separator: ":")
@@ -192,7 +195,7 @@ private struct ReplayPublished: ParsableCommand {
             print("\(published.name); published: \(published.result)\n")
             printReports(runs)
             if let bound = PublishedRun.earliestEnd(of: trace, on: try table.classes()) {
-                print("No policy that starts with these machines is done before \(length(bound)).")
+                print("No policy that starts with these machines is done before \(formatSeconds(bound)).")
             }
             print()
             if let figures { try writeFigure(of: runs, title: published.name, to: "\(figures)/\(published.name).svg") }

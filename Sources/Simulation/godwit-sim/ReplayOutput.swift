@@ -8,7 +8,7 @@ struct NamedReport: Encodable {
 }
 
 /// Formats seconds for display.
-func length(_ seconds: Double) -> String { seconds == 0 ? "0 s" : Duration.seconds(seconds).text }
+func formatSeconds(_ seconds: Double) -> String { seconds == 0 ? "0 s" : Duration.seconds(seconds).text }
 
 /// Prints a column for each replay, and their notes below.
 func printReports(_ runs: [NamedReport]) {
@@ -24,11 +24,11 @@ func printReports(_ runs: [NamedReport]) {
     row("jobs done") { "\($0.done)" }
     row("jobs that never end", if: reports.contains { $0.stuck > 0 }) { "\($0.stuck)" }
     row("runs lost with their machine", if: reports.contains { $0.lostRuns > 0 }) { "\($0.lostRuns)" }
-    row("all done after") { length($0.end) }
-    row("wait, mean") { length($0.meanWait) }
-    row("wait, median") { length($0.medianWait) }
-    row("wait, 95th percentile") { length($0.wait95) }
-    row("wait, longest") { length($0.longestWait) }
+    row("all done after") { formatSeconds($0.end) }
+    row("wait, mean") { formatSeconds($0.meanWait) }
+    row("wait, median") { formatSeconds($0.medianWait) }
+    row("wait, 95th percentile") { formatSeconds($0.wait95) }
+    row("wait, longest") { formatSeconds($0.longestWait) }
     row("longest queue") { "\($0.longestQueue)" }
     row("deadlines met", if: reports.contains { $0.deadlines > 0 }) { "\($0.deadlinesMet) of \($0.deadlines)" }
     row("  not admitted", if: reports.contains { $0.deadlinesRefused > 0 }) { "\($0.deadlinesRefused)" }

@@ -38,7 +38,7 @@ struct ReplayOptions: ParsableArguments {
     }
 
     /// Formats the node of each iteration: `1 2x3` means one iteration on node 1, and then two on node 3.
-    private func runs(_ nodes: [Int]) -> String {
+    private func formatNodeSequence(_ nodes: [Int]) -> String {
         var parts: [(node: Int, count: Int)] = []
         for node in nodes {
             if parts.last?.node == node { parts[parts.count - 1].count += 1 } else { parts.append((node, 1)) }
@@ -74,7 +74,7 @@ struct ReplayOptions: ParsableArguments {
                 ["app", "nodes", "deadline", "ended", "end - deadline", "mean iteration", "published"],
                 results.map {
                     [
-                        $0.application, runs($0.nodes), "\($0.deadline.text(decimals: 0)) s",
+                        $0.application, formatNodeSequence($0.nodes), "\($0.deadline.text(decimals: 0)) s",
                         "\($0.ended.text(decimals: 0)) s", "\($0.late.text(decimals: 0)) s",
                         "\($0.meanIteration.text(decimals: 1)) s",
                         $0.published.map { "\($0.text(decimals: 0)) s" } ?? "-",

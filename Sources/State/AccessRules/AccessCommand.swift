@@ -15,7 +15,7 @@ package enum AccessCommand: SubsystemCommand {
     /// Maps a user to a Unix user; nil removes the mapping.
     case setAccount(UnixUser?, user: UserID, by: UserID, time: Timestamp)
     /// Allows or disallows users' port forwarding to an address.
-    case setAddress(OpenAddress, isOpen: Bool, by: UserID, time: Timestamp)
+    case setAddress(AllowedAddress, isOpen: Bool, by: UserID, time: Timestamp)
     /// Limits which nodes may be voters; empty allows all.
     case allowVoters([NodeID], by: UserID, time: Timestamp)
     /// Sets where batch scripts without an image run.
@@ -45,7 +45,7 @@ package enum AccessCommand: SubsystemCommand {
 
     package var requiredVersion: Int {
         switch self {
-        case .setGates(let settings, _, _, _, _): settings.map(\.since).max() ?? 8
+        case .setGates(let settings, _, _, _, _): settings.map(\.requiredVersion).max() ?? 8
         case .setClaim, .setImageRule, .removeImageRule, .setRequestRate, .setRecordRetention, .setOwnerRule: 10
         case .setWorkspaceTemplate, .removeWorkspaceTemplate: 10
         case .setScripts(let rules, _, _): rules.restores == nil ? 9 : 11

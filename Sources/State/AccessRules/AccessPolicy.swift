@@ -11,7 +11,9 @@ package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
     case privacy
 
     /// The state format that all nodes must support before this setting can be changed.
-    package var since: Int { self == .privacy ? StateFeature.privacy.version : StateFeature.attributedCommands.version }
+    package var requiredVersion: Int {
+        self == .privacy ? StateFeature.privacy.version : StateFeature.attributedCommands.version
+    }
 
     /// The setting's name on the wire and in the audit log; the CLI calls `unsigned-acts` `signed-requests`.
     package var name: String {
@@ -54,7 +56,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// The nodes that may be Raft voters, sorted; empty if every node may.
     package private(set) var voters: [NodeID] = []
     /// The stored allowlist for port forwarding; nil, and so not encoded, until an address is allowed.
-    private var addresses: [OpenAddress]?
+    private var addresses: [AllowedAddress]?
     /// The storage for `routeClaims`; nil, and so not encoded, while there are none.
     private var claims: [RouteClaim]?
     /// The storage for `recordRetention`; nil, and so not encoded, until it is set.
@@ -91,10 +93,10 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package mutating func relaxPrivacy() { isPrivate = nil }
 
     /// The Unix user that a user is mapped to.
-    package func account(of user: UserID) -> UnixUser? { accounts[user.rawValue] }
+    package func unixUser(of user: UserID) -> UnixUser? { accounts[user.rawValue] }
 
     /// The addresses to which users may forward ports, oldest first.
-    package var openAddresses: [OpenAddress] { addresses ?? [] }
+    package var allowedAddresses: [AllowedAddress] { addresses ?? [] }
 
     /// The host names and ports that users may claim, the oldest first.
     package var routeClaims: [RouteClaim] { claims ?? [] }
@@ -208,7 +210,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     private mutating func allow(_ entry: AllowedPath) throws(Refusal) -> String {
         let path = NodePath(entry.path)
         let bytes = entry.path.utf8
-        guard bytes.first == UInt8(ascii: "/"), path.isDirect, bytes.count <= Self.pathLimit,
+        guard bytes.first == UInt8(ascii: "/"), path.hasNoDotComponents, bytes.count <= Self.pathLimit,
             bytes.allSatisfy({ $0 >= 0x20 })
         else {
             throw Refusal(
@@ -245,7 +247,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
                 "A Unix user has IDs up to \(Int32.max), and at most \(UnixUser.groupLimit) supplementary groups."
             )
         }
-        guard accounts.count < Self.entryLimit || self.account(of: user) != nil else {
+        guard accounts.count < Self.entryLimit || self.unixUser(of: user) != nil else {
             throw Refusal(.exhausted, "\(Self.entryLimit) users have Unix users already; remove one first.")
         }
         accounts[user.rawValue] = account
@@ -253,9 +255,9 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         return "User \(user) is mapped to the Unix user \(account)\(groups)."
     }
 
-    private mutating func set(_ address: OpenAddress, isOpen: Bool) throws(Refusal) -> String {
-        let others = openAddresses.filter { $0 != address }
-        guard isOpen || others.count < openAddresses.count else {
+    private mutating func set(_ address: AllowedAddress, isOpen: Bool) throws(Refusal) -> String {
+        let others = allowedAddresses.filter { $0 != address }
+        guard isOpen || others.count < allowedAddresses.count else {
             throw Refusal(.notFound, "\(address) is not listed; `godwit access show` has the list.")
         }
         guard others.count < Self.entryLimit else {

@@ -22,19 +22,21 @@ package struct AllowedPath: Sendable, Codable, Hashable {
 /// `String` would treat two Unicode spellings of a letter as equal, and miss a slash that has a combining accent.
 package struct NodePath: Sendable, Equatable {
     /// The path's components.
-    package var names: [[UInt8]]
+    package var components: [[UInt8]]
 
     /// Splits a path into its components.
-    package init(_ path: String) { names = path.utf8.split(separator: UInt8(ascii: "/")).map(Array.init) }
+    package init(_ path: String) { components = path.utf8.split(separator: UInt8(ascii: "/")).map(Array.init) }
 
     /// Whether the other path equals this one or is below it, without following symbolic links.
-    package func contains(_ other: NodePath) -> Bool { other.isDirect && other.names.starts(with: names) }
+    package func contains(_ other: NodePath) -> Bool {
+        other.hasNoDotComponents && other.components.starts(with: components)
+    }
 
     /// Whether one of the two contains the other.
     package func overlaps(_ other: NodePath) -> Bool { contains(other) || other.contains(self) }
 
     /// The absolute path, without redundant slashes.
-    package var text: String { "/" + String(decoding: Array(names.joined(separator: "/".utf8)), as: UTF8.self) }
+    package var text: String { "/" + String(decoding: Array(components.joined(separator: "/".utf8)), as: UTF8.self) }
 
-    var isDirect: Bool { !names.contains { $0.elementsEqual(".".utf8) || $0.elementsEqual("..".utf8) } }
+    var hasNoDotComponents: Bool { !components.contains { $0.elementsEqual(".".utf8) || $0.elementsEqual("..".utf8) } }
 }

@@ -39,7 +39,7 @@ package struct ImageRule: Sendable, Codable, Hashable {
             && scope == scope.lowercased() && name?.repository.contains(":") == false
         let path = NodePath(scope)
         guard isPath ? path.text == scope : isRegistry,
-            path.isDirect, scope.utf8.count <= AccessPolicy.pathLimit, scope.utf8.allSatisfy({ $0 >= 0x20 })
+            path.hasNoDotComponents, scope.utf8.count <= AccessPolicy.pathLimit, scope.utf8.allSatisfy({ $0 >= 0x20 })
         else {
             throw Refusal(
                 .invalid,

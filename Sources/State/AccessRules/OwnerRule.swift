@@ -42,7 +42,7 @@ extension AccessPolicy {
         }
         let names = [rule.user?.rawValue, rule.account?.rawValue].compactMap(\.self)
         try require(
-            names.allSatisfy(isLabel),
+            names.allSatisfy(isDNSLabel),
             "The name of a user or account must be 1 to 63 characters of a-z, 0-9 and -."
         )
         let others = ownerRules.filter { $0.user != rule.user }

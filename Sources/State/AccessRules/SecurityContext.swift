@@ -62,7 +62,7 @@ package struct SecurityContext: Sendable, Hashable {
     }
 
     /// The allowed paths that a job on the node's root file system sees in addition to its mounts.
-    package func openFolders(beside mounts: [JobSpecification.Mount]) -> [JobSpecification.Mount] {
+    package func implicitMounts(inAdditionTo mounts: [JobSpecification.Mount]) -> [JobSpecification.Mount] {
         var open: [JobSpecification.Mount] = []
         for path in Set(paths.map(\.path)).sorted() where path != "/" && !mounts.contains(where: { $0.target == path })
         {
@@ -155,7 +155,7 @@ extension AccessPolicy {
         if !job.runsOnNodeFiles, owner(user) != nil, job.execution.needsLoginNode || job.isForNodes(of: user) {
             return .forOwnNodes
         }
-        guard let unixUser = account(of: user) else {
+        guard let unixUser = self.unixUser(of: user) else {
             throw AccessDenial(
                 "The job uses \(path), and \(user) has no Unix user on the nodes.",
                 remedy: "An administrator gives one with `godwit access unix-users set \(user) UID:GID`."
@@ -186,7 +186,7 @@ extension AccessPolicy {
             paths: paths.filter { $0.user ?? user == user }
         )
         securityContext.mayRunOnNodeFiles = scripts?.runsOnNodes == true
-        let currentUnixUser = self.account(of: user)
+        let currentUnixUser = self.unixUser(of: user)
         securityContext.isOutdated =
             currentUnixUser?.uid != unixUser.uid || currentUnixUser?.gid != unixUser.gid
             || !Set(unixUser.groups).isSubset(of: currentUnixUser?.groups ?? [])

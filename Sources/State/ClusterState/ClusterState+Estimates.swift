@@ -30,7 +30,7 @@ extension ClusterState {
                 estimator.used.idleFraction = child.peakUsage?.idleness?.fraction
             }
         }
-        if let reported { estimator.use(reported) }
+        if let reported { estimator.setProgress(reported) }
         return estimator
     }
 }

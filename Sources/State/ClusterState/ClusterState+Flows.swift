@@ -17,7 +17,7 @@ extension ClusterState {
 
     /// An ended task rebuilt from its array's summary, with its state and exit but no times; nil for any other ID.
     package func endedTask(_ id: JobID) -> JobRecord? {
-        guard let (parent, index) = id.lineage, let array = job(parent),
+        guard let (parent, index) = id.parentAndIndex, let array = job(parent),
             let task = try? array.task(at: array.position(ofTask: index))
         else { return nil }
         return task.id == id && task.state.isFinal ? task : nil

@@ -8,7 +8,9 @@ extension ClusterState {
     }
 
     /// The input files and objects for which a function's trigger has already created calls.
-    package func handledObjects(of function: JobID) -> HandledObjects { jobTable.handled[function] ?? HandledObjects() }
+    package func handledObjects(of function: JobID) -> HandledObjects {
+        jobTable.handledObjects[function] ?? HandledObjects()
+    }
 
     /// The calls that failed and were neither replaced nor discarded, oldest first.
     package func callsForRetry(of function: JobID) -> [JobRecord] { jobTable.callsForRetry(of: function) }

@@ -26,7 +26,9 @@ extension ClusterState {
         var users = [invitation.by]
         if case .user(let name, _) = invitation.grant { users.append(name) }
         if users.contains(where: { self.users[$0]?.isDisabled == true }) { return .revoked }
-        if invitation.isRevoked || users.contains(where: { revokes(invitation.uri(ofUser: $0), invitation.created) }) {
+        if invitation.isRevoked
+            || users.contains(where: { isRevokedSince(invitation.uri(ofUser: $0), invitation.created) })
+        {
             return .revoked
         }
         if invitation.uses.count >= invitation.useLimit { return .used }
@@ -78,7 +80,7 @@ extension ClusterState {
             if case .ownedNodes = invitation.grant, let refusal = refusal(ofOwner: invitation.by) { throw refusal }
             for name in invitation.origins ?? [] where name.hasPrefix("token/") {
                 let id = String(name.trimmingPrefix("token/"))
-                if users.current(id) == nil { throw Refusal(.conflict, "Token \(id) has been revoked.") }
+                if users.effectiveKey(id) == nil { throw Refusal(.conflict, "Token \(id) has been revoked.") }
             }
             try invitations.add(invitation, audit: &auditLog)
         case .redeemInvitation(let id, let use): try redeem(id, use)
@@ -96,25 +98,25 @@ extension ClusterState {
         let condition = condition(of: invitation, at: use.time)
         guard condition != .revoked else { throw refusal("was revoked") }
         if let earlier = invitation.use(by: use.name, key: use.key) {
-            guard revokes(invitation.uri(of: use.name), earlier.time) else { return }
+            guard isRevokedSince(invitation.uri(of: use.name), earlier.time) else { return }
             throw refusal("granted a certificate that has been revoked")
         }
         guard condition != .used else { throw refusal("has been used up") }
         guard condition != .expired else { throw refusal("expired at \(invitation.expires)") }
         switch invitation.grant {
-        case .nodes: try requireFree(NodeID(rawValue: use.name), for: use.key)
+        case .nodes: try requireUnusedName(NodeID(rawValue: use.name), for: use.key)
         case .ownedNodes:
             let name = NodeID(rawValue: use.name)
             guard name.owner == invitation.by else { throw refusal("is for nodes called \(invitation.by)--NAME") }
             if let refusal = self.refusal(ofOwner: invitation.by) { throw refusal }
-            try requireFree(name, for: use.key)
+            try requireUnusedName(name, for: use.key)
         case .user(let name, _): guard use.name == name.rawValue else { throw refusal("is for user \(name)") }
         }
         invitations.record(use, of: id, audit: &auditLog)
     }
 
-    private func requireFree(_ name: NodeID, for key: String) throws(Refusal) {
-        guard isLabel(name.rawValue) else { throw Refusal(.invalid, "The name of a node must be a DNS label.") }
+    private func requireUnusedName(_ name: NodeID, for key: String) throws(Refusal) {
+        guard isDNSLabel(name.rawValue) else { throw Refusal(.invalid, "The name of a node must be a DNS label.") }
         let remedy = "Choose another name with --name"
         let record = node(name)
         if let record, record.state != .left {
@@ -144,7 +146,7 @@ extension ClusterState {
     }
 
     /// Whether an identity was revoked at or after the given time.
-    private func revokes(_ uri: String, _ time: Timestamp) -> Bool {
+    private func isRevokedSince(_ uri: String, _ time: Timestamp) -> Bool {
         revocation(of: .identity(uri)).map { $0.time >= time } ?? false
     }
 }

@@ -9,7 +9,7 @@ extension ClusterState {
             shares: shares,
             version: version,
             isPrivate: access.isEnforced(.privacy),
-            recovered: recovery?.time
+            recoveryTime: recovery?.time
         )
     }
 
@@ -73,8 +73,8 @@ extension ClusterState {
     package func changedJobs(since older: ClusterState) -> [JobID] { jobTable.changedJobs(since: older.jobTable) }
 
     /// The live job that already has this name, and so prevents the user from giving it to a new job.
-    package func holder(ofName name: String, for user: UserID) -> JobRecord? {
-        jobTable.holder(ofName: name, for: user, in: context)
+    package func conflictingJob(named name: String, for user: UserID) -> JobRecord? {
+        jobTable.conflictingJob(named: name, for: user, in: context)
     }
 
     /// The job that `NAME` or `USER/NAME` means to a viewer, if it has not ended.
@@ -150,7 +150,9 @@ extension ClusterState {
     /// The unavailable nodes that hold the checkpoint which a queued job needs.
     ///
     /// It is empty if any holder is available, or if the job needs no checkpoint.
-    package func absentHolders(for job: JobRecord) -> [NodeID] { jobTable.absentHolders(for: job, in: context) }
+    package func unavailableCheckpointNodes(for job: JobRecord) -> [NodeID] {
+        jobTable.unavailableCheckpointNodes(for: job, in: context)
+    }
 
     /// Why a job with its own IP address cannot start in a node's network; nil if it can, or has no address.
     package func addressBlocker(to record: JobRecord, on network: NodeNetwork?) -> String? {

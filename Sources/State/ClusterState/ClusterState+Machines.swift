@@ -9,7 +9,7 @@ extension ClusterState {
         let names = Set(plannedNodes.map(\.node.node))
         let records = nodes.filter { !names.contains($0.node) } + plannedNodes.map { NodeRecord($0.node) }
         copy.nodeTable = NodeTable(records.sorted { $0.node < $1.node }, lastMember: nodeTable.lastMember)
-        for (registration, settings) in plannedNodes { _ = copy.bind(registration.node, to: settings) }
+        for (registration, settings) in plannedNodes { _ = copy.syncLabelsAndQueues(registration.node, to: settings) }
         return copy
     }
 
@@ -35,7 +35,7 @@ extension ClusterState {
             try machines.set(settings, cluster: cluster, draw: draw, beside: existingNodes)
             auditLog.add(
                 "Class \(settings.name) is set: \(settings.minimum) to \(settings.maximum) machines of provider "
-                    + "\(settings.provider) at site \(settings.site), \(settings.money(settings.price)) an hour.",
+                    + "\(settings.provider) at site \(settings.site), \(settings.formatMoney(settings.price)) an hour.",
                 by: user.rawValue,
                 at: time
             )
@@ -45,7 +45,7 @@ extension ClusterState {
         case .scale(let verb, let name, let count, let user, let time):
             auditLog.add(try machines.scale(verb, name, count: count, at: time), by: user.rawValue, at: time)
         case .decideMachines(let decision):
-            try machines.take(decision)
+            try machines.applyDecision(decision)
             for (index, text) in decision.sentences.enumerated() {
                 let reason = decision.reasons?.dropFirst(index).first
                 auditLog.add(text, reason: reason, by: MachineTable.author, at: decision.time)
@@ -68,7 +68,8 @@ extension ClusterState {
         // Update only the changed nodes, unless a class has changed. Every agent applies several commands for each
         // machine that starts, so visiting every node each time would be too slow.
         let affectedNodes = before.classes == machines.classes ? changed.filter { node($0) != nil } : nodes.map(\.node)
-        acceptance.changedNodes = Set(acceptance.changedNodes + affectedNodes.filter { bind($0) }).sorted()
+        acceptance.changedNodes = Set(acceptance.changedNodes + affectedNodes.filter { syncLabelsAndQueues($0) })
+            .sorted()
         assert(
             areNodeRecordsCurrent,
             "earlier releases bind every node here, and all members must come to the same state"
@@ -80,7 +81,7 @@ extension ClusterState {
     /// Whether every node's labels, queues and machine class rank are up to date.
     private var areNodeRecordsCurrent: Bool {
         var copy = self
-        return !nodes.contains { copy.bind($0.node) }
+        return !nodes.contains { copy.syncLabelsAndQueues($0.node) }
     }
 
     private mutating func applyPowerChange(

@@ -33,9 +33,9 @@ extension ClusterState {
             of: node,
             network,
             members: networkMembers,
-            containers: jobs(in: .addressed).compactMap(\.placedAddress) + addressLeases.map(\.placedAddress)
+            containers: jobs(in: .withOwnAddress).compactMap(\.placedAddress) + addressLeases.map(\.placedAddress)
         )
-        plan?.guests = networkPolicy.guests
+        plan?.vpnClients = networkPolicy.guests
         return plan
     }
 
@@ -59,7 +59,9 @@ extension ClusterState {
         try network.apply(command, in: { [self] in networkContext }, audit: &auditLog)
         if network.settings == nil { networkPolicy.removeAllVPNClients() }
         var acceptance = Acceptance()
-        acceptance.changedNodes = affectedNodes.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
+        acceptance.changedNodes = affectedNodes.map(\.node).filter {
+            nodeTable.setNetwork(network.offer(of: $0), on: $0)
+        }
         if !wasEnabled, network.settings != nil, has(.privacy), let time = command.time {
             isolateUnstartedJobs(at: time, into: &acceptance, where: \.specification.isIsolated)
         }
@@ -67,7 +69,7 @@ extension ClusterState {
     }
 
     /// Adds the node's network to a command that starts a job, unless the node has a manually configured bridge.
-    func addressed(_ command: JobCommand) -> JobCommand {
+    func withNodeNetwork(_ command: JobCommand) -> JobCommand {
         // Replace a /32 subnet too, because every site would route that address to whichever node claimed it.
         guard case .begin(let job, let node, let time, let requestedNetwork) = command,
             requestedNetwork == nil || requestedNetwork?.isRouted == true || requestedNetwork?.subnet.length == 32
@@ -78,7 +80,9 @@ extension ClusterState {
     var networkContext: NetworkContext {
         var cluster = NetworkContext()
         cluster.sites = Set(members.lazy.filter { $0.state != .left }.map(\.site))
-        cluster.jobs = jobs(in: .addressed).compactMap { job in job.routedAddress.map { ($0, job.specification.name) } }
+        cluster.jobs = jobs(in: .withOwnAddress).compactMap { job in
+            job.routedAddress.map { ($0, job.specification.name) }
+        }
         for lease in addressLeases { cluster.jobs.append((lease.address, lease.name)) }
         for record in members where record.state != .left {
             let host = record.address[..<(record.address.lastIndex(of: ":") ?? record.address.endIndex)]
@@ -114,7 +118,7 @@ extension JobRecord {
     package var placedAddress: PlacedAddress? {
         guard let routedAddress, let node else { return nil }
         var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: networkName)
-        placed.isArriving = migration?.phase == .handedOver
+        placed.isMigratingIn = migration?.phase == .handedOver
         placed.refusesConnections = specification.type.isOwnerOnly
         placed.owner = submitter
         placed.account = shareAccount

@@ -19,12 +19,12 @@ extension ClusterState {
         var shared = ""
         for member in plan.members {
             nodes[member.node] = member.address
-            guard isLabel(member.node.rawValue), isLabel(member.site.rawValue) else { continue }
+            guard isDNSLabel(member.node.rawValue), isDNSLabel(member.site.rawValue) else { continue }
             shared += lines(["\(member.node).\(member.site).godwit"], member.address)
         }
         var isolated = shared
         for job in activeJobs where !job.role.sharesParentsName || job.isServing {
-            guard isLabel(job.networkName), !job.specification.hasOnlyLoopback,
+            guard isDNSLabel(job.networkName), !job.specification.hasOnlyLoopback,
                 let address = job.address?.address ?? nodes[job.node]
             else { continue }
             let name = job.networkName

@@ -54,7 +54,7 @@ extension ClusterState {
         {
             return Acceptance()
         }
-        var registration = try admitted(registration)
+        var registration = try validatedRegistration(registration)
         registration.network = registration.network ?? network.offer(of: node)
         let wasLost = nodeTable[node]?.state == .lost
         let haveGPUsChanged = nodeTable[node]?.gpuDevices != registration.gpuDevices
@@ -66,7 +66,7 @@ extension ClusterState {
         // Turn privacy off for a node that is too old to enforce it. This exposes no job: the first private job raises
         // the state format, after which such a node cannot join.
         if isNewNodeWithoutPrivacy { access.relaxPrivacy() }
-        _ = bind(node)
+        _ = syncLabelsAndQueues(node)
         if isNewSite, has(.sites) { sites.recordAdditionalSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)
         raiseVersion()

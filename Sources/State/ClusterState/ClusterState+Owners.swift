@@ -30,7 +30,7 @@ extension ClusterState {
     }
 
     /// Checks the registration of an owned node and adds its owner's account; other registrations are unchanged.
-    func admitted(_ registration: NodeRegistration) throws(Refusal) -> NodeRegistration {
+    func validatedRegistration(_ registration: NodeRegistration) throws(Refusal) -> NodeRegistration {
         guard let user = registration.owner?.user else { return registration }
         guard registration.isProperlyOwned else {
             throw Refusal(.invalid, "Node \(registration.node) claims more than an owned node may.")

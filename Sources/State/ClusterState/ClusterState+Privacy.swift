@@ -23,7 +23,9 @@ extension ClusterState {
     mutating func accept(_ command: AccessCommand) throws(Refusal) -> Acceptance {
         let wasPrivate = context.isPrivate
         var acceptance = try access.apply(command, audit: &auditLog)
-        if case .setOwnerRule = command { acceptance.changedNodes = nodes.map(\.node).filter { bind($0) } }
+        if case .setOwnerRule = command {
+            acceptance.changedNodes = nodes.map(\.node).filter { syncLabelsAndQueues($0) }
+        }
         guard !wasPrivate, context.isPrivate, case .setGates(_, _, let user?, let time, _) = command else {
             return acceptance
         }
@@ -67,22 +69,22 @@ extension ClusterState {
 
     /// Whether a message stored with `job` may name `other`, which requires that everyone who sees `job` also sees
     /// `other`.
-    package func mayName(_ other: JobRecord, to job: JobRecord) -> Bool {
+    package func mayDisclose(_ other: JobRecord, to job: JobRecord) -> Bool {
         guard access.isEnforced(.privacy) else { return true }
         let isShared = shares.account(job.shareAccount)?.sharesWork == true
         return isShared ? other.shareAccount == job.shareAccount : other.submitter == job.submitter
     }
 
     /// Whether a viewer may see a job; a job that is no longer in the state is hidden from restricted viewers.
-    package func shows(_ job: JobID, to viewer: Visibility) -> Bool {
+    package func isVisible(_ job: JobID, to viewer: Visibility) -> Bool {
         !viewer.isRestricted || (self.job(job) ?? implicitTask(job)).map(viewer.includes) == true
     }
 
     /// Whether a viewer may see an audit entry, which is true for their own requests, visible jobs and node events.
-    package func shows(_ entry: AuditEntry, to viewer: Visibility) -> Bool {
+    package func isVisible(_ entry: AuditEntry, to viewer: Visibility) -> Bool {
         guard viewer.isRestricted else { return true }
         if entry.origin != nil, entry.by == viewer.user?.rawValue { return true }
-        if case .job(let id, _, _) = entry.subject { return shows(id, to: viewer) }
+        if case .job(let id, _, _) = entry.subject { return isVisible(id, to: viewer) }
         return entry.reason.map { Self.publicEvents.contains($0.code) } == true
     }
 
@@ -112,8 +114,8 @@ extension ClusterState {
             return nil
         }
         guard let ipv4 = address.ipv4 else { return refusal("; use an IPv4 address") }
-        if access.openAddresses.contains(where: { $0.covers(ipv4, port: port, from: node) }) { return nil }
-        if jobs(in: .addressed).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == account }) {
+        if access.allowedAddresses.contains(where: { $0.covers(ipv4, port: port, from: node) }) { return nil }
+        if jobs(in: .withOwnAddress).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == account }) {
             return nil
         }
         return refusal(
@@ -125,9 +127,9 @@ extension ClusterState {
     /// Filters problems for a viewer, replacing the problems of hidden jobs with a count.
     package func problems(_ all: [Problem], for viewer: Visibility) -> [Problem] {
         guard viewer.isRestricted else { return all }
-        let all = all.filter { !$0.isWorkloadProblem || $0.reason.job.map { shows($0, to: viewer) } ?? true }
+        let all = all.filter { !$0.isWorkloadProblem || $0.reason.job.map { isVisible($0, to: viewer) } ?? true }
         var shown: [Problem] = []
-        for var problem in all where problem.reason.job.map({ shows($0, to: viewer) }) ?? true {
+        for var problem in all where problem.reason.job.map({ isVisible($0, to: viewer) }) ?? true {
             if problem.reason.job == nil, !Self.publicProblems.contains(problem.reason.code) {
                 problem.reason = Reason(problem.reason.code, node: problem.reason.node)
                 problem.message = "There is a problem (\(problem.reason.code)); an administrator can see its details."

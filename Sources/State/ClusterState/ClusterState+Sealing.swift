@@ -59,21 +59,21 @@ struct SealingRecords: Sendable, Codable, Equatable {
 
 extension ClusterState {
     /// Whether new secrets are encrypted for the voters; once true, it stays true.
-    package var sealsSecrets: Bool { keys.areSealed }
+    package var encryptsSecrets: Bool { keys.areEncrypted }
 
     /// Whether the private parts of new jobs are encrypted too.
-    package var encryptsSensitiveFields: Bool { sealsSecrets && mayUse(.encryptedJobParts) }
+    package var encryptsSensitiveFields: Bool { encryptsSecrets && mayUse(.encryptedJobParts) }
 
     /// The checkpoint key with a number; nil when there is none any more.
     package func checkpointKey(_ number: UInt64) -> CheckpointKey? { keys.all.first { $0.number == number } }
 
     /// The public encryption key of a Raft member; nil until the member has published it.
-    package func sealingKey(of member: UInt64) -> String? {
+    package func publicEncryptionKey(of member: UInt64) -> String? {
         sealing.recipients.first { $0.member == member }?.publicKey
     }
 
     /// The members that have published their key.
-    package var membersWithSealingKey: Set<UInt64> { Set(sealing.recipients.map(\.member)) }
+    package var membersWithEncryptionKey: Set<UInt64> { Set(sealing.recipients.map(\.member)) }
 
     /// The nodes that can decrypt a key, sorted by name.
     package func keyHolders(of key: CheckpointKey) -> [NodeID] {
@@ -82,12 +82,12 @@ extension ClusterState {
     }
 
     /// A counter that rises whenever a node must erase a secret from its old log and snapshots.
-    package func erasure(on node: NodeID) -> Int {
+    package func erasureCounter(on node: NodeID) -> Int {
         max(sealing.erasureForAll, sealing.recipients.first { $0.node == node }?.erasure ?? 0)
     }
 
     /// The jobs whose environment is not encrypted with the given key, sorted by ID.
-    package func jobs(notSealedUnder key: UInt64) -> [JobRecord] { jobTable.jobs(notSealedUnder: key) }
+    package func jobs(notEncryptedWith key: UInt64) -> [JobRecord] { jobTable.jobs(notEncryptedWith: key) }
 
     mutating func accept(_ command: SealingCommand) throws(Refusal) -> Acceptance {
         switch command {
@@ -99,16 +99,16 @@ extension ClusterState {
             sealing.recipients.removeAll { [nodeTable] in $0.node == node || nodeTable[$0.node] == nil }
             sealing.recipients.append(.init(node: node, member: member, publicKey: publicKey))
         case .addSealedKey(let number, let shares, let gossipKey, let time):
-            try keys.addSealed(number, shares: shares, gossipKey: gossipKey, at: time, audit: &auditLog)
+            try keys.addEncrypted(number, shares: shares, gossipKey: gossipKey, at: time, audit: &auditLog)
         case .shareKey(let number, let shares):
-            let before = try keys.share(number, as: shares)
+            let before = try keys.replaceShares(number, as: shares)
             if before.shares == nil { sealing.eraseEverywhere() }
             sealing.erase(at: before.recipients.subtracting(shares.map(\.recipient)))
         case .sealEnvironment(let job, let environment):
             guard checkpointKey(environment.key)?.isPerJob == true else {
                 throw Refusal(.stale, "Checkpoint key \(environment.key) cannot encrypt environments.")
             }
-            if try jobTable.seal(environment, of: job) { sealing.eraseEverywhere() }
+            if try jobTable.setEncryptedEnvironment(environment, of: job) { sealing.eraseEverywhere() }
         }
         return Acceptance()
     }

@@ -25,12 +25,14 @@ extension ClusterState {
     /// A warm function posts each call's files to a running service instead of starting a container.
     package func service(calledBy job: JobRecord) -> ServiceView? {
         let owner = job.submitter
-        return job.specification.function?.service.flatMap { holder(ofName: $0, for: owner) }
+        return job.specification.function?.service.flatMap { conflictingJob(named: $0, for: owner) }
             .flatMap { $0.submitter == owner && !$0.specification.type.isOwnerOnly ? jobTable.view($0) : nil }
     }
 
     /// The services that back warm functions.
-    package var calledServices: Set<JobID> { Set(jobs(in: .functions).compactMap { service(calledBy: $0)?.record.id }) }
+    package var warmFunctionServices: Set<JobID> {
+        Set(jobs(in: .functions).compactMap { service(calledBy: $0)?.record.id })
+    }
 }
 
 extension ClusterState {

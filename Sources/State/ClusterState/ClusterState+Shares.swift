@@ -25,20 +25,20 @@ extension ClusterState {
         }
         try shares.apply(recordingMembers(of: command), usage: &jobTable.usage, audit: &auditLog)
         var acceptance = Acceptance()
-        acceptance.changedNodes = nodes.map(\.node).filter { bind($0) }
+        acceptance.changedNodes = nodes.map(\.node).filter { syncLabelsAndQueues($0) }
         return acceptance
     }
 
     /// Writes a node's labels and queues into its record, and returns whether anything changed.
-    mutating func bind(_ node: NodeID, to plannedClass: ClassSettings? = nil) -> Bool {
+    mutating func syncLabelsAndQueues(_ node: NodeID, to plannedClass: ClassSettings? = nil) -> Bool {
         let settings = plannedClass ?? machines.settings(of: node)
         let classLabels = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
         let user = nodeTable[node]?.owner?.user ?? plannedClass?.owner
         let ownerLabels = user.map { [Label(key: NodeOwner.labelKey, value: $0.rawValue)] } ?? []
         let assignedLabels = shares.labels(of: node) + classLabels + ownerLabels
         let all = assignedLabels + (nodeTable[node]?.labels ?? [])
-        let hasNewOwner = user.map { nodeTable.bind(node, to: owner($0)) }
-        let isChanged = nodeTable.bind(
+        let hasNewOwner = user.map { nodeTable.setOwner(node, to: owner($0)) }
+        let isChanged = nodeTable.setPlacementAttributes(
             node,
             labels: assignedLabels,
             queues: shares.queues.filter { $0.isServed(by: all) }.map(\.name),

@@ -41,20 +41,20 @@ extension ClusterState {
             try reconcileAll(by: user, at: time, into: &acceptance)
         case .logIn(let login): try logIn(login, into: &acceptance)
         case .lapseMemberships(let time):
-            for name in users.lapsing(at: time) {
+            for name in users.usersWithExpiredMembership(at: time) {
                 users[name]?.membership?.isLapsed = true
-                note("The membership of user \(name) has lapsed.", by: Self.leader, at: time)
+                addAuditEntry("The membership of user \(name) has lapsed.", by: Self.leader, at: time)
                 try reconcile(name, by: Self.leader, at: time, into: &acceptance)
             }
         case .disableUser(let name, let isDisabled, let user, let time):
             guard try set(name, isDisabled: isDisabled, by: user) else { return }
-            note("User \(name) is \(isDisabled ? "disabled" : "enabled").", by: user, at: time)
+            addAuditEntry("User \(name) is \(isDisabled ? "disabled" : "enabled").", by: user, at: time)
             try reconcile(name, by: user, at: time, into: &acceptance)
         case .finishSetup(let name, let result, let time):
             guard users[name]?.membership?.setup == .pending else { return }
             users[name]?.membership?.setup = result
             let outcome = if case .submitted(let job) = result { "is job \(job)" } else { "was refused" }
-            note("The set-up job of user \(name) \(outcome).", by: Self.leader, at: time)
+            addAuditEntry("The set-up job of user \(name) \(outcome).", by: Self.leader, at: time)
         case .transferData(let name, let successor, let names, let user, let time):
             try transferData(of: name, to: successor, only: names, by: user, at: time)
         case .removeUser(let removal): try remove(removal, into: &acceptance)
@@ -94,7 +94,7 @@ extension ClusterState {
 
     private func isRevoked(_ token: UserKey) -> Bool {
         if let record = users[token.user], !users.hasAccess(record) { return true }
-        for case .token(let id) in token.origins where users.current(id) == nil { return true }
+        for case .token(let id) in token.origins where users.effectiveKey(id) == nil { return true }
         if let removed = users.removedAuthority, token.created < removed.until,
             token.origins.contains(.authority(fingerprint: removed.fingerprint))
         {
@@ -113,7 +113,7 @@ extension ClusterState {
     /// The user of this cluster whom an identity names.
     private func user(inURI uri: String) -> UserID? {
         let parts = uri.split(separator: "/").map(String.init)
-        guard parts.count == 4, parts[2] == "user", isLabel(parts[3]) else { return nil }
+        guard parts.count == 4, parts[2] == "user", isDNSLabel(parts[3]) else { return nil }
         return clusterID == nil || clusterID?.rawValue == parts[1] ? UserID(rawValue: parts[3]) : nil
     }
 
@@ -130,7 +130,7 @@ extension ClusterState {
 
     private static let leader = UserID(rawValue: "leader")
 
-    mutating func note(_ message: String, by user: UserID, at time: Timestamp) {
+    mutating func addAuditEntry(_ message: String, by user: UserID, at time: Timestamp) {
         auditLog.add(message, reason: Reason(.userChanged), by: user.rawValue, at: time)
     }
 
@@ -141,7 +141,7 @@ extension ClusterState {
         try users.set(provider)
         auditLog.add("Login provider \(provider.name) is set: issuer \(provider.issuer).", by: user.rawValue, at: time)
         for mapping in provider.mappings where !before.contains(mapping) {
-            if let name = mapping.account, shares.account(name) == nil || name == ShareAccount.standard {
+            if let name = mapping.account, shares.account(name) == nil || name == ShareAccount.defaultName {
                 throw Refusal(
                     .notFound,
                     "There is no account '\(name.rawValue.prefix(70))' that can have members. Create one with "
@@ -159,7 +159,7 @@ extension ClusterState {
 
     /// Disables or enables a user, and returns whether that changed anything.
     private mutating func set(_ name: UserID, isDisabled: Bool, by user: UserID) throws(Refusal) -> Bool {
-        guard isLabel(name.rawValue) else {
+        guard isDNSLabel(name.rawValue) else {
             throw Refusal(.invalid, "A user's name must be 1 to 63 characters of a-z, 0-9 and -.")
         }
         guard name != user || !isDisabled else {
@@ -204,7 +204,7 @@ extension ClusterState {
         try reconcile(record.name, by: Self.leader, at: login.time, into: &acceptance)
         guard let role, !record.isDisabled else {
             let why = record.isDisabled ? "the user is disabled" : "no group has a role"
-            return note("User \(record.name) was refused at login: \(why).", by: record.name, at: login.time)
+            return addAuditEntry("User \(record.name) was refused at login: \(why).", by: record.name, at: login.time)
         }
         let key = UserKey(
             hash: login.keyHash,
@@ -231,7 +231,11 @@ extension ClusterState {
         var record = UserRecord(name: name)
         record.membership = LoginMembership(issuer: login.issuer, subject: login.subject, time: login.time)
         if provider.setupJob != nil { record.membership?.setup = .pending }
-        note("User \(name) is created for subject '\(login.subject)' of \(provider.name).", by: name, at: login.time)
+        addAuditEntry(
+            "User \(name) is created for subject '\(login.subject)' of \(provider.name).",
+            by: name,
+            at: login.time
+        )
         let mappings = provider.mappings(of: login.groups)
         if let quota = mappings.compactMap(\.quota).first {
             var account = shares.effectiveSettings(of: AccountID(rawValue: name.rawValue))
@@ -253,7 +257,7 @@ extension ClusterState {
     private func isTaken(_ name: UserID, at time: Timestamp) -> Bool {
         if volumes.all.contains(where: { $0.id.owner == name }) { return true }
         if has(.reservedGranteeNames), hasData(for: name) { return true }
-        return users[name] != nil || knows(user: name, at: time) || access.account(of: name) != nil
+        return users[name] != nil || knows(user: name, at: time) || access.unixUser(of: name) != nil
             || shares.accounts.contains { $0.name.rawValue == name.rawValue || $0.members.contains(name) }
             || datasets.all.contains { $0.owner == name }
             || access.paths.contains { $0.user == name } || access.routeClaims.contains { $0.user == name }

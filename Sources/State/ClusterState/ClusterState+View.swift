@@ -33,26 +33,26 @@ extension ClusterState {
     /// A permanent node gets all jobs of its owner, because it may store files that the owner uploaded for them. An
     /// autoscaled machine gets only the jobs that involve it. `isKnown` means that the node already has the record, and
     /// so keeps it.
-    package func shows(_ job: JobRecord, toOwned node: NodeID, isKnown: Bool) -> Bool {
+    package func isVisible(_ job: JobRecord, toOwned node: NodeID, isKnown: Bool) -> Bool {
         guard let user = node.owner else { return false }
         let involvesNode =
-            job.isHeld(by: node) || job.catalog.contains { ($0.holders + $0.wantedCopies).contains(node) }
+            job.isReportable(by: node) || job.catalog.contains { ($0.holders + $0.wantedCopies).contains(node) }
         // The node must be able to stop a job of an account that it no longer serves.
         if involvesNode, self.node(node)?.owner != nil, job.state.mayHaveContainer { return true }
         guard job.submitter == user || job.shareAccount == owner(user).account else { return false }
         return involvesNode || isKnown || job.submitter == user && machines[node] == nil
-            || siblings(of: job).contains { $0.isHeld(by: node) }
+            || siblings(of: job).contains { $0.isReportable(by: node) }
     }
 
     /// Applies the leader's changes to a view, and returns the jobs that changed.
-    package mutating func follow(_ changes: ViewChanges) -> [JobID] {
+    package mutating func applyViewChanges(_ changes: ViewChanges) -> [JobID] {
         let before = self
         if let rest = changes.rest {
             self = rest
             jobTable = before.jobTable
         }
         if changes.isWhole { jobTable.replaceJobs(by: []) }
-        jobTable.follow(changes.jobs, removing: changes.removed, limits: (changes.rest ?? before).limits)
+        jobTable.applyViewChanges(changes.jobs, removing: changes.removed, limits: (changes.rest ?? before).limits)
         return changes.isWhole ? changedJobs(since: before) : (changes.jobs.map(\.id) + changes.removed).sorted()
     }
 
@@ -83,14 +83,14 @@ package struct ViewChanges: Sendable, Codable {
 package struct ViewFeed: Sendable {
     private let node: NodeID
     private let owner: UserID
-    private var known: Set<JobID>
+    private var sentJobs: Set<JobID>
     private var last: (state: ClusterState, view: ClusterState)?
 
     /// Creates a feed for a node that reports already having the records of the given jobs.
-    package init(for node: NodeID, of owner: UserID, known: [JobID]) {
+    package init(for node: NodeID, of owner: UserID, sentJobs: [JobID]) {
         self.node = node
         self.owner = owner
-        self.known = Set(known)
+        self.sentJobs = Set(sentJobs)
     }
 
     /// Returns the whole view on the first call, and afterwards the changes since the previous call.
@@ -100,10 +100,10 @@ package struct ViewFeed: Sendable {
             ?? state.view(for: owner)
         var changes = ViewChanges(isWhole: last == nil, rest: view == last?.view ? nil : view)
         for id in last.map({ state.changedJobs(since: $0.state) }) ?? candidates(in: state) {
-            if let job = state.job(id), state.shows(job, toOwned: node, isKnown: known.contains(id)) {
+            if let job = state.job(id), state.isVisible(job, toOwned: node, isKnown: sentJobs.contains(id)) {
                 changes.jobs.append(job.onNodes(of: owner))
-                known.insert(id)
-            } else if known.remove(id) != nil {
+                sentJobs.insert(id)
+            } else if sentJobs.remove(id) != nil {
                 changes.removed.append(id)
             }
         }
@@ -112,11 +112,11 @@ package struct ViewFeed: Sendable {
     }
 
     private func candidates(in state: ClusterState) -> [JobID] {
-        var found = known
+        var found = sentJobs
         for group in state.machines[node] == nil ? [JobGroup.all] : [.on(node), .leased(to: node), .checkpointOn(node)]
         {
             state.visit(group) { job in
-                if state.shows(job, toOwned: node, isKnown: false) {
+                if state.isVisible(job, toOwned: node, isKnown: false) {
                     found.formUnion([job.id] + state.siblings(of: job).map(\.id))
                 }
                 return true

@@ -81,7 +81,7 @@ extension ClusterState {
             for index in mounts.indices where ids.contains(VolumeID(mounts[index].name, of: job.submitter)) {
                 mounts[index].nodes = storage.nodes
             }
-            jobTable.bind(job, to: mounts, at: time, in: context, into: &acceptance)
+            jobTable.updateVolumeMounts(job, to: mounts, at: time, in: context, into: &acceptance)
         }
         acceptance.changed.sort()
         return acceptance

@@ -4,7 +4,7 @@ package import JobModel
 extension ClusterState {
     /// Makes the writable volumes of a service with one instance exclusive, and refuses a second writer.
     package func admitVolumeWriter(_ job: JobSpecification, of user: UserID) throws(Refusal) -> JobSpecification {
-        let existing = job.service == nil ? nil : holder(ofName: job.name, for: user).flatMap { service($0.id) }
+        let existing = job.service == nil ? nil : conflictingJob(named: job.name, for: user).flatMap { service($0.id) }
         var admitted = job
         for (index, mount) in job.volumes.enumerated() where !mount.isReadOnly {
             let id = VolumeID(mount.name, of: user)

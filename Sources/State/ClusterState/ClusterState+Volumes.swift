@@ -9,7 +9,7 @@ extension ClusterState {
         var sites = Set<SiteID>()
         var names = Set<NodeID>()
         for (index, mount) in job.volumes.enumerated() {
-            let constraints = try volumes.existingStorage(volumes.mountable(mount, by: user).storage).nodes
+            let constraints = try volumes.existingStorage(volumes.mountableVolume(mount, by: user).storage).nodes
             boundJob.volumes[index].nodes = constraints
             sites.formUnion(constraints.sites + constraints.nodes.compactMap { node($0)?.site })
             names.formUnion(constraints.nodes)
@@ -93,7 +93,7 @@ extension ClusterState {
             try volumes.remove(id, at: time)
             auditVolumes("Volume \(id) is removed.", by: user, at: time)
         case .releaseVolume(let id, let user, let time):
-            guard try volumes.existing(id).sites != nil else { break }
+            guard try volumes.existingVolume(id).sites != nil else { break }
             try requireUnused([id])
             volumes.restrict(id, to: nil)
             auditVolumes("Volume \(id) is no longer restricted to sites.", by: user, at: time)
@@ -102,7 +102,7 @@ extension ClusterState {
             if job.specification.volumes.contains(where: { $0.name == VolumeMount.home }) {
                 try createHome(of: job.submitter, at: time)
             }
-            return spreadRestriction(from: id, at: time)
+            return propagateSiteRestriction(from: id, at: time)
         case .volumeMeasured(let id, let number, let measurement):
             try requireReport(on: id, number: number, from: measurement.node)
             volumes.record(measurement, of: id)
@@ -121,7 +121,7 @@ extension ClusterState {
     }
 
     /// Propagates a job's site restriction to the volumes that it can write, to the jobs that mount them, and so on.
-    private mutating func spreadRestriction(from first: JobID, at time: Timestamp) -> Acceptance {
+    private mutating func propagateSiteRestriction(from first: JobID, at time: Timestamp) -> Acceptance {
         var acceptance = Acceptance()
         var pending = [first]
         while let id = pending.popLast() {
@@ -129,7 +129,7 @@ extension ClusterState {
                 continue
             }
             if sites != job.specification.allowedSites {
-                jobTable.confine(job, to: sites, at: time, in: context, into: &acceptance)
+                jobTable.restrictSites(job, to: sites, at: time, in: context, into: &acceptance)
             }
             // A job that has never started restricts its volumes only when it starts.
             guard id == first || job.node != nil || job.lease != nil else { continue }

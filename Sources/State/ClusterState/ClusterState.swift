@@ -75,7 +75,7 @@ package struct ClusterState: Sendable, Equatable {
             }
             if case .attributed = command { return .accepted(acceptance) }
             endTokenIfRevoked(into: &acceptance)
-            reviewAccess(after: command, from: before, into: &acceptance)
+            updateAccessLocks(after: command, from: before, into: &acceptance)
             chargeMirroredJob(after: command, acceptance)
             if has(.parentJobs), let time = command.time {
                 jobTable.propagateChanges(&acceptance, at: time, in: context, reconcilesGangs: !command.isMeasurement)
@@ -91,7 +91,7 @@ package struct ClusterState: Sendable, Equatable {
     private mutating func accept(_ command: Command) throws(Refusal) -> Acceptance {
         switch command {
         case .attributed(let command): try accept(command)
-        case .job(let command): try accept(addressed(command))
+        case .job(let command): try accept(withNodeNetwork(command))
         case .flow(let command): try jobTable.apply(command, in: context)
         case .service(let command): try jobTable.apply(command, in: context)
         case .function(let command): try jobTable.apply(command, in: context)
@@ -208,7 +208,7 @@ extension ClusterState: Codable {
         jobTable.runHistory = try container.decodeIfPresent(RunHistory.self, forKey: .runHistory) ?? RunHistory()
         jobTable.addressLeases = try container.decodeIfPresent([AddressLease].self, forKey: .addressLeases) ?? []
         let handled = try container.decodeIfPresent([String: HandledObjects].self, forKey: .handledObjects)
-        for (function, objects) in handled ?? [:] { jobTable.handled[JobID(rawValue: function)] = objects }
+        for (function, objects) in handled ?? [:] { jobTable.handledObjects[JobID(rawValue: function)] = objects }
         machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
         auditLog = try container.decodeIfPresent(AuditLog.self, forKey: .audit) ?? AuditLog()
         keys = CheckpointKeys(try container.decodeIfPresent([CheckpointKey].self, forKey: .checkpointKeys) ?? [])
@@ -243,7 +243,7 @@ extension ClusterState: Codable {
         if jobTable.runNumbers != RunNumbers() { try container.encode(jobTable.runNumbers, forKey: .runNumbers) }
         if jobTable.runHistory.count > 0 { try container.encode(jobTable.runHistory, forKey: .runHistory) }
         if !addressLeases.isEmpty { try container.encode(addressLeases, forKey: .addressLeases) }
-        let handled = Dictionary(uniqueKeysWithValues: jobTable.handled.map { ($0.rawValue, $1) })
+        let handled = Dictionary(uniqueKeysWithValues: jobTable.handledObjects.map { ($0.rawValue, $1) })
         if !handled.isEmpty { try container.encode(handled, forKey: .handledObjects) }
         if machines != MachineTable() { try container.encode(machines, forKey: .machines) }
         try container.encode(auditLog, forKey: .audit)

@@ -71,17 +71,21 @@ package indirect enum Command: Sendable, Equatable {
     }
 
     /// The decoder for each stored command name; this traps if two subsystems use the same name.
-    private static let readers = Dictionary(
+    private static let decodersByName = Dictionary(
         uniqueKeysWithValues: [
-            reading(Self.attributed), reading(Self.site),
-            reading(Self.steer), reading(Self.share), reading(Self.machine),
-            reading(Self.network),
-            reading(Self.networkPolicy), reading(Self.user),
-            reading(Self.job), reading(Self.flow), reading(Self.checkpoint), reading(Self.copy),
-            reading(Self.migration),
-            reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
-            reading(Self.secret), reading(Self.invitation), reading(Self.service), reading(Self.function),
-            reading(Self.gang), reading(Self.dataset), reading(Self.volume), reading(Self.memory),
+            decoderEntries(Self.attributed), decoderEntries(Self.site),
+            decoderEntries(Self.steer), decoderEntries(Self.share), decoderEntries(Self.machine),
+            decoderEntries(Self.network),
+            decoderEntries(Self.networkPolicy), decoderEntries(Self.user),
+            decoderEntries(Self.job), decoderEntries(Self.flow), decoderEntries(Self.checkpoint),
+            decoderEntries(Self.copy),
+            decoderEntries(Self.migration),
+            decoderEntries(Self.node), decoderEntries(Self.trust), decoderEntries(Self.access),
+            decoderEntries(Self.sealing),
+            decoderEntries(Self.secret), decoderEntries(Self.invitation), decoderEntries(Self.service),
+            decoderEntries(Self.function),
+            decoderEntries(Self.gang), decoderEntries(Self.dataset), decoderEntries(Self.volume),
+            decoderEntries(Self.memory),
         ].joined()
     )
 
@@ -94,17 +98,17 @@ package indirect enum Command: Sendable, Equatable {
 
 // The subsystem is not encoded, so a command can move to another subsystem without changing its stored form.
 extension Command: Codable {
-    private typealias Reader = @Sendable (any Decoder) throws -> Command
+    private typealias CommandDecoder = @Sendable (any Decoder) throws -> Command
 
-    private static func reading<Content: SubsystemCommand>(
+    private static func decoderEntries<Content: SubsystemCommand>(
         _ wrap: @escaping @Sendable (Content) -> Command
-    ) -> [(String, Reader)] {
-        let reader: Reader = { wrap(try Content(from: $0)) }
+    ) -> [(String, CommandDecoder)] {
+        let reader: CommandDecoder = { wrap(try Content(from: $0)) }
         return Content.CodingKeys.allCases.map { ($0.stringValue, reader) }
     }
 
     /// The names under which commands are stored, sorted.
-    package static var storedNames: [String] { readers.keys.sorted() }
+    package static var storedNames: [String] { decodersByName.keys.sorted() }
 
     private struct AnyKey: CodingKey {
         let stringValue: String
@@ -121,7 +125,7 @@ extension Command: Codable {
                 .init(codingPath: decoder.codingPath, debugDescription: "a command has one name, not \(keys.count)")
             )
         }
-        guard let read = Self.readers[name] else { throw UnknownCommand(name: name) }
+        guard let read = Self.decodersByName[name] else { throw UnknownCommand(name: name) }
         self = try read(decoder)
     }
 

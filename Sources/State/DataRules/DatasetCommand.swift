@@ -28,7 +28,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     /// Creates a record for a version that nodes have found on their disks.
     ///
     /// Requires state format 11.
-    case adoptDatasetVersion(DatasetNote, holders: [NodeID], by: UserID, time: Timestamp)
+    case adoptDatasetVersion(DatasetSidecar, holders: [NodeID], by: UserID, time: Timestamp)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {

@@ -42,7 +42,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     /// Only the owner of a removed data set may reuse its name, and its version numbers then continue.
     package mutating func create(_ new: Dataset) throws(Refusal) {
         let sites = new.sites ?? []
-        guard isLabel(new.name.rawValue), sites.count <= 64, sites.allSatisfy({ isLabel($0.rawValue) }) else {
+        guard isDNSLabel(new.name.rawValue), sites.count <= 64, sites.allSatisfy({ isDNSLabel($0.rawValue) }) else {
             throw Refusal(
                 .invalid,
                 "A data set can have at most 64 sites, and each name must be 1 to 63 characters of a-z, 0-9 and -."
@@ -153,7 +153,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     }
 
     /// Sets the nodes that should fetch a replica of a version, and drops existing replicas.
-    package mutating func place(_ id: DatasetVersionID, wanted: [NodeID], dropped: [NodeID]) throws(Refusal) {
+    package mutating func placeReplicas(_ id: DatasetVersionID, wanted: [NodeID], dropped: [NodeID]) throws(Refusal) {
         guard self[id]?.keepsFiles == true else { throw Refusal(.stale, "No node keeps \(id) any more.") }
         update(id) {
             $0.holders.removeAll(where: dropped.contains)
@@ -162,7 +162,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     }
 
     /// Records whether a node has a replica of a version; refused unless the leader chose that node to store it.
-    package mutating func hold(_ id: DatasetVersionID, on node: NodeID, isHeld: Bool) throws(Refusal) {
+    package mutating func recordReplica(_ id: DatasetVersionID, on node: NodeID, isHeld: Bool) throws(Refusal) {
         guard let version = self[id], (version.holders + version.wantedHolders).contains(node) else {
             throw Refusal(.stale, "Node \(node) was not chosen to store \(id).")
         }

@@ -30,7 +30,7 @@ extension DatasetTable {
     /// Stores the fingerprints that a search found, or refuses if a version was added during the search.
     ///
     /// Fingerprints beyond a limit are dropped instead of refused, because a withdrawal must always be possible.
-    package mutating func remember(_ search: WithdrawalSearch, in dataset: Dataset) throws(Refusal) {
+    package mutating func storeFingerprints(_ search: WithdrawalSearch, in dataset: Dataset) throws(Refusal) {
         guard search.lastNumber == dataset.lastNumber else {
             throw Refusal(.conflict, "Data set '\(dataset.name)' got a version during the search. Repeat the command.")
         }

@@ -3,7 +3,7 @@ package import JobModel
 /// An explanation of a container's exit, for the job's owner.
 package struct ExitDiagnosis: Sendable, Equatable {
     /// A message with the cause and the remedy, ending with a full stop.
-    package var sentence: String
+    package var message: String
 
     /// Explains an exit of a job's container.
     package init(_ exit: ContainerExit, of record: JobRecord) {
@@ -24,16 +24,16 @@ package struct ExitDiagnosis: Sendable, Equatable {
         let victim = specification.failsOnOOM ? "a process of the job" : "it"
         switch exit {
         case .exited(125) where file != nil:
-            sentence = "It ended with exit code 125; \(logs). If that file could not be opened, \(ownLog)."
+            message = "It ended with exit code 125; \(logs). If that file could not be opened, \(ownLog)."
         case .exited(let code) where file != nil:
             // The message omits the command's name: in a job that logs to a file, the command is only a launcher for
             // the user's program.
-            sentence = "It ended with exit code \(code); its own messages say why, \(logs)."
+            message = "It ended with exit code \(code); its own messages say why, \(logs)."
         case .exited(let code):
-            sentence = "\(program) ended with exit code \(code)\(Self.meaning(ofExitCode: code, logs))."
+            message = "\(program) ended with exit code \(code)\(Self.meaning(ofExitCode: code, logs))."
         case .signalled(let number, true) where specification.resources.maxMemory != nil:
             let limit = specification.resources.hardMemoryLimit(for: memoryLimit) ?? .zero
-            sentence =
+            message =
                 "The kernel killed \(victim) with \(Self.name(ofSignal: number)) (OOM) "
                 + "because it needed more than \(limit), or more than its node had. "
                 + "Raise `resources.maxMemory`, use a larger node, or make the program use less."
@@ -43,43 +43,43 @@ package struct ExitDiagnosis: Sendable, Equatable {
                 memoryLimit == nil
                 ? "Reserve what it needs with `resources.memory`."
                 : "Raise `resources.memory`, or make the program use less."
-            sentence =
+            message =
                 "The kernel killed \(victim) with \(Self.name(ofSignal: number)) (OOM) "
                 + "because it needed more than \(limit). \(remedy)"
         case .signalled(let number, false):
-            sentence = "It was ended by \(Self.name(ofSignal: number))\(Self.meaning(ofSignal: number, logs))."
+            message = "It was ended by \(Self.name(ofSignal: number))\(Self.meaning(ofSignal: number, logs))."
         case .notStarted(let reason):
             let text = reason.isEmpty ? "no reason is known" : reason
             let summary = specification.execution.startFailureSummary
-            sentence = "\(summary): \(text)" + (text.hasSuffix(".") ? "" : ".")
+            message = "\(summary): \(text)" + (text.hasSuffix(".") ? "" : ".")
         case .fenced:
-            sentence =
+            message =
                 "Its node had lost contact with the cluster for longer than `cluster.partitionTimeout` and ended it, so that it "
                 + "cannot run twice."
         case .shutdown:
-            sentence = "It was stopped because its node shut down."
+            message = "It was stopped because its node shut down."
         case .volumeFull(let name, let used, let quota):
-            sentence =
+            message =
                 "It was killed because volume '\(name)' grew to \(used), beyond its quota of \(quota). Delete files "
                 + "with another job, or raise the quota with `godwit volume resize`."
         case .outOfDisk(_, _, let fileCount?):
-            sentence =
+            message =
                 "It was killed because its node's disk was nearly out of inodes, and it had created \(fileCount) files. "
                 + "Make the program write fewer files."
         case .outOfDisk(let used, let limit?, nil):
-            sentence =
+            message =
                 "It was killed because its files and log took \(used), more than its limit of \(limit). Raise "
                 + "`resources.disk`, or make the program write less."
         case .outOfDisk(let used, nil, nil):
-            sentence =
+            message =
                 "It was killed because its node's disk was nearly full, and its files and log took \(used). Reserve "
                 + "space with `resources.disk`, or make the program write less."
         case .outOfGPUMemory(let used, let limit):
-            sentence =
+            message =
                 "It was killed because it used \(used) of GPU memory, more than its share of \(limit). Raise "
                 + "`resources.gpus.memory`, or make the program use less."
         case .lost:
-            sentence =
+            message =
                 "Its container was lost: the machine, its disk or the container's supervisor failed, or the rest of its memory "
                 + "could not be loaded."
         }
@@ -141,26 +141,26 @@ package struct ExitDiagnosis: Sendable, Equatable {
 /// OOM kills of a job's processes that did not end its main program.
 package struct OOMKills: Sendable, Equatable {
     /// The number of killed processes; at least one.
-    package var killed: UInt64
+    package var killedCount: UInt64
     /// The node that had no memory left; nil when the job had reached its own limit.
     package var node: NodeID?
     package var memoryLimit: ByteCount?
 
-    package init(killed: UInt64, node: NodeID?, memoryLimit: ByteCount?) {
-        self.killed = killed
+    package init(killedCount: UInt64, node: NodeID?, memoryLimit: ByteCount?) {
+        self.killedCount = killedCount
         self.node = node
         self.memoryLimit = memoryLimit
     }
 
     /// A message with the cause and the remedy, ending with a full stop.
-    package var sentence: String {
+    package var message: String {
         if let node {
-            let victims = killed == 1 ? "one of the job's processes" : "\(killed) of the job's processes"
+            let victims = killedCount == 1 ? "one of the job's processes" : "\(killedCount) of the job's processes"
             return
                 "Node \(node) ran out of memory, so the kernel killed \(victims). Run fewer jobs there, or give them limits with "
                 + "`resources.memory`."
         }
-        let subject = killed == 1 ? "One of its processes was" : "\(killed) of its processes were"
+        let subject = killedCount == 1 ? "One of its processes was" : "\(killedCount) of its processes were"
         let limit = memoryLimit.map { "its memory limit of \($0)" } ?? "the memory that it may use"
         return "\(subject) killed because the job needed more than \(limit), so its result may be incomplete. Raise "
             + "`resources.memory`, or make the program use less."

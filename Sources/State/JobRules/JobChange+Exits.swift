@@ -4,7 +4,7 @@ import StateCore
 
 // What follows when a job's container ends: completion, a retry or recovery.
 extension JobChange {
-    mutating func exited(
+    mutating func recordExit(
         _ incarnation: Incarnation,
         exit: ContainerExit,
         consumed: Duration?,
@@ -23,7 +23,7 @@ extension JobChange {
             record.openCheckpoint?.exit = exit
             return
         }
-        ended(exit, vcpus: vcpus)
+        handleContainerEnd(exit, vcpus: vcpus)
     }
 
     /// Decides what happens to the job after its container has ended.
@@ -31,8 +31,8 @@ extension JobChange {
     /// A pending request to cancel, restore or evict the job takes precedence. Otherwise the exit decides: success
     /// completes the job or its iteration, a lost container is handled as `checkpoint.recovery` says, and a failure of
     /// the program uses a retry. `cause` replaces the exit's own explanation in messages.
-    mutating func ended(_ exit: ContainerExit, vcpus: VCPUCount? = nil, cause: String? = nil) {
-        if let failure = takeGPUFailure(exit) { return ended(.lost, cause: failure) }
+    mutating func handleContainerEnd(_ exit: ContainerExit, vcpus: VCPUCount? = nil, cause: String? = nil) {
+        if let failure = takeGPUFailure(exit) { return handleContainerEnd(.lost, cause: failure) }
         if record.role == .member { return memberEnded(exit, cause: cause) }
         let ran = record.incarnationStarted.map { time - $0 }
         let base = record.iterationBase
@@ -53,7 +53,7 @@ extension JobChange {
         checkObjective()
         cancelSleepOfLostWorkspace()
         if record.instance?.retirement != nil { return finish(.instanceStopped) }
-        if endedForMemory(exit) { return }
+        if handleMemoryKill(exit) { return }
         switch record.request {
         case .cancel(_, _, let user):
             finish(.cancelled(by: user))
@@ -80,8 +80,8 @@ extension JobChange {
                 // result.
                 finish(.outputNotStored(keptOutput))
             } else if record.succeeds(with: exit) {
-                succeeded(ran: ran ?? .zero, consumed: record.ledger.total - base, vcpus: vcpus)
-            } else if let event = timeOut(exit) {
+                handleSuccess(ran: ran ?? .zero, consumed: record.ledger.total - base, vcpus: vcpus)
+            } else if let event = timeLimitEvent(exit) {
                 finish(event)
             } else if ExitDiagnosis.isLoss(exit) {
                 recover(exit, ran: ran, cause: cause)
@@ -91,7 +91,7 @@ extension JobChange {
         }
     }
 
-    private mutating func succeeded(ran: Duration, consumed: Duration, vcpus: VCPUCount?) {
+    private mutating func handleSuccess(ran: Duration, consumed: Duration, vcpus: VCPUCount?) {
         let total = record.totalIterations
         record.crashLoopCount = 0
         guard record.specification.kind == .iterative else {
@@ -117,48 +117,48 @@ extension JobChange {
             return finish(.completed(record, after: ran))
         }
         // The checkpoints belong to the finished iteration, and must never be restored.
-        retireAll()
+        retireAllCheckpoints()
         record.resumption = nil
         if nodes.isDraining(record.node), let node = record.node {
             // Between two iterations a job can change its node and loses nothing.
             let next = "Iteration \(record.completedIterations + 1) of \(total)"
             return requeue("\(next) waits for another node, because \(node) is being drained.")
         }
-        nextIncarnation()
+        beginNextIncarnation()
     }
 
     /// Requeues the job with backoff after its program has failed, or fails it if no retry is left.
     mutating func retry(_ exit: ContainerExit, ran: Duration?, because cause: String? = nil) {
         trigger = trigger ?? exit.reason(on: record.node)
         var diagnosis = ExitDiagnosis(exit, of: record)
-        if let cause { diagnosis.sentence = cause }
+        if let cause { diagnosis.message = cause }
         // A failed start is normally repeated for minutes without using a retry. A function call uses a retry instead,
         // so that it does not delay the calls for other input files. So does a step, since all earlier steps run again.
         if case .notStarted = exit, retriesBlockedRestores, record.firstStarted != nil, !record.role.returnsResult,
             !record.specification.execution.isExternallyManaged, record.stepIndex == 0
         {
-            return waitToStartAgain(diagnosis.sentence)
+            return retryFailedStart(diagnosis.message)
         }
         let retries = record.specification.retries
         if case .exited(let code) = exit, retries.finalExitCodes?.contains(Int(code)) == true {
-            return finish(.finalExit(diagnosis.sentence))
+            return finish(.finalExit(diagnosis.message))
         }
         guard record.retriesUsed < retries.limit else {
-            return finish(.retriesUsed(retries.limit, after: diagnosis.sentence))
+            return finish(.retriesExhausted(retries.limit, after: diagnosis.message))
         }
         record.retriesUsed += 1
         let delay = Backoff(first: retries.backoff, maximum: retries.maximumBackoff).delay(attempt: record.retriesUsed)
-        if retryFromCheckpoint(after: diagnosis.sentence, ran: ran, in: delay) { return }
+        if retryFromCheckpoint(after: diagnosis.message, ran: ran, in: delay) { return }
         fallBack(to: record.iterationBase)
         record.resumption = nil
-        retireAll()
-        requeue(.retried(record, after: diagnosis.sentence, in: delay), notBefore: time + delay)
+        retireAllCheckpoints()
+        requeue(.retried(record, after: diagnosis.message, in: delay), notBefore: time + delay)
     }
 
     /// Applies `checkpoint.recovery` after the container was lost, which uses no retry.
     private mutating func recover(_ exit: ContainerExit, ran: Duration?, cause: String?) {
         trigger = trigger ?? exit.reason(on: record.node)
-        let diagnosis = cause ?? ExitDiagnosis(exit, of: record).sentence
+        let diagnosis = cause ?? ExitDiagnosis(exit, of: record).message
         if let shortage = record.memoryShortage, shortage.nextLimit == nil, let why = whyUnobtainable(shortage.used) {
             return retry(exit, ran: ran, because: "\(diagnosis) \(why)")
         }
@@ -193,7 +193,10 @@ extension JobChange {
             let lost = lostWork(since: record.iterationBase, from: began, isAlwaysReported: true)
             fallBack(to: record.iterationBase)
             record.resumption = nil
-            requeue(.restarts(record, unreachable: unreachable, because: diagnosis, lost), notBefore: notBefore)
+            requeue(
+                .restarts(record, unreachable: unreachableCheckpoint, because: diagnosis, lost),
+                notBefore: notBefore
+            )
         }
     }
 

@@ -57,7 +57,7 @@ extension JobChange {
     /// Retries a failed start until a timeout, and then fails the job.
     ///
     /// The cause may be temporary, such as a mount that is absent after a reboot.
-    mutating func waitToStartAgain(_ reason: String) {
+    mutating func retryFailedStart(_ reason: String) {
         // Only the backoff delays count towards the timeout, not the time in which the job was held or had no node.
         let tries = record.restoreRetry?.tries ?? 0
         let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreRetry(reason: "", tries: $1 + 1).backoff }

@@ -24,7 +24,7 @@ package struct MirrorStatus: Sendable, Codable, Equatable {
         self.state = state
     }
 
-    var sentence: String {
+    var message: String {
         let start = estimatedStart.map { "; estimated start \($0)" } ?? ""
         return "Batch job \(id) is \(state)\(reason.isEmpty ? "" : " (\(reason))")\(start)."
     }
@@ -58,7 +58,7 @@ extension JobRecord {
 
 // A mirrored job is `starting` while it waits in the batch system's queue.
 extension JobChange {
-    mutating func mirror(_ status: MirrorStatus, of incarnation: Incarnation) throws(Refusal) {
+    mutating func recordMirrorStatus(_ status: MirrorStatus, of incarnation: Incarnation) throws(Refusal) {
         try require(incarnation)
         guard record.specification.isMirrored, record.state.mayHaveContainer else {
             throw Refusal(.stale, "Job \(record.id) has no batch job.")
@@ -69,10 +69,10 @@ extension JobChange {
         else { throw Refusal(.invalid, "The status of the batch job of \(record.id) is out of bounds.") }
         let before = record.mirror
         record.mirror = status
-        if record.state != .stopping { record.message = status.sentence }
+        if record.state != .stopping { record.message = status.message }
         // Record an event only for a new ID or state. The pending reason and the estimated start change too often.
         guard before?.id != status.id || before?.state != status.state else { return }
-        emit(JobEvent(before == nil ? .placed : .queued, reason: status.asReason, status.sentence))
+        emit(JobEvent(before == nil ? .placed : .queued, reason: status.asReason, status.message))
     }
 
     /// Whether the node that monitors the batch job is lost.

@@ -35,7 +35,7 @@ extension JobChange {
                 "Assign it there."
             )
         }
-        try requireReleased()
+        try requireNotOnHold()
         guard record.assignedNode != node else { return }
         record.assignment = JobAssignment(node: node, time: time, reason: reason)
         enter(.queued, .assigned(to: node, reason))
@@ -82,7 +82,7 @@ extension JobChange {
         if migrationNodeGone(node, cause: cause) { return }
         if record.state.mayHaveContainer, record.node == node {
             let waits = isMirrorUnreachable && record.request?.isCancel != true
-            return waits ? awaitMirror(because: cause) : ended(.lost, cause: cause)
+            return waits ? awaitMirror(because: cause) : handleContainerEnd(.lost, cause: cause)
         }
         guard record.state == .queued || record.state == .suspended else { return }
         if record.assignedNode == node {
@@ -91,7 +91,7 @@ extension JobChange {
             emit(.assignedNodeGone(because: cause))
         }
         guard record.role.hasOwnLifecycle, let entry = checkpointToRestore, entry.holders.contains(node),
-            !nodes.holds(entry)
+            !nodes.hasLiveCopy(entry)
         else {
             return
         }
@@ -101,7 +101,7 @@ extension JobChange {
             if retriesBlockedRestores, resumption.origin == .recovery, let other = newestRestorable(before: nil) {
                 return requeueToRestore(from: other, because: why)
             }
-            if retriesBlockedRestores, newestRestorable(before: nil) == nil, mayReturn(entry) {
+            if retriesBlockedRestores, newestRestorable(before: nil) == nil, hasCopyOnLostNode(entry) {
                 return waitForNode(
                     with: resumption.origin == .recovery ? checkpointOnLostNode ?? entry : entry,
                     because: cause
@@ -112,7 +112,7 @@ extension JobChange {
             let other = newestRestorable(before: nil).map {
                 (generation: $0.generation, holders: nodes.liveHolders(of: $0))
             }
-            enter(record.state, .holderGone(of: entry.generation, other: other, because: cause))
+            enter(record.state, .checkpointNodeGone(of: entry.generation, other: other, because: cause))
         }
     }
 
@@ -132,22 +132,25 @@ extension JobChange {
     }
 
     /// The newest usable checkpoint that no live node has.
-    var unreachable: CatalogEntry? {
+    var unreachableCheckpoint: CatalogEntry? {
         record.catalog.last {
-            $0.state == .complete && !nodes.holds($0) && $0.completedIterations == record.completedIterations
+            $0.state == .complete && !nodes.hasLiveCopy($0) && $0.completedIterations == record.completedIterations
         }
     }
 
     /// The newest checkpoint that can be restored once a lost node returns, and has not failed to restore.
     var checkpointOnLostNode: CatalogEntry? {
         record.catalog.last {
-            $0.state == .complete && !nodes.holds($0) && mayReturn($0) && !record.failedRestores.contains($0.generation)
+            $0.state == .complete && !nodes.hasLiveCopy($0) && hasCopyOnLostNode($0)
+                && !record.failedRestores.contains($0.generation)
                 && $0.completedIterations == record.completedIterations
         }
     }
 
     /// Whether a holder of the checkpoint is lost, but has not left the cluster.
-    private func mayReturn(_ entry: CatalogEntry) -> Bool { entry.holders.contains { nodes[$0]?.state == .lost } }
+    private func hasCopyOnLostNode(_ entry: CatalogEntry) -> Bool {
+        entry.holders.contains { nodes[$0]?.state == .lost }
+    }
 
     /// Requeues the job to wait for the lost node that has its only checkpoint.
     ///
@@ -163,7 +166,7 @@ extension JobChange {
         fallBack(to: entry)
         let origin = record.resumption?.generation == entry.generation ? record.resumption?.origin : nil
         record.resumption = Resumption(generation: entry.generation, origin: origin ?? .recovery)
-        requeue(.awaitsHolder(record, of: entry, because: why, lost), notBefore: notBefore)
+        requeue(.awaitsCheckpointNode(record, of: entry, because: why, lost), notBefore: notBefore)
     }
 
     /// Whether the job would lose work if this node's files were gone.
@@ -193,7 +196,7 @@ extension JobChange {
         let open = record.openCheckpoint
         record.openCheckpoint = nil
         enter(.stopping, "Is being stopped, to restart on another node: \(user) drains this one.")
-        if let exit = open?.exit { ended(exit) }
+        if let exit = open?.exit { handleContainerEnd(exit) }
         return true
     }
 

@@ -106,7 +106,7 @@ extension JobChange {
     /// Refuses the restore unless a live node has the given checkpoint generation, or any generation if none is given.
     private func requireReachable(_ generation: CheckpointGeneration?) throws(Refusal) {
         let wanted = record.goodCheckpoints.filter { generation == nil || $0.generation == generation }
-        guard !wanted.contains(where: nodes.holds), let entry = wanted.last else { return }
+        guard !wanted.contains(where: nodes.hasLiveCopy), let entry = wanted.last else { return }
         throw refuse(
             "checkpoint \(entry.generation) is on node \(entry.node), which is unavailable",
             "\(record.state == .queued ? "The job resumes by itself" : "Restore it") when that node is back; restart it with "
@@ -119,9 +119,9 @@ extension JobChange {
         record.restoreRetry = nil
         guard generation != .beginning else { return restartFromBeginning(JobEvent.restartsOnRequest) }
         let entry = generation.flatMap { record.checkpoint($0) } ?? newestRestorable(before: nil)
-        guard let entry, entry.state == .complete, nodes.holds(entry) else {
+        guard let entry, entry.state == .complete, nodes.hasLiveCopy(entry) else {
             record.incarnationStarted = nil
-            guard let entry = unreachable else {
+            guard let entry = unreachableCheckpoint else {
                 return enter(
                     .suspended,
                     "No complete checkpoint is left to resume from; \(record.restoreCommand("--from-beginning")) restarts it."
@@ -145,7 +145,7 @@ extension JobChange {
         fallBack(to: record.iterationBase)
         record.resumption = nil
         record.failedRestores = []
-        retireAll()
+        retireAllCheckpoints()
         requeue(event(lost))
     }
 
@@ -230,10 +230,10 @@ extension JobChange {
             let open = record.openCheckpoint
             record.openCheckpoint = nil
             enter(.stopping, "Is being stopped: \(user) cancelled it.")
-            if let exit = open?.exit { ended(exit) }
+            if let exit = open?.exit { handleContainerEnd(exit) }
             guard isMirrorUnreachable else { return }
             emit(.reported(.warned, "Its node is lost, and cancels the batch job when it is back."))
-            ended(.lost)
+            handleContainerEnd(.lost)
         }
     }
 }

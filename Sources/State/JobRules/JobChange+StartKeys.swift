@@ -14,7 +14,7 @@ extension JobRecord {
 }
 
 extension JobChange {
-    mutating func applyStartKeys() throws(Refusal) {
+    mutating func applyStartOptions() throws(Refusal) {
         let job = record.specification
         guard !record.role.isTemplate || !job.startsHeld && job.notBefore ?? job.notAfter == nil else {
             throw Refusal(.invalid, "'\(job.name)' runs on a schedule. Remove `hold`, `notBefore` and `notAfter`.")
@@ -31,8 +31,8 @@ extension JobChange {
             )
         }
         guard job.startsHeld else { return }
-        record.hold = JobHalt(by: record.submitter, isAdministrator: false)
-        emit(.halted(JobControl(.hold, by: record.submitter, time: time)))
+        record.hold = HoldRecord(by: record.submitter, isAdministrator: false)
+        emit(.heldOrPaused(JobControl(.hold, by: record.submitter, time: time)))
     }
 
     /// Shortens the time limit of a starting job, so that the job ends by its `notAfter`.

@@ -44,7 +44,7 @@ extension JobChange {
         guard record.specification.steps != nil, record.resumption == nil else { return }
         if record.stepIndex > 0 {
             emit(.stepsRepeated)
-            retireAll()
+            retireAllCheckpoints()
         }
         fallBack(to: .zero)
         record.completedIterations = 0
@@ -62,8 +62,8 @@ extension JobChange {
         record.completedIterations += 1
         record.lastExit = nil
         record.resumption = nil
-        retireAll()
-        nextIncarnation()
+        retireAllCheckpoints()
+        beginNextIncarnation()
     }
 
     /// Begins the current step in the job's new container.

@@ -23,7 +23,7 @@ struct JobChange {
     /// Rules check it through `has(_:)`.
     let stateVersion: Int
     let isPrivate: Bool
-    let recovered: Timestamp?
+    let recoveryTime: Timestamp?
     /// The cause of this transition, which is the default reason of its events.
     var trigger: Reason?
     private(set) var decisions: [Decision] = []
@@ -37,7 +37,7 @@ struct JobChange {
         countsUsage = cluster.countsUsage
         stateVersion = cluster.stateVersion
         isPrivate = cluster.isPrivate
-        recovered = cluster.recovered
+        recoveryTime = cluster.recoveryTime
         retriesBlockedRestores = cluster.retriesBlockedRestores
     }
 
@@ -51,7 +51,7 @@ struct JobChange {
     }
 
     /// Adds a scheduling policy's decision to the history, and records a met or missed deadline that it reports.
-    mutating func note(_ decision: Decision) {
+    mutating func recordDecision(_ decision: Decision) {
         var decision = decision
         decision.job = record.id
         record.rememberOOMKill(in: decision)
@@ -103,7 +103,7 @@ struct JobChange {
 // MARK: Submission and waiting
 
 extension JobChange {
-    mutating func submitted(_ submission: Submission) {
+    mutating func recordSubmission(_ submission: Submission) {
         if let admission = record.admission {
             let isSimpleJob = submission.flow == nil && submission.specification.objective == nil
             var reason = submission.waitReason ?? (isSimpleJob ? Reason(.noDeadline) : nil)
@@ -140,12 +140,12 @@ extension JobChange {
     /// Records an event, and puts the job back into the queue with its message.
     mutating func requeue(_ event: JobEvent, notBefore: Timestamp? = nil) {
         emit(event)
-        requeue(event.sentence, notBefore: notBefore)
+        requeue(event.message, notBefore: notBefore)
     }
 
     /// Enters a state, and records the event that leads to it.
     mutating func enter(_ state: JobState, _ event: JobEvent) {
-        enter(state, event.sentence)
+        enter(state, event.message)
         emit(event)
     }
 }
@@ -161,16 +161,16 @@ extension JobChange {
         try requireUngated()
         guard !record.role.isGang else { throw refuse("only its members begin", "There is nothing to do.") }
         try requireAssigned(to: node)
-        try requireReleased()
+        try requireNotOnHold()
         record.node = node
         record.notBefore = nil
         clampTimeLimitToNotAfter()
         rewindSteps()
-        nextIncarnation()
+        beginNextIncarnation()
     }
 
     /// Begins the job's next container, which is restored if `resumption` is set.
-    mutating func nextIncarnation() {
+    mutating func beginNextIncarnation() {
         _ = record.takeIncarnation()
         record.failedMigrations = nil
         record.mirror = nil
@@ -189,7 +189,7 @@ extension JobChange {
         }
     }
 
-    mutating func started(_ incarnation: Incarnation) throws(Refusal) {
+    mutating func recordStart(_ incarnation: Incarnation) throws(Refusal) {
         try require(incarnation)
         if record.state == .migrating { return migrationStarted() }
         guard record.state == .starting || record.state == .restoring else {
@@ -201,7 +201,7 @@ extension JobChange {
         record.failedRestores = []
         record.restoreRetry = nil
         record.failedCheckpoints = nil
-        enter(.running, record.mirror?.sentence ?? record.runningMessage)
+        enter(.running, record.mirror?.message ?? record.runningMessage)
         let isFirst = record.firstStarted == time
         if let resumption = record.resumption {
             record.resumption = nil
@@ -212,11 +212,11 @@ extension JobChange {
         }
     }
 
-    mutating func adopted(_ incarnation: Incarnation) throws(Refusal) {
+    mutating func recordAdoption(_ incarnation: Incarnation) throws(Refusal) {
         try require(incarnation)
         guard record.state.mayHaveContainer else { throw refuse("it has no container to adopt", "Stop the container.") }
         if record.state == .starting || record.state == .restoring || record.state == .migrating {
-            try started(incarnation)
+            try recordStart(incarnation)
         }
         // The agent process that began the migration is gone and cannot hand the job over. So abort the migration, and
         // let the container keep running on this node.
@@ -245,8 +245,8 @@ extension JobChange {
         record.notBefore = nil
         record.incarnationStarted = nil
         record.address = nil
-        retireAll()
-        enter(state, event.ending(record, at: time))
+        retireAllCheckpoints()
+        enter(state, event.withFinalSummary(record, at: time))
         if state == .completed { recordDeadlineOutcome(cpuTime: nil) }
     }
 
@@ -280,7 +280,7 @@ extension JobChange {
 
     mutating func fallBack(to entry: CatalogEntry) { fallBack(to: entry.consumed) }
 
-    mutating func retireAll() {
+    mutating func retireAllCheckpoints() {
         for index in record.catalog.indices { retire(index) }
     }
 }

@@ -140,12 +140,13 @@ extension JobTable {
         case .begin(let job, let node, let time, let network):
             try begin(job, on: node, offering: network, at: time, in: cluster)
         case .started(let job, let incarnation, let time):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.started(incarnation) }
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.recordStart(incarnation) }
         case .adopted(let job, let incarnation, let time):
-            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.adopted(incarnation) }
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.recordAdoption(incarnation)
+            }
         case .exited(let job, let incarnation, let exit, let consumed, let time, let vcpus, let peak):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.exited(incarnation, exit: exit, consumed: consumed, vcpus: vcpus, peak: peak)
+                try change.recordExit(incarnation, exit: exit, consumed: consumed, vcpus: vcpus, peak: peak)
             }
         case .startDeclined(let job, let incarnation, let reason, let code, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
@@ -155,7 +156,7 @@ extension JobTable {
         case .ledger(let readings, let time): record(readings, at: time, in: cluster)
         case .allocate(let changes, let time): try allocate(changes, at: time, in: cluster)
         case .estimate(let update): try setEstimate(update, in: cluster)
-        case .note(let decisions): note(decisions, in: cluster)
+        case .note(let decisions): recordDecisions(decisions, in: cluster)
         case .prune(let time): prune(at: time, in: cluster)
         case .archive: archiveSurplus()
         }

@@ -102,7 +102,7 @@ extension JobTable {
             change.record.datasets = nil
         } else if job.awaitsDatasets {
             let event = JobEvent(.queued, reason: refusal.reason, "Waits for its data. \(refusal.message)")
-            if job.message != event.sentence { change.enter(.queued, event) }
+            if job.message != event.message { change.enter(.queued, event) }
             change.report(wait: refusal.reason)
         } else {
             change.stop(for: JobDatasets.Denial(reason: refusal.reason, sentence: refusal.message))

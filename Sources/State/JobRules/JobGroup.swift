@@ -15,7 +15,7 @@ package enum JobGroup: Sendable, Comparable {
     /// Live jobs that declare a deadline but no work, so that the leader estimates their work.
     ///
     /// Tasks and function calls are left out, because they use the estimate of their parent.
-    case bareDeadlines
+    case deadlinesWithoutWork
     /// Live arrays whose deadlines were admitted on the assumption that autoscaling adds machines.
     case admittedArrays
     /// Live arrays and workflows with a ``JobRecord/sharedDeadline``.
@@ -37,7 +37,7 @@ package enum JobGroup: Sendable, Comparable {
     /// Jobs with a checkpoint that a node holds, is asked to copy, or has declined to copy.
     case checkpointOn(NodeID)
     /// Live jobs that have or request an address of their own.
-    case addressed
+    case withOwnAddress
     /// Live jobs that refer to files by digest, except children that use their parent's files.
     case needingFiles
     /// Live jobs that read or write data sets.
@@ -150,7 +150,7 @@ extension JobRecord {
             groups += licences.map { JobGroup.holdingLicence($0.name) }
         }
         if awaitsFirstPlacement, !isGated, specification.plannedObjective != nil { groups.append(.waitingDeadline) }
-        if specification.hasBareDeadline, !sharesParentsEstimate { groups.append(.bareDeadlines) }
+        if specification.hasBareDeadline, !sharesParentsEstimate { groups.append(.deadlinesWithoutWork) }
         if role == .array, hasAdmittedDeadline { groups.append(.admittedArrays) }
         if isQuarantined { groups.append(.quarantined) }
         if memoryShortage != nil { groups.append(.shortOfMemory) }
@@ -162,7 +162,7 @@ extension JobRecord {
         }
         if role.isGang, state.mayHaveContainer { groups.append(.placedGangs) }
         if role.isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
-        if address != nil || specification.network?.address != nil { groups.append(.addressed) }
+        if address != nil || specification.network?.address != nil { groups.append(.withOwnAddress) }
         for case let node? in [node, assignedNode, migration?.source, migration?.destination]
         where !groups.contains(.on(node)) {
             groups.append(.on(node))

@@ -7,9 +7,9 @@ extension JobRecord {
         guard state == .queued else { return nil }
         if isOnHold { return Reason(.held) }
         if let awaited = flow?.awaited,
-            let open = awaited.first(where: \.isBroken) ?? awaited.first(where: { !$0.isMet })
+            let open = awaited.first(where: \.isUnsatisfiable) ?? awaited.first(where: { !$0.isMet })
         {
-            return Reason(open.isBroken ? .dependencyFailed : .dependency, job: open.job)
+            return Reason(open.isUnsatisfiable ? .dependencyFailed : .dependency, job: open.job)
         }
         if isThrottled { return Reason(.throttled, job: parent) }
         if let notBefore, notBefore == specification.notBefore, firstStarted == nil, reportedWait == nil {

@@ -114,9 +114,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// Stored since state format 11.
     @BoxedOptional package internal(set) var awaitedWriter: JobID?
     /// Set while the job is held, which keeps it from starting.
-    @BoxedOptional package internal(set) var hold: JobHalt?
+    @BoxedOptional package internal(set) var hold: HoldRecord?
     /// Set while the job is paused.
-    @BoxedOptional package internal(set) var pause: JobHalt?
+    @BoxedOptional package internal(set) var pause: HoldRecord?
     /// Set while the job's owner is not allowed to run it.
     ///
     /// Stored since state format 11.
@@ -227,7 +227,7 @@ extension JobRecord {
     /// When the job must be done; nil without an objective.
     package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? objectiveDeadline : nil }
 
-    var objectiveDeadline: Timestamp? { specification.objective.map { submitted + $0.frame } }
+    var objectiveDeadline: Timestamp? { specification.objective.map { submitted + $0.timeToDeadline } }
 
     /// Whether the job met its deadline.
     ///

@@ -7,7 +7,7 @@ import StateCore
 extension JobTable {
     /// The addresses that are leased, or that live jobs have or have requested.
     package var usedAddresses: Set<IPv4Address> {
-        Set(jobs(in: .addressed).compactMap { $0.address?.address ?? $0.specification.network?.address })
+        Set(jobs(in: .withOwnAddress).compactMap { $0.address?.address ?? $0.specification.network?.address })
             .union(addressLeases.lazy.map(\.address))
     }
 
@@ -21,7 +21,7 @@ extension JobTable {
             return "the node has a bridge of its own (network.bridge), which does not keep accounts apart"
         }
         if let address = record.address {
-            return network.keeps(address)
+            return network.canKeep(address)
                 ? nil : "it has the address \(address), and the node's bridge is in \(network.subnet)"
         }
         if let address = requested.text {
@@ -65,7 +65,7 @@ extension JobTable {
     /// Refuses a submission that names the address of another job.
     func requireFree(_ network: JobSpecification.Network, for user: UserID, in cluster: JobContext) throws(Refusal) {
         guard let address = network.address, usedAddresses.contains(address) else { return }
-        let holder = jobs(in: .addressed).first {
+        let holder = jobs(in: .withOwnAddress).first {
             ($0.address?.address ?? $0.specification.network?.address) == address
         }
         guard let holder, !cluster.isPrivate || holder.submitter == user else {

@@ -10,7 +10,7 @@ extension JobTable {
     package var surplusJobCount: Int { max(0, count(of: .archivable) - limits.endedJobs) + count(of: .archivableTasks) }
 
     /// Stores and removes records directly; this is for a copy of the job table that does not apply commands itself.
-    package mutating func follow(_ changed: [JobRecord], removing removed: [JobID], limits: StateLimits) {
+    package mutating func applyViewChanges(_ changed: [JobRecord], removing removed: [JobID], limits: StateLimits) {
         for id in removed { records[id] = nil }
         for record in changed { records[record.id] = record }
         self.limits = limits

@@ -5,7 +5,7 @@ package import StateCore
 // Finding the job that a user names. A job that is hidden from the user is treated exactly like a missing one.
 extension JobTable {
     /// The live job that already has this name, so that `user` cannot give the name to a new job.
-    package func holder(ofName name: String, for user: UserID, in cluster: JobContext) -> JobRecord? {
+    package func conflictingJob(named name: String, for user: UserID, in cluster: JobContext) -> JobRecord? {
         let live = records.jobs(named: name).prefix(while: \.isLive)
         // While the security setting `privacy` is enforced, names are unique only per user. So several users may have
         // jobs of this name, even after the setting was turned off.
@@ -60,7 +60,7 @@ extension JobTable {
         }
         // Children are left out, because their IDs begin with that of their parent.
         let matches = records.ids(beginningWith: reference).filter {
-            $0.lineage == nil && (!viewer.isRestricted || visible(records[$0]) != nil)
+            $0.parentAndIndex == nil && (!viewer.isRestricted || visible(records[$0]) != nil)
         }
         let first = matches.prefix(5).compactMap { records[$0] }.sorted { $0.sortKey < $1.sortKey }
         if matches.count == 1 { return first[0] }

@@ -44,9 +44,9 @@ extension JobTable {
     }
 
     /// The unavailable nodes that have the checkpoint which a queued job waits for; empty if a live node has it.
-    package func absentHolders(for job: JobRecord, in cluster: JobContext) -> [NodeID] {
+    package func unavailableCheckpointNodes(for job: JobRecord, in cluster: JobContext) -> [NodeID] {
         guard job.state == .queued, let resumption = job.resumption, let entry = job.checkpoint(resumption.generation),
-            !cluster.nodes.holds(entry)
+            !cluster.nodes.hasLiveCopy(entry)
         else { return [] }
         return entry.holders
     }
@@ -60,7 +60,7 @@ extension JobTable {
     ) {
         reconcileGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
         for job in activeJobs
-        where !job.specification.type.isCoscheduled && !absentHolders(for: job, in: cluster).isEmpty {
+        where !job.specification.type.isCoscheduled && !unavailableCheckpointNodes(for: job, in: cluster).isEmpty {
             var change = JobChange(job, at: time, in: cluster)
             change.nodeReturned(node)
             store(change, into: &acceptance)

@@ -16,7 +16,7 @@ extension JobTable {
         guard let job = records[id], job.mayBeQuarantined(by: node) else {
             throw Refusal(.stale, "Job \(id) has ended, or does not run on node \(node).")
         }
-        let hold = JobHalt(by: UserID(rawValue: node.rawValue), isAdministrator: true, crashedNode: node)
+        let hold = HoldRecord(by: UserID(rawValue: node.rawValue), isAdministrator: true, crashedNode: node)
         let cause = "The agent of node \(node) crashed repeatedly while it worked on this job."
         let held = job.lookupParentID ?? id
         var acceptance = try change(held, at: time, in: cluster) { (change) throws(Refusal) in
@@ -27,7 +27,7 @@ extension JobTable {
         if let record = records[id], record.state.mayHaveContainer || !record.role.hasOwnLifecycle {
             var change = JobChange(record, at: time, in: cluster)
             if record.state.mayHaveContainer {
-                change.ended(.lost, cause: cause)
+                change.handleContainerEnd(.lost, cause: cause)
             } else {
                 change.stopMember(grace: .zero)
             }

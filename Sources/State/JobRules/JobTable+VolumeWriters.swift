@@ -8,7 +8,7 @@ extension JobTable {
     /// This also catches array tasks without a record, which cannot have an `awaitedWriter`.
     func requireVolumes(of job: JobRecord) throws(Refusal) {
         guard let event = volumeConflict(of: job) else { return }
-        throw Refusal(.stale, "Job \(job.id) cannot start yet. \(event.sentence)")
+        throw Refusal(.stale, "Job \(job.id) cannot start yet. \(event.message)")
     }
 
     /// Updates ``JobRecord/awaitedWriter`` of the jobs that want an exclusive volume which a changed job also uses.
@@ -27,7 +27,7 @@ extension JobTable {
                 let isReady = job.state == .queued && !change.record.isGated && !job.isOnHold
                 if isReady, let event = volumeConflict(of: job) {
                     change.record.awaitedWriter = event.reason?.job
-                    if job.message != event.sentence { change.enter(.queued, event) }
+                    if job.message != event.message { change.enter(.queued, event) }
                     change.report(wait: event.reason)
                 } else if isReady, job.awaitedWriter != nil {
                     change.enter(.queued, "Waits for its first start.")

@@ -3,7 +3,7 @@ package import StateCore
 
 extension JobTable {
     /// Updates a job's volume mounts after the volumes have changed nodes, so that the job is placed where they are.
-    package mutating func bind(
+    package mutating func updateVolumeMounts(
         _ job: JobRecord,
         to mounts: [VolumeMount],
         at time: Timestamp,
@@ -21,7 +21,7 @@ extension JobTable {
     }
 
     /// Restricts a job to the given sites, because one of its volumes may now hold data that must stay at those sites.
-    package mutating func confine(
+    package mutating func restrictSites(
         _ job: JobRecord,
         to sites: [SiteID]?,
         at time: Timestamp,

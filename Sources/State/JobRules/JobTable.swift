@@ -24,7 +24,7 @@ package struct JobContext: Sendable {
     /// Whether names are unique only per user, and messages name no jobs of other users.
     package let isPrivate: Bool
     /// When the cluster's state was last recovered or restored from a backup; nil before state format 11.
-    let recovered: Timestamp?
+    let recoveryTime: Timestamp?
 
     /// The context of a cluster whose nodes all support this state version.
     package init(
@@ -33,9 +33,9 @@ package struct JobContext: Sendable {
         shares: ShareTable,
         version: Int,
         isPrivate: Bool,
-        recovered: Timestamp? = nil
+        recoveryTime: Timestamp? = nil
     ) {
-        self.recovered = StateFeature.checkpointAdoption.exists(in: version) ? recovered : nil
+        self.recoveryTime = StateFeature.checkpointAdoption.exists(in: version) ? recoveryTime : nil
         self.nodes = nodes
         self.machines = machines
         self.shares = shares
@@ -60,7 +60,7 @@ package struct JobTable: Sendable, Equatable {
     /// The CPU time and run time of completed runs, from which the work of new jobs is estimated.
     package var runHistory = RunHistory()
     /// The objects that each function's trigger has made calls for.
-    package var handled: [JobID: HandledObjects] = [:]
+    package var handledObjects: [JobID: HandledObjects] = [:]
     /// The greatest number that a job or task has had.
     package var lastNumber = 0
     /// The addresses of reused containers, oldest first.
@@ -194,7 +194,7 @@ extension JobTable {
         change.stopIfGPUFailed()
         change.reconcileInstance()
         change.reconcileMemoryShortage()
-        change.count(in: &usage)
+        change.recordUsage(in: &usage)
         if change.has(.jobNumbers) { assignNumber(to: &change.record, after: old) }
         if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
         for decision in change.decisions { acceptance.decisions.append(number(decision)) }
@@ -246,7 +246,7 @@ extension JobTable {
                 return acceptance
             }
         }
-        if let holder = holder(ofName: name, for: submission.submitter, in: cluster)?.id {
+        if let holder = conflictingJob(named: name, for: submission.submitter, in: cluster)?.id {
             throw .nameTaken(name, by: holder)
         }
         guard records[submission.id] == nil else {
@@ -274,10 +274,10 @@ extension JobTable {
         }
         var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
         try change.record.requireMembersWithinSizeLimit()
-        change.submitted(submission)
+        change.recordSubmission(submission)
         change.report(wait: submission.waitReason)
-        try change.applyStartKeys()
-        try link(&change)
+        try change.applyStartOptions()
+        try resolveDependencies(&change)
         var acceptance = Acceptance()
         acceptance.submitted = submission.id
         store(change, into: &acceptance)
@@ -315,19 +315,19 @@ extension JobTable {
             guard let record = records[allocation.job], !record.state.isFinal else { continue }
             var change = JobChange(record, at: time, in: cluster)
             change.record.allocation = record.pinnedAllocation ?? allocation.allocation
-            if let decision = allocation.decision { change.note(decision) }
+            if let decision = allocation.decision { change.recordDecision(decision) }
             store(change, into: &acceptance)
         }
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
     }
 
-    mutating func note(_ decisions: [Decision], in cluster: JobContext) -> Acceptance {
+    mutating func recordDecisions(_ decisions: [Decision], in cluster: JobContext) -> Acceptance {
         var acceptance = Acceptance()
         for decision in decisions {
             guard let record = records[decision.job] else { continue }
             var change = JobChange(record, at: decision.time, in: cluster)
-            change.note(decision)
+            change.recordDecision(decision)
             store(change, into: &acceptance)
         }
         acceptance.changed = Set(acceptance.changed).sorted()

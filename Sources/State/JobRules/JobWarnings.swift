@@ -61,6 +61,6 @@ extension JobChange {
 
     mutating func warn(_ text: String) {
         guard record.addFileWarning(text), let warning = record.fileWarnings?.last else { return }
-        emit(.filesInDoubt(warning))
+        emit(.filesMayBeInconsistent(warning))
     }
 }

@@ -62,7 +62,10 @@ extension JobRecord {
 
 extension JobTable {
     /// Replaces a job's environment values by encrypted ones, and returns whether any were in plain text before.
-    package mutating func seal(_ environment: SealedEnvironment, of job: JobID) throws(Refusal) -> Bool {
+    package mutating func setEncryptedEnvironment(
+        _ environment: SealedEnvironment,
+        of job: JobID
+    ) throws(Refusal) -> Bool {
         guard var record = records[job] else { throw Refusal(.stale, "Job \(job) no longer exists.") }
         guard environment.hasSensitiveFields || !record.hasEncryptedFields else {
             throw Refusal(.stale, "The files of job \(job) were encrypted meanwhile.")
@@ -79,7 +82,7 @@ extension JobTable {
     /// The jobs whose environment is not encrypted with this key, sorted by ID.
     ///
     /// At most 1,000 jobs are returned per other key.
-    package func jobs(notSealedUnder key: UInt64) -> [JobRecord] {
+    package func jobs(notEncryptedWith key: UInt64) -> [JobRecord] {
         records.environmentKeys.filter { $0 != key }.flatMap { jobs(in: .environment(key: $0)).prefix(1000) }
             .sorted { $0.id < $1.id }
     }

@@ -77,7 +77,7 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     /// How long a machine may take to join.
     ///
     /// The default is a week for pilots, because a cancelled pilot loses its place in the batch queue.
-    package var effectiveBootLimit: Duration {
+    package var effectiveBootTimeout: Duration {
         bootLimit ?? max(.seconds(timeLimit == nil ? 600 : 7 * 86400), boot * 3)
     }
 
@@ -85,7 +85,7 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package var effectiveDrainTime: Duration? { timeLimit.map { drainTime ?? min($0 / 4, .seconds(300)) } }
 
     /// Formats an amount of money with the class's currency.
-    package func money(_ amount: Double) -> String {
+    package func formatMoney(_ amount: Double) -> String {
         amount.text(decimals: 2) + (currency.isEmpty ? "" : " \(currency)")
     }
 
@@ -93,13 +93,13 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package func number(of node: NodeID) -> Int? {
         guard nodes.isEmpty else { return nodes.firstIndex(of: node) }
         guard node.rawValue.hasPrefix(name + "-"), let number = Int(node.rawValue.dropFirst(name.count + 1)),
-            (1...MachineTable.machineLimit).contains(number), machine(number - 1) == node
+            (1...MachineTable.machineLimit).contains(number), machineName(number - 1) == node
         else { return nil }
         return number - 1
     }
 
     /// The name of one of its machines, counted from 0.
-    package func machine(_ number: Int) -> NodeID {
+    package func machineName(_ number: Int) -> NodeID {
         nodes.isEmpty ? NodeID(rawValue: "\(name)-\(number + 1)") : nodes[number]
     }
 
@@ -107,12 +107,12 @@ package struct ClassSettings: Sendable, Codable, Equatable {
         func require(_ condition: Bool, _ remedy: String) throws(Refusal) {
             guard condition else { throw Refusal(.invalid, "Class '\(name.prefix(70))' cannot be set: \(remedy).") }
         }
-        try require(isLabel(name) && name.count <= 50, "name it with up to 50 of a-z, 0-9 and -")
+        try require(isDNSLabel(name) && name.count <= 50, "name it with up to 50 of a-z, 0-9 and -")
         if let owner {
-            try require(machine(0).owner == owner && nodes.isEmpty, "name it \(owner)--NAME, and give no --nodes")
+            try require(machineName(0).owner == owner && nodes.isEmpty, "name it \(owner)--NAME, and give no --nodes")
         }
-        try require(isLabel(provider), "say which provider has its machines, with --provider")
-        try require(isLabel(site.rawValue), "give --site as it appears in that site's certificates")
+        try require(isDNSLabel(provider), "say which provider has its machines, with --provider")
+        try require(isDNSLabel(site.rawValue), "give --site as it appears in that site's certificates")
         try require((1...16).contains(via.count), "name 1 to 16 agents with --via")
         try require((0.1...65_536).contains(vcpus.rawValue), "give a machine's --cpus, 0.1 to 65536")
         try require((1 << 20...1 << 50).contains(memory.rawValue), "give a machine's --memory, such as 16GiB")
@@ -144,7 +144,10 @@ package struct ClassSettings: Sendable, Codable, Equatable {
         }
         try require(price > 0 || dayBudget == nil && monthBudget == nil, "a budget needs a --price")
         try require(currency.count <= 8 && isPrintable(currency), "give a --currency such as EUR")
-        try require(Set(nodes).count == nodes.count && nodes.allSatisfy { isLabel($0.rawValue) }, "name each node once")
+        try require(
+            Set(nodes).count == nodes.count && nodes.allSatisfy { isDNSLabel($0.rawValue) },
+            "name each node once"
+        )
         try require(nodes.isEmpty || suspends, "nodes with agents of their own are suspended, never destroyed")
         try require(!via.contains { number(of: $0) != nil }, "name --via agents that are not machines of this class")
         try require(join.count <= 16 && join.allSatisfy { $0.count <= 300 && isPrintable($0) }, "give --join HOST:PORT")

@@ -68,7 +68,7 @@ package struct MachineDecision: Sendable, Codable, Equatable {
     /// The changed measurements, failure counts and spending, by class name.
     package var histories: [String: ClassHistory] = [:]
     /// The nodes to which the job output of stopping machines was copied.
-    package var keepers: [OutputKeeper] = []
+    package var keepers: [OutputCopyRecord] = []
     /// Messages for the audit log.
     package var sentences: [String] = []
     /// The reason code for each message in ``sentences``.

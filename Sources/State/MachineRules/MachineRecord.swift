@@ -12,7 +12,7 @@ package enum PowerState: String, Sendable, Codable {
     case stopping
 
     /// Whether it costs money.
-    package var isPaid: Bool { self != .off && self != .suspended }
+    package var isBilled: Bool { self != .off && self != .suspended }
 }
 
 /// The state of one autoscaled machine, which is stored before its provider is called.
@@ -101,7 +101,7 @@ package struct ClassHistory: Sendable, Codable, Equatable {
 }
 
 /// Records which node has the job output of a machine that was stopped.
-package struct OutputKeeper: Sendable, Codable, Equatable {
+package struct OutputCopyRecord: Sendable, Codable, Equatable {
     package var machine: NodeID
     /// The node that has a copy of the output, or the machine itself if no copy was made.
     package var keeper: NodeID

@@ -27,7 +27,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
     /// A machine that has never been on needs no record.
     package private(set) var all: [MachineRecord] = []
     /// The locations of stopped machines' job output, oldest first.
-    private var keepers: [OutputKeeper] = []
+    private var keepers: [OutputCopyRecord] = []
 
     package init() {}
 
@@ -77,7 +77,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         let count = existingMachines.compactMap { settings.number(of: $0.name) }.reduce(settings.maximum) {
             max($0, $1 + 1)
         }
-        return (0..<count).map(settings.machine)
+        return (0..<count).map(settings.machineName)
     }
 
     /// The placement order of a machine among all machines, with the cheapest vCPUs first.
@@ -87,12 +87,12 @@ package struct MachineTable: Sendable, Codable, Equatable {
     }
 
     /// The node with a copy of the output of a job that was placed on `machine` at `moment`; nil if none is recorded.
-    package func keeper(of machine: NodeID, since moment: Timestamp) -> NodeID? {
+    package func outputCopyNode(of machine: NodeID, since moment: Timestamp) -> NodeID? {
         keepers.first { $0.machine == machine && moment < $0.until }?.keeper
     }
 
     /// The latest record of where a machine's job output was copied.
-    package func lastKeeper(of machine: NodeID) -> OutputKeeper? { keepers.last { $0.machine == machine } }
+    package func lastOutputCopy(of machine: NodeID) -> OutputCopyRecord? { keepers.last { $0.machine == machine } }
 
     // MARK: Classes
 
@@ -267,14 +267,14 @@ package struct MachineTable: Sendable, Codable, Equatable {
 
     private func startableMachines(_ count: Int, of settings: ClassSettings, only: NodeID?) throws(Refusal) -> [NodeID]
     {
-        if let only, let record = self[only], record.power.isPaid || record.manualOverride == .started,
+        if let only, let record = self[only], record.power.isBilled || record.manualOverride == .started,
             !settings.nodes.isEmpty || settings.number(of: only) ?? 0 < settings.maximum
         {
             return [only]
         }
-        let taken = all.filter { $0.className == settings.name && ($0.power.isPaid || $0.manualOverride == .started) }
+        let taken = all.filter { $0.className == settings.name && ($0.power.isBilled || $0.manualOverride == .started) }
             .map(\.name)
-        let usable = settings.nodes.isEmpty ? (0..<settings.maximum).map(settings.machine) : settings.nodes
+        let usable = settings.nodes.isEmpty ? (0..<settings.maximum).map(settings.machineName) : settings.nodes
         let free = usable.filter { !taken.contains($0) && (only ?? $0) == $0 }
         let available = min(free.count, settings.maximum - taken.count)
         guard (1...max(1, available)).contains(count), available > 0 else {
@@ -312,7 +312,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
     // MARK: Autoscaling and machine reports
 
     /// Applies a decision of the autoscaler, unless the table has changed since it was read.
-    package mutating func take(_ decision: MachineDecision) throws(Refusal) {
+    package mutating func applyDecision(_ decision: MachineDecision) throws(Refusal) {
         guard decision.revision == revision else { throw Refusal(.stale, "The machines have changed meanwhile.") }
         for var record in decision.machines {
             if record.power == .off { record.token = "" }

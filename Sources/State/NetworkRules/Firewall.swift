@@ -11,17 +11,17 @@ package struct Firewall: Sendable, Equatable {
         let interfaces: [String]
         let sitePort: Int
         let tunnelPort: Int
-        let unforwarded: [String]
+        let nonForwardingFamilies: [String]
 
         /// Describes a node whose `interfaces` belong to the cluster network; their names may end with `*`.
         ///
         /// The last argument lists the address families (`ipv4`, `ipv6`) for which IP forwarding was off. In
         /// these families the filter keeps the node from becoming a general router.
-        package init(interfaces: [String], sitePort: Int, tunnelPort: Int, unforwarded: [String]) {
+        package init(interfaces: [String], sitePort: Int, tunnelPort: Int, nonForwardingFamilies: [String]) {
             self.interfaces = interfaces
             self.sitePort = sitePort
             self.tunnelPort = tunnelPort
-            self.unforwarded = unforwarded
+            self.nonForwardingFamilies = nonForwardingFamilies
         }
     }
 
@@ -39,14 +39,14 @@ package struct Firewall: Sendable, Equatable {
 
     private let plan: NetworkPlan
     private let rules: [FirewallRule]
-    private let expected: [IPv4Address]
+    private let incomingAddresses: [IPv4Address]
     private let machine: Machine
 
     /// Creates the filter, given the addresses of containers that are about to migrate to this node.
-    package init(_ plan: NetworkPlan, rules: [FirewallRule], expected: [IPv4Address], on machine: Machine) {
+    package init(_ plan: NetworkPlan, rules: [FirewallRule], incomingAddresses: [IPv4Address], on machine: Machine) {
         self.plan = plan
         self.rules = rules
-        self.expected = expected
+        self.incomingAddresses = incomingAddresses
         self.machine = machine
     }
 
@@ -56,20 +56,25 @@ package struct Firewall: Sendable, Equatable {
     private var sets: [String] {
         let settings = plan.settings
         let lans = plan.sites.flatMap(\.lans)
-        let localAddresses = Set(plan.containers.filter { $0.node == plan.own.node }.map(\.address) + expected).sorted()
+        let localAddresses = Set(
+            plan.containers.filter { $0.node == plan.localMember.node }.map(\.address) + incomingAddresses
+        ).sorted()
         let nodes = plan.members.map { IPPrefix($0.underlay) }
         let senders = localAddresses.map { "\(Self.text($0.hardwareAddress)) . \(settings.ipv6($0))" }
         let elements = senders.isEmpty ? "" : "elements = { \(senders.joined(separator: ", ")) }\n"
         return [
             "set senders {\ntype ether_addr . ipv6_addr\n\(elements)}\n",
-            set("containers", plan.sites.flatMap { settings.both($0.subnet) }),
-            set("here", localAddresses.flatMap { settings.both($0) }),
+            set("containers", plan.sites.flatMap { settings.dualStack($0.subnet) }),
+            set("here", localAddresses.flatMap { settings.dualStack($0) }),
             set("isolated", addresses(of: plan.containers.filter(\.isIsolated))),
             set("cluster", plan.containerNetworks),
             set("routed", plan.containerNetworks + lans),
             set("guarded", plan.containerNetworks + lans + nodes + Self.privateNetworks),
-            set("tunnelled", plan.containerNetworks + plan.sites.filter { $0.site != plan.own.site }.flatMap(\.lans)),
-            set("neighbours", plan.members(of: plan.own.site).map { IPPrefix($0.underlay) }),
+            set(
+                "tunnelled",
+                plan.containerNetworks + plan.sites.filter { $0.site != plan.localMember.site }.flatMap(\.lans)
+            ),
+            set("neighbours", plan.members(of: plan.localMember.site).map { IPPrefix($0.underlay) }),
         ]
     }
 
@@ -77,9 +82,9 @@ package struct Firewall: Sendable, Equatable {
     ///
     /// Only a gateway may forward a packet from the site's VXLAN back into it, and not if another gateway sent it.
     private var hairpinRules: [String] {
-        let hairpin = "iifname \"\(NetworkMember.link)\" oifname \"\(NetworkMember.link)\""
-        guard plan.own.isGateway else { return ["\(hairpin) counter drop"] }
-        return plan.gateways(of: plan.own.site).filter { $0 != plan.own }.map {
+        let hairpin = "iifname \"\(NetworkMember.vxlanInterface)\" oifname \"\(NetworkMember.vxlanInterface)\""
+        guard plan.localMember.isGateway else { return ["\(hairpin) counter drop"] }
+        return plan.gateways(of: plan.localMember.site).filter { $0 != plan.localMember }.map {
             "\(hairpin) ether saddr \(Self.text($0.hardwareAddress)) counter drop"
         }
     }
@@ -89,7 +94,7 @@ package struct Firewall: Sendable, Equatable {
     /// The lost node's kernel still answers on the frozen container's connections, which the restored container also
     /// uses.
     private var lostNodeRules: [String] {
-        let site = plan.members(of: plan.own.site)
+        let site = plan.members(of: plan.localMember.site)
         return [false, true].flatMap { isGateway -> [String] in
             let lost = site.filter { !$0.isLive && $0.isGateway == isGateway }.map { Self.text($0.hardwareAddress) }
             guard !lost.isEmpty else { return [] }
@@ -97,7 +102,7 @@ package struct Firewall: Sendable, Equatable {
             // addresses of containers at this site.
             let live = Set<NodeID?>((isGateway ? site : plan.members).filter(\.isLive).map { $0.node })
             let placed = addresses(of: plan.containers.filter { live.contains($0.node) })
-            let sender = "iifname \"\(NetworkMember.link)\" ether saddr { \(lost.joined(separator: ", ")) }"
+            let sender = "iifname \"\(NetworkMember.vxlanInterface)\" ether saddr { \(lost.joined(separator: ", ")) }"
             return ["ip", "ip6"].compactMap { family in
                 Self.list(placed, family).map { "\(sender) \(family) saddr \($0) counter drop" }
             }
@@ -136,8 +141,8 @@ package struct Firewall: Sendable, Equatable {
                 onClusterInterfaces("iifname", "goto inner"),
                 onClusterInterfaces("oifname", "goto outer"),
                 passThroughRules,
-                machine.unforwarded.isEmpty ? [] : otherEngineRules,
-                machine.unforwarded.map { "meta nfproto \($0) drop" }
+                machine.nonForwardingFamilies.isEmpty ? [] : otherEngineRules,
+                machine.nonForwardingFamilies.map { "meta nfproto \($0) drop" }
             ),
             chain(
                 "input",
@@ -268,7 +273,7 @@ package struct Firewall: Sendable, Equatable {
     }
 
     private func addresses(of containers: [PlacedAddress]) -> [IPPrefix] {
-        containers.flatMap { plan.settings.both($0.address) }
+        containers.flatMap { plan.settings.dualStack($0.address) }
     }
 
     private func lines(of rule: FirewallRule, isReply: Bool) -> [String] {
@@ -304,16 +309,17 @@ package struct Firewall: Sendable, Equatable {
         let prefixes: [IPPrefix]
         switch party {
         case .containers: return "@containers_\(family)"
-        case .guests: prefixes = settings.both(settings.guests)
-        case .names: prefixes = settings.both(settings.gateway)
-        case .site(let name): prefixes = plan.site(name).map { settings.both($0.subnet) + $0.lans } ?? []
-        case .guest(let name): prefixes = plan.guests.filter { $0.name == name }.flatMap { settings.both($0.address) }
+        case .guests: prefixes = settings.dualStack(settings.vpnClientRange)
+        case .names: prefixes = settings.dualStack(settings.gateway)
+        case .site(let name): prefixes = plan.site(name).map { settings.dualStack($0.subnet) + $0.lans } ?? []
+        case .guest(let name):
+            prefixes = plan.vpnClients.filter { $0.name == name }.flatMap { settings.dualStack($0.address) }
         case .job(let name, let owner):
             prefixes = addresses(of: plan.containers.filter { $0.name == name && $0.owner == owner })
         case .account(let account): prefixes = addresses(of: plan.containers.filter { $0.account == account })
         // Covers the matching IPv6 network too, which would otherwise bypass the rule.
         case .network(let prefix):
-            prefixes = prefix.address.ipv4.map { settings.both(IPv4Prefix($0, length: prefix.length)) } ?? [prefix]
+            prefixes = prefix.address.ipv4.map { settings.dualStack(IPv4Prefix($0, length: prefix.length)) } ?? [prefix]
         }
         return Self.list(prefixes, family)
     }

@@ -28,9 +28,10 @@ package struct FirewallRule: Sendable, Codable, Equatable {
         package init?(_ text: String) {
             let name = String(text.drop { $0 != ":" }.dropFirst())
             var candidates: [Party] =
-                isLabel(name) ? [.site(SiteID(rawValue: name)), .guest(name), .account(AccountID(rawValue: name))] : []
+                isDNSLabel(name)
+                ? [.site(SiteID(rawValue: name)), .guest(name), .account(AccountID(rawValue: name))] : []
             let components = name.split(separator: "/").map(String.init)
-            if components.count == 2, components.allSatisfy(isLabel) {
+            if components.count == 2, components.allSatisfy(isDNSLabel) {
                 candidates = [.job(components[1], of: UserID(rawValue: components[0]))]
             }
             let match = ([.containers, .guests, .names] + candidates).first { $0.description == text }
@@ -102,7 +103,7 @@ package struct FirewallRule: Sendable, Codable, Equatable {
     var namesAccount: Bool { [from, to].contains { if case .account = $0 { true } else { false } } }
 
     /// The rule as text, without its number.
-    package var sentence: String {
+    package var summary: String {
         "\(from) may \(denies ? "not " : "")talk to \(to)" + ports.map { ", \($0)" }.joined()
     }
 }

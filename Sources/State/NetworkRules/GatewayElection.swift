@@ -9,7 +9,7 @@ package struct GatewayElection: Sendable {
     /// The heartbeat interval.
     package static let period = Duration.milliseconds(40)
     /// The time without a heartbeat after which a gateway counts as dead.
-    package static let silence = Duration.milliseconds(170)
+    package static let deadInterval = Duration.milliseconds(170)
 
     /// The message that a gateway periodically sends to the other gateways of its site.
     package struct Heartbeat: Sendable, Equatable {
@@ -17,17 +17,17 @@ package struct GatewayElection: Sendable {
         /// The gateway with the higher rank takes over.
         package var rank: UInt8
         /// Whether the sender has the addresses.
-        package var holds: Bool
+        package var holdsAddresses: Bool
 
-        package init(sender: IPv4Address, rank: UInt8, holds: Bool) {
+        package init(sender: IPv4Address, rank: UInt8, holdsAddresses: Bool) {
             self.sender = sender
             self.rank = rank
-            self.holds = holds
+            self.holdsAddresses = holdsAddresses
         }
 
         /// With equal ranks the current holder wins, so a returning gateway causes no failover.
         fileprivate func wins(over other: Heartbeat) -> Bool {
-            (rank, holds ? 1 : 0, other.sender) > (other.rank, other.holds ? 1 : 0, sender)
+            (rank, holdsAddresses ? 1 : 0, other.sender) > (other.rank, other.holdsAddresses ? 1 : 0, sender)
         }
     }
 
@@ -39,7 +39,7 @@ package struct GatewayElection: Sendable {
     }
 
     /// This gateway's current heartbeat.
-    package private(set) var own: Heartbeat
+    package private(set) var localHeartbeat: Heartbeat
     private var lastHeartbeats: [IPv4Address: (heartbeat: Heartbeat, at: ContinuousClock.Instant)] = [:]
     private let startTime: ContinuousClock.Instant
     private var lastTick: ContinuousClock.Instant?
@@ -49,7 +49,7 @@ package struct GatewayElection: Sendable {
 
     /// Starts the election, given whether the machine still has the addresses from an earlier run.
     package init(_ address: IPv4Address, holds: Bool, now: ContinuousClock.Instant) {
-        own = Heartbeat(sender: address, rank: 0, holds: holds)
+        localHeartbeat = Heartbeat(sender: address, rank: 0, holdsAddresses: holds)
         startTime = now
     }
 
@@ -61,27 +61,29 @@ package struct GatewayElection: Sendable {
         lastHeartbeats[heartbeat.sender] = (heartbeat, now)
         // If two gateways hold the addresses, the gateway that keeps them must announce them last, so that the
         // neighbours' caches point to it.
-        if heartbeat.holds { announcementsLeft = 3 }
+        if heartbeat.holdsAddresses { announcementsLeft = 3 }
     }
 
     /// Advances the election; call it before each heartbeat, after receiving all pending ones.
     package mutating func tick(rank: UInt8, now: ContinuousClock.Instant) -> Effect? {
-        own.rank = rank
+        localHeartbeat.rank = rank
         // Time in which this process was stalled does not count as the others' silence.
         let stall = max(.zero, now - (lastTick ?? now) - Self.period * 2)
         lastHeartbeats = lastHeartbeats.mapValues { ($0.heartbeat, min(now, $0.at + stall)) }
         lastTick = now
-        lastHeartbeats = lastHeartbeats.filter { now - $0.value.at < Self.silence }
-        let betterGateways = lastHeartbeats.values.map(\.heartbeat).filter { $0.wins(over: own) }
-        if own.holds, betterGateways.contains(where: \.holds) {
-            own.holds = false
+        lastHeartbeats = lastHeartbeats.filter { now - $0.value.at < Self.deadInterval }
+        let betterGateways = lastHeartbeats.values.map(\.heartbeat).filter { $0.wins(over: localHeartbeat) }
+        if localHeartbeat.holdsAddresses, betterGateways.contains(where: \.holdsAddresses) {
+            localHeartbeat.holdsAddresses = false
             return .release
         }
-        if !own.holds, betterGateways.isEmpty, now - startTime >= Self.silence {
-            own.holds = true
+        if !localHeartbeat.holdsAddresses, betterGateways.isEmpty, now - startTime >= Self.deadInterval {
+            localHeartbeat.holdsAddresses = true
             announcementsLeft = 3
         }
-        guard own.holds, announcementsLeft > 0 || lastAnnouncement.map({ now - $0 >= .seconds(1) }) ?? true else {
+        guard localHeartbeat.holdsAddresses,
+            announcementsLeft > 0 || lastAnnouncement.map({ now - $0 >= .seconds(1) }) ?? true
+        else {
             return nil
         }
         lastAnnouncement = now

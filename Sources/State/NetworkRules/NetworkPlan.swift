@@ -20,7 +20,7 @@ package struct NetworkMember: Sendable, Hashable {
     package var isLive = true
 
     /// The name of the VXLAN interface that connects the nodes of a site.
-    package static let link = "godwit-site"
+    package static let vxlanInterface = "godwit-site"
     /// The node's MAC address on the VXLAN, derived from its IP address so that no ARP is needed.
     package var hardwareAddress: [UInt8] { [0x02, 0x68] + address.bytes }
 
@@ -48,7 +48,7 @@ package struct PlacedAddress: Sendable, Hashable {
     /// Whether nobody may open a TCP connection to it, whatever the rules say.
     package var refusesConnections = false
     /// Whether the container is still migrating to that node.
-    package var isArriving = false
+    package var isMigratingIn = false
 
     package init(address: IPv4Address, node: NodeID, job: JobID, name: String) {
         self.address = address
@@ -66,11 +66,11 @@ package struct NetworkPlan: Sendable, Equatable {
     /// The nodes of all sites, sorted by name.
     package var members: [NetworkMember]
     /// This node.
-    package var own: NetworkMember
+    package var localMember: NetworkMember
     /// The containers of all sites, sorted by address.
     package var containers: [PlacedAddress]
     /// The VPN clients of all gateways, sorted by name.
-    package var guests: [VPNClient] = []
+    package var vpnClients: [VPNClient] = []
 
     /// Nil while the network is off, or the node has no address in it.
     package init?(of node: NodeID, _ table: NetworkTable, members: [NetworkMember], containers: [PlacedAddress]) {
@@ -78,7 +78,7 @@ package struct NetworkPlan: Sendable, Equatable {
         self.settings = settings
         sites = table.sites
         self.members = members
-        self.own = own
+        self.localMember = own
         self.containers = containers.sorted { $0.address < $1.address }
     }
 
@@ -98,8 +98,8 @@ package struct NetworkPlan: Sendable, Equatable {
         guard let site = site(name) else { return [] }
         let nodes = Set(members(of: name).map(\.node))
         let moved = containers.filter { !site.subnet.contains($0.address) && nodes.contains($0.node) }
-        return settings.both(site.subnet) + site.lans + moved.flatMap { settings.both($0.address) }
-            + guests.filter { nodes.contains($0.entrance.node) }.flatMap { settings.both($0.address) }
+        return settings.dualStack(site.subnet) + site.lans + moved.flatMap { settings.dualStack($0.address) }
+            + vpnClients.filter { nodes.contains($0.entrance.node) }.flatMap { settings.dualStack($0.address) }
     }
 
     /// All networks in which containers, nodes and VPN clients have addresses.

@@ -68,7 +68,7 @@ package struct VPNClient: Sendable, Codable, Equatable {
     package let until: Timestamp?
 
     /// Whether the client has expired.
-    package func hasEnded(at time: Timestamp) -> Bool { until.map { $0 <= time } ?? false }
+    package func isExpired(at time: Timestamp) -> Bool { until.map { $0 <= time } ?? false }
 }
 
 /// The firewall rules and VPN clients of the cluster network.
@@ -91,7 +91,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
     package init() {}
 
     /// A gateway's VPN endpoint; nil until the gateway has reported it.
-    package func entrance(at node: NodeID) -> VPNEndpoint? { entrances.first { $0.node == node } }
+    package func vpnEndpoint(at node: NodeID) -> VPNEndpoint? { entrances.first { $0.node == node } }
 
     /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(
@@ -104,7 +104,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         case .addSiteRule(var rule, let user, let time):
             try check(rule, in: network)
             // A rule that is added again becomes the newest.
-            let others = rules.filter { $0.sentence != rule.sentence }
+            let others = rules.filter { $0.summary != rule.summary }
             guard others.count < Self.limits.rules else {
                 throw Refusal(
                     .exhausted,
@@ -114,15 +114,15 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
             lastRule += 1
             rule.number = lastRule
             rules = [rule] + others
-            audit.add("Added rule \(rule.number): \(rule.sentence).", by: user.rawValue, at: time)
+            audit.add("Added rule \(rule.number): \(rule.summary).", by: user.rawValue, at: time)
         case .removeSiteRule(let number, let user, let time):
             guard let ruleIndex = rules.firstIndex(where: { $0.number == number }) else {
                 throw Refusal(.notFound, "There is no rule \(number). `godwit site firewall list` shows every rule.")
             }
-            audit.add("Removed rule \(number): \(rules.remove(at: ruleIndex).sentence).", by: user.rawValue, at: time)
+            audit.add("Removed rule \(number): \(rules.remove(at: ruleIndex).summary).", by: user.rawValue, at: time)
         case .addGuest(let name, let key, let gateway, let until, let user, let time):
-            let place = try nextFreeAddress(in: network.requireEnabled().guests)
-            guard gateways.contains(gateway), let entrance = entrance(at: gateway) else {
+            let place = try nextFreeAddress(in: network.requireEnabled().vpnClientRange)
+            guard gateways.contains(gateway), let entrance = vpnEndpoint(at: gateway) else {
                 let gatewayList = entrances.map(\.node).filter(gateways.contains).map(\.rawValue).joined(
                     separator: ", "
                 )
@@ -146,7 +146,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
             remove(name)
             audit.add("Removed VPN client \(name).", by: user.rawValue, at: time)
         case .expireVPNClients(let time):
-            for client in guests where client.hasEnded(at: time) {
+            for client in guests where client.isExpired(at: time) {
                 remove(client.name)
                 audit.add("VPN client \(client.name) has expired.", by: "leader", at: time)
             }
@@ -172,11 +172,13 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
     }
 
     private mutating func add(_ client: VPNClient, at time: Timestamp) throws(Refusal) {
-        guard isLabel(client.name) else {
+        guard isDNSLabel(client.name) else {
             throw Refusal(.invalid, "A VPN client's name is 1 to 63 of a-z, 0-9 and '-', such as ada-laptop.")
         }
         guard client.key.count == 32 else { throw Refusal(.invalid, "A public key of WireGuard has 32 bytes.") }
-        guard !client.hasEnded(at: time) else { throw Refusal(.invalid, "That date is in the past. Name a later one.") }
+        guard !client.isExpired(at: time) else {
+            throw Refusal(.invalid, "That date is in the past. Name a later one.")
+        }
         if let other = guests.first(where: { $0.name == client.name || $0.key == client.key })?.name {
             let what = other == client.name ? "exists already" : "has that key"
             throw Refusal(.conflict, "VPN client \(other) \(what). Run `godwit site vpn remove \(other)` first.")

@@ -23,18 +23,18 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
     package var gateway: IPv4Address { IPv4Address(rawValue: range.address.rawValue + 1) }
 
     /// The addresses of VPN clients: the upper half of the first block.
-    package var guests: IPv4Prefix { IPv4Prefix(block(0).last, length: blockLength + 1).network }
+    package var vpnClientRange: IPv4Prefix { IPv4Prefix(block(0).last, length: blockLength + 1).network }
 
     /// The IPv6 address that corresponds to an IPv4 address.
     package func ipv6(_ address: IPv4Address) -> IPAddress { range6.embedding(address) }
 
     /// An IPv4 network together with its corresponding IPv6 network.
-    package func both(_ prefix: IPv4Prefix) -> [IPPrefix] {
+    package func dualStack(_ prefix: IPv4Prefix) -> [IPPrefix] {
         [IPPrefix(prefix), IPPrefix(ipv6(prefix.address), length: 96 + prefix.length)]
     }
 
     /// An IPv4 address together with its corresponding IPv6 address.
-    package func both(_ address: IPv4Address) -> [IPPrefix] { both(IPv4Prefix(address, length: 32)) }
+    package func dualStack(_ address: IPv4Address) -> [IPPrefix] { dualStack(IPv4Prefix(address, length: 32)) }
 
     /// The network configuration of a container with this address.
     package func network(ofContainer address: IPv4Prefix) -> ContainerNetwork {

@@ -94,7 +94,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
             try Self.requireAddressUnused(cluster.jobs.first { existing?.subnet.contains($0.address) == true })
             let first = (IPPrefix(settings.block(0)), "the cluster's own block")
             try Self.requireNoOverlap(site.claims[0], from: usedPrefixes + [first] + cluster.machines)
-            guard indices(at: site.site).allSatisfy({ $0 < site.nodeLimit }) else { throw site.tooSmall }
+            guard indices(at: site.site).allSatisfy({ $0 < site.nodeLimit }) else { throw site.subnetFullRefusal }
         }
         usedPrefixes += [site.claims[0]] + settings.claims
         for lan in site.claims.dropFirst() {
@@ -125,7 +125,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         let existing = attachment(of: report.node).flatMap { $0.report.site == report.site ? $0.index : nil }
         let used = existing == nil ? indices(at: report.site) : []
         guard let index = existing ?? (0..<site.nodeLimit).first(where: { !used.contains($0) }) else {
-            throw site.tooSmall
+            throw site.subnetFullRefusal
         }
         store(site)
         attachments.removeAll { $0.report.node == report.node }
@@ -209,7 +209,7 @@ extension SiteNetwork {
         [(IPPrefix(subnet), "the subnet of site \(site)")] + lans.map { ($0, "a LAN of site \(site)") }
     }
 
-    fileprivate var tooSmall: Refusal {
+    fileprivate var subnetFullRefusal: Refusal {
         Refusal(
             .exhausted,
             "\(subnet) has room for \(nodeLimit) nodes. Name a larger one with `godwit network set \(site) --subnet`."

@@ -47,7 +47,7 @@ package struct FencingConfiguration: Sendable, Equatable {
     ///
     /// The result is zero if the interval is over a sixth of the lease, so that the node keeps renewing at the normal
     /// rate.
-    package func pause(renewingEvery interval: Duration) -> Duration {
+    package func extraRenewalDelay(renewingEvery interval: Duration) -> Duration {
         interval * 6 <= partitionTimeout ? interval - period : .zero
     }
 
@@ -104,7 +104,7 @@ package struct NodeLease: Sendable, Equatable {
     private var siteTimeout: Duration
     private var raisedAt: Instant?
     /// When the latest request that extended the lease was sent.
-    private var newestSent: Instant?
+    private var lastRenewalSentAt: Instant?
     private var appliedIndex: UInt64 = 0
     /// The replies that wait for their log index to be applied, in ascending order of index.
     private var pending: [Grant] = []
@@ -126,7 +126,7 @@ package struct NodeLease: Sendable, Equatable {
         defer { siteTimeout = timeout }
         if timeout > siteTimeout { raisedAt = now }
         guard timeout < siteTimeout else { return }
-        if let end = deadline, let newestSent { deadline = min(end, newestSent + timeout) }
+        if let end = deadline, let lastRenewalSentAt { deadline = min(end, lastRenewalSentAt + timeout) }
         for position in pending.indices {
             pending[position].deadline = min(pending[position].deadline, pending[position].sent + timeout)
         }
@@ -149,7 +149,7 @@ package struct NodeLease: Sendable, Equatable {
     ///   - index: the last index of the leader's log, from the reply.
     ///   - sent: when this node sent the request, read before it was sent.
     ///   - now: a time after the reply arrived; if nil, the reply counts only once `index` is applied.
-    package mutating func granted(index: UInt64, toRequestSentAt sent: Instant, at now: Instant? = nil) {
+    package mutating func recordGrant(index: UInt64, toRequestSentAt sent: Instant, at now: Instant? = nil) {
         let timeout = sent >= raisedAt ?? sent ? siteTimeout : partitionTimeout
         let grant = Grant(index: index, sent: sent, deadline: sent + timeout)
         if index <= appliedIndex || now.map(mayRun(at:)) == true { return extend(grant) }
@@ -160,7 +160,7 @@ package struct NodeLease: Sendable, Equatable {
     }
 
     /// Records that this node's state machine has applied the log up to and including `index`.
-    package mutating func applied(through index: UInt64) {
+    package mutating func recordApplied(through index: UInt64) {
         appliedIndex = max(appliedIndex, index)
         while let first = pending.first, first.index <= appliedIndex {
             extend(first)
@@ -178,6 +178,6 @@ package struct NodeLease: Sendable, Equatable {
 
     private mutating func extend(_ grant: Grant) {
         deadline = max(deadline ?? grant.deadline, grant.deadline)
-        newestSent = max(newestSent ?? grant.sent, grant.sent)
+        lastRenewalSentAt = max(lastRenewalSentAt ?? grant.sent, grant.sent)
     }
 }

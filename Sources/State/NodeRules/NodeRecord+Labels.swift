@@ -71,5 +71,5 @@ extension NodeRecord {
     package func has(provider: String) -> Bool { labels.contains(Self.label(provider: provider)) }
 
     /// When the node must be running to renew its certificate; nil if it has not reported a time.
-    package var renewal: Timestamp? { label(Self.renewalKey).flatMap(Timestamp.init(text:)) }
+    package var certificateRenewalTime: Timestamp? { label(Self.renewalKey).flatMap(Timestamp.init(text:)) }
 }

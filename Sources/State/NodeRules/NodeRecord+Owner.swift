@@ -29,6 +29,6 @@ extension NodeRegistration {
     /// Whether the registration has the restrictions of ``owned(by:through:)``, and the node's name matches its owner.
     package var isProperlyOwned: Bool {
         guard let owner, owner.user == node.owner, let uplink = NodeRecord(self).uplink else { return false }
-        return isLabel(uplink.rawValue) && uplink != node && self == owned(by: owner, through: uplink)
+        return isDNSLabel(uplink.rawValue) && uplink != node && self == owned(by: owner, through: uplink)
     }
 }

@@ -104,7 +104,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     }
 
     /// Whether the node's agent has registered with a version that includes a feature.
-    package func knows(_ feature: StateFeature) -> Bool { feature.exists(in: speaks) }
+    package func supports(_ feature: StateFeature) -> Bool { feature.exists(in: speaks) }
 
     mutating func update(_ registration: NodeRegistration) {
         var updated = NodeRecord(registration)

@@ -105,8 +105,8 @@ extension NodeTable {
         func require(_ condition: Bool, _ what: String) throws(Refusal) {
             guard condition else { throw Refusal(.invalid, "Node \(registration.node) cannot register: \(what).") }
         }
-        try require(isLabel(registration.node.rawValue), "its name is not a DNS label")
-        try require(isLabel(registration.site.rawValue), "its site is not a DNS label")
+        try require(isDNSLabel(registration.node.rawValue), "its name is not a DNS label")
+        try require(isDNSLabel(registration.site.rawValue), "its site is not a DNS label")
         try require(registration.member != 0, "its member number is 0")
         try require((3...300).contains(registration.address.utf8.count), "its address is not host:port")
         try require(
@@ -202,7 +202,7 @@ extension NodeTable {
     /// Sets a node's part of the cluster network, and returns whether anything changed.
     ///
     /// A node with a manually configured bridge keeps that bridge.
-    package mutating func offer(_ network: NodeNetwork?, on node: NodeID) -> Bool {
+    package mutating func setNetwork(_ network: NodeNetwork?, on node: NodeID) -> Bool {
         guard let record = self[node], record.network != network,
             record.network == nil || record.network?.isRouted == true
         else { return false }
@@ -230,7 +230,8 @@ extension NodeTable {
     }
 
     /// Sets a node's administrator-assigned labels, queues and placement rank, and returns whether anything changed.
-    package mutating func bind(_ node: NodeID, labels: [Label], queues: [QueueID], rank: Int?) -> Bool {
+    package mutating func setPlacementAttributes(_ node: NodeID, labels: [Label], queues: [QueueID], rank: Int?) -> Bool
+    {
         // A node that is unknown or has left needs no update.
         let isChanged = try? change(node) {
             $0.machineRank = rank
@@ -241,7 +242,7 @@ extension NodeTable {
     }
 
     /// Sets the user and account whose jobs a user-owned node runs, and returns whether anything changed.
-    package mutating func bind(_ node: NodeID, to owner: NodeOwner) -> Bool {
+    package mutating func setOwner(_ node: NodeID, to owner: NodeOwner) -> Bool {
         (try? change(node) { $0.owner = owner }) ?? false
     }
 

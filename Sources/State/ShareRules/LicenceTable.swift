@@ -31,7 +31,7 @@ package struct LicenceTable: Sendable, Codable, Equatable {
             all = others
             return "Licence '\(name)' is removed."
         }
-        try require(LicenceCount.isName(name), "Write the name of a licence with \(LicenceCount.nameRule).")
+        try require(LicenceCount.isValidName(name), "Write the name of a licence with \(LicenceCount.nameRule).")
         try require((0...LicenceCount.countLimit).contains(total), "A count is 0 to \(LicenceCount.countLimit).")
         guard others.count < Self.nameLimit else {
             throw Refusal(.exhausted, "There are \(Self.nameLimit) licence names. Remove one first.")

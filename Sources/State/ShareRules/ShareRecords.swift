@@ -3,7 +3,7 @@ package import JobModel
 /// A group of users with a common fair share and quota, like an account in Slurm.
 package struct ShareAccount: Sendable, Codable, Equatable {
     /// The account whose settings apply to every user who belongs to no account.
-    package static let standard = AccountID(rawValue: "default")
+    package static let defaultName = AccountID(rawValue: "default")
 
     package var name: AccountID
     /// The fair-share weight relative to other accounts, from 0.01 to 10,000.
@@ -76,7 +76,7 @@ package struct Quota: Sendable, Codable, Equatable {
     }
 
     /// The first limit that these amounts are over, such as `4.00 vCPUs`; nil when they fit.
-    package func exceeded(by amounts: Amounts) -> String? {
+    package func limitExceeded(by amounts: Amounts) -> String? {
         if let vcpus, amounts.vcpus > vcpus.rawValue + 1e-6 { return "\(vcpus) vCPUs" }
         if let memory, amounts.memory > Double(memory.rawValue) { return "\(memory) of memory" }
         if let gpus, amounts.gpus > gpus + 1e-9 { return gpus == 1 ? "1 GPU" : "\(gpus.documentText) GPUs" }

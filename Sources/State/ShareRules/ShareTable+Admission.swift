@@ -90,7 +90,7 @@ extension ShareTable {
             return requested
         }
         guard account(requested) != nil else { throw .unknown("account", requested, among: accounts.map(\.name)) }
-        try require(requested != ShareAccount.standard, "No job can be charged to 'default'. Leave `account` out.")
+        try require(requested != ShareAccount.defaultName, "No job can be charged to 'default'. Leave `account` out.")
         try require(
             isAdministrator && account(requested)?.excludes(user) != true,
             "\(user) is not a member of account '\(requested)'. Have an administrator run `godwit account set \(requested) "
@@ -104,7 +104,7 @@ extension ShareTable {
             settings.quota.memory == nil || job.resources.memory != nil,
             "Account '\(settings.name)' has a quota of memory. Say what the job needs with `resources.memory`."
         )
-        guard let limit = settings.quota.exceeded(by: Amounts(job.resources).totalForGang(job.memberCount)) else {
+        guard let limit = settings.quota.limitExceeded(by: Amounts(job.resources).totalForGang(job.memberCount)) else {
             return
         }
         throw Refusal(

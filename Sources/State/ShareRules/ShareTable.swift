@@ -31,7 +31,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
     package func restricted(to owner: NodeOwner) -> ShareTable {
         var table = ShareTable()
         table.accounts = accounts.filter {
-            $0.hasMember(owner.user) || $0.name == owner.account || $0.name == ShareAccount.standard
+            $0.hasMember(owner.user) || $0.name == owner.account || $0.name == ShareAccount.defaultName
         }
         table.queues = queues
         table.licenceTable = licenceTable
@@ -40,7 +40,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
 
     /// The effective settings of an account: its own, or else those of `default`.
     package func effectiveSettings(of name: AccountID) -> ShareAccount {
-        var settings = account(name) ?? account(ShareAccount.standard) ?? ShareAccount(name: name)
+        var settings = account(name) ?? account(ShareAccount.defaultName) ?? ShareAccount(name: name)
         settings.name = name
         return settings
     }
@@ -111,7 +111,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             sentence = try changed.set(name, to: total)
             licenceTable = changed.all.isEmpty ? nil : changed
         case .setHalfLife(let halfLife, _, let time):
-            try require(SchedulingOptions.timeLimits.contains(halfLife), "The half-life is 1 s to 10 years.")
+            try require(SchedulingOptions.timeLimitRange.contains(halfLife), "The half-life is 1 s to 10 years.")
             usage.setHalfLife(halfLife, at: time)
             sentence = "The half-life of usage is \(halfLife.text)."
         case .labelNode(let node, let newLabels, _, _):
@@ -135,15 +135,15 @@ package struct ShareTable: Sendable, Codable, Equatable {
         try check(priority: account.highestPriority, timeLimit: quota.timeLimit)
         try check(names: account.members, limit: account.isGroup == true ? 10_000 : 1024)
         try require(
-            account.name != ShareAccount.standard || account.members.isEmpty,
+            account.name != ShareAccount.defaultName || account.members.isEmpty,
             "The account 'default' applies to each user without another account, and has no members. Choose another name."
         )
         try require(
-            account.name != ShareAccount.standard || account.sharesWork == nil,
+            account.name != ShareAccount.defaultName || account.sharesWork == nil,
             "The account 'default' has no members to share work with. Choose another name."
         )
         try accounts.upsert(account, at: \.name, "account", limit: 4096)
-        return sentence(
+        return auditMessage(
             "Account '\(account.name)'",
             [
                 "weight": account.weight, "vCPUs": quota.vcpus, "memory": quota.memory,
@@ -161,7 +161,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         try check(names: queue.accounts)
         try queues.upsert(queue, at: \.name, "queue", limit: 64)
         for index in queues.indices where queue.isDefault { queues[index].isDefault = queues[index].name == queue.name }
-        return sentence(
+        return auditMessage(
             "\(queue.isDefault ? "The default queue" : "Queue") '\(queue.name)'",
             [
                 "labels": list(queue.labels.map { "\($0.key)=\($0.value)" }), "priority": queue.priority,
@@ -182,7 +182,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         var activeReservations = reservations.filter { $0.end > time }
         try activeReservations.upsert(new, at: \.name, "reservation", limit: 256)
         reservations = activeReservations
-        return sentence(
+        return auditMessage(
             "Reservation '\(new.name)'",
             [
                 (new.each == nil ? "nodes" : "a part of nodes"): list(new.nodes), "from": new.start, "until": new.end,
@@ -192,8 +192,11 @@ package struct ShareTable: Sendable, Codable, Equatable {
     }
 
     func check(priority: Int, timeLimit: Duration?) throws(Refusal) {
-        try require(SchedulingOptions.priorities.contains(priority), "A priority is -1000 to 1000.")
-        try require(timeLimit.map(SchedulingOptions.timeLimits.contains) ?? true, "A time limit is 1 s to 10 years.")
+        try require(SchedulingOptions.priorityRange.contains(priority), "A priority is -1000 to 1000.")
+        try require(
+            timeLimit.map(SchedulingOptions.timeLimitRange.contains) ?? true,
+            "A time limit is 1 s to 10 years."
+        )
     }
 
     private func check(names: [some Identifier], limit: Int = 1024) throws(Refusal) {
@@ -214,7 +217,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return names.isEmpty ? nil : names.count > 20 ? "\(firstNames) and \(names.count - 20) more" : firstNames
     }
 
-    private func sentence(_ subject: String, _ settings: KeyValuePairs<String, Any?>) -> String {
+    private func auditMessage(_ subject: String, _ settings: KeyValuePairs<String, Any?>) -> String {
         "\(subject) is set: \(settings.compactMap { name, value in value.map { "\(name) \($0)" } }.joined(separator: "; "))."
     }
 }
@@ -225,7 +228,7 @@ func require(_ condition: Bool, _ message: @autoclosure () -> String) throws(Ref
 
 private func requireLabel(_ name: some Identifier) throws(Refusal) {
     try require(
-        isLabel(name.rawValue),
+        isDNSLabel(name.rawValue),
         "'\(name.rawValue.prefix(70))' cannot be a name: use 1 to 63 of a-z, 0-9 and -."
     )
 }

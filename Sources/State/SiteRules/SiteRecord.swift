@@ -34,12 +34,12 @@ package struct TwoPhaseTimeout: Sendable, Codable, Equatable {
     /// The higher of the two values.
     package var longer: Duration { max(wanted, settled) }
 
-    mutating func want(_ time: Duration, revision: UInt64) {
+    mutating func beginChange(_ time: Duration, revision: UInt64) {
         wanted = time
         self.revision = revision
     }
 
-    mutating func settle(_ revision: UInt64) throws(Refusal) {
+    mutating func confirmChange(_ revision: UInt64) throws(Refusal) {
         guard revision == self.revision else { throw Refusal(.stale, "The partition timeout was changed meanwhile.") }
         settled = wanted
     }

@@ -67,14 +67,14 @@ package struct SiteTable: Sendable, Codable, Equatable {
         case .setSite(let change):
             try Self.check(change, known: known)
             set(change, audit: &audit)
-        case .settlePartitionTimeout(let site, let revision): try self[site].partitionTimeout.settle(revision)
-        case .settleElectionTimeout(let revision): try electionTimeout.settle(revision)
+        case .settlePartitionTimeout(let site, let revision): try self[site].partitionTimeout.confirmChange(revision)
+        case .settleElectionTimeout(let revision): try electionTimeout.confirmChange(revision)
         case .setElectionTimeout(let timeout, let roundTrip, let time):
             guard (.zero...Self.electionTimeoutLimit).contains(timeout) else {
                 throw Refusal(.invalid, "The election timeout is at most \(Self.electionTimeoutLimit.text).")
             }
             revision += 1
-            electionTimeout.want(timeout, revision: revision)
+            electionTimeout.beginChange(timeout, revision: revision)
             let wait = timeout == .zero ? "the default" : timeout.text
             audit.add("The election timeout is \(wait): a round trip takes \(roundTrip.text).", by: "leader", at: time)
         case .setCutOff(let site, let since, let time):
@@ -125,7 +125,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
         func addAuditEntry(_ sentence: String) { audit.add(sentence, by: change.by.rawValue, at: change.time) }
         if let timeout = change.partitionTimeout, timeout != self[change.site].partitionTimeout.wanted {
             revision += 1
-            self[change.site].partitionTimeout.want(timeout, revision: revision)
+            self[change.site].partitionTimeout.beginChange(timeout, revision: revision)
             let time = timeout == .zero ? "`cluster.partitionTimeout`" : timeout.text
             addAuditEntry("The partition timeout of site \(change.site) is set to \(time).")
         }

@@ -90,8 +90,8 @@ package struct AuditLog: Sendable, Codable, Equatable {
     /// Appends the refused requests and data reads that an agent reports.
     ///
     /// These entries cannot evict administrators' entries.
-    package mutating func add(_ notes: [RequestNote], from node: NodeID) throws(Refusal) {
-        guard notes.count <= RequestNote.batchLimit, notes.allSatisfy(\.isWithinLimits) else {
+    package mutating func add(_ notes: [AuditedRequest], from node: NodeID) throws(Refusal) {
+        guard notes.count <= AuditedRequest.batchLimit, notes.allSatisfy(\.isWithinLimits) else {
             throw Refusal(.invalid, "The batch has too many audit notes, or one is too long.")
         }
         for note in notes {

@@ -56,7 +56,7 @@ package struct CheckpointKeys: Sendable, Equatable {
         guard key.number == (all.last?.number ?? 0) + 1 else {
             throw Refusal(.stale, "Checkpoint key \(key.number) does not follow the newest one.")
         }
-        guard !areSealed else { throw Refusal(.stale, "Checkpoint keys are encrypted for the voters now.") }
+        guard !areEncrypted else { throw Refusal(.stale, "Checkpoint keys are encrypted for the voters now.") }
         guard key.secret.bytes.count == Self.byteCount else {
             throw Refusal(
                 .invalid,

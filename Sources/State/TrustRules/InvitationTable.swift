@@ -178,15 +178,15 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         let nameFormat = "1 to 63 of a-z, 0-9 and -, and does not begin or end with -."
         switch invitation.grant {
         case .nodes(let site, let role):
-            try require(isLabel(site.rawValue), "The name of a site has \(nameFormat)")
+            try require(isDNSLabel(site.rawValue), "The name of a site has \(nameFormat)")
             try require((1...limit).contains(invitation.useLimit), "An invitation has 1 to \(limit) uses.")
             return "\(invitation.useLimit) \(role.rawValue)\(invitation.useLimit == 1 ? "" : "s") at site \(site)"
         case .ownedNodes(let site):
-            try require(isLabel(site.rawValue), "The name of a site has \(nameFormat)")
+            try require(isDNSLabel(site.rawValue), "The name of a site has \(nameFormat)")
             try require((1...ownedLimit).contains(invitation.useLimit), "An invitation has 1 to \(ownedLimit) uses.")
             return "\(invitation.useLimit) owned node\(invitation.useLimit == 1 ? "" : "s") at site \(site)"
         case .user(let name, let role):
-            try require(isLabel(name.rawValue), "The name of a user has \(nameFormat)")
+            try require(isDNSLabel(name.rawValue), "The name of a user has \(nameFormat)")
             try require(invitation.useLimit == 1, "The invitation of a user has one use.")
             return "user \(name) with the role \(role)"
         }

@@ -23,10 +23,10 @@ extension CheckpointKeys {
     /// Whether the newest key is encrypted for the voters.
     ///
     /// Once one key is encrypted, all later keys must be too.
-    package var areSealed: Bool { all.last?.shares != nil }
+    package var areEncrypted: Bool { all.last?.shares != nil }
 
     /// Adds a key whose secret never appears in the log in plaintext.
-    package mutating func addSealed(
+    package mutating func addEncrypted(
         _ number: UInt64,
         shares: [KeyShare],
         gossipKey: UInt16,
@@ -36,7 +36,7 @@ extension CheckpointKeys {
         guard number == (all.last?.number ?? 0) + 1 else {
             throw Refusal(.stale, "Checkpoint key \(number) does not follow the newest one.")
         }
-        try Self.require(shares)
+        try Self.validateShares(shares)
         var key = CheckpointKey(number: number, secret: SecretBytes([]), gossipKey: gossipKey, time: time)
         key.shares = shares
         key.isPerJob = true
@@ -45,11 +45,11 @@ extension CheckpointKeys {
     }
 
     /// Replaces a key's encrypted shares or its plaintext secret with new shares, and returns the key as it was before.
-    package mutating func share(_ number: UInt64, as shares: [KeyShare]) throws(Refusal) -> CheckpointKey {
-        guard areSealed, let index = all.firstIndex(where: { $0.number == number }) else {
+    package mutating func replaceShares(_ number: UInt64, as shares: [KeyShare]) throws(Refusal) -> CheckpointKey {
+        guard areEncrypted, let index = all.firstIndex(where: { $0.number == number }) else {
             throw Refusal(.stale, "Checkpoint key \(number) does not exist, or the newest key is not encrypted.")
         }
-        try Self.require(shares)
+        try Self.validateShares(shares)
         defer {
             all[index].secret = SecretBytes([])
             all[index].shares = shares
@@ -57,7 +57,7 @@ extension CheckpointKeys {
         return all[index]
     }
 
-    private static func require(_ shares: [KeyShare]) throws(Refusal) {
+    private static func validateShares(_ shares: [KeyShare]) throws(Refusal) {
         guard !shares.isEmpty else { throw Refusal(.invalid, "A key that is encrypted for no voter would be lost.") }
     }
 }

@@ -101,11 +101,11 @@ extension TrustRecords {
         case .distrust(let fingerprint, let user, let time):
             try distrust(fingerprint, by: user, at: time, audit: &audit)
         case .auditEntry(let author, let sentence, let time, let reason):
-            try note(sentence, reason: reason, by: author, at: time, audit: &audit)
+            try addAuditEntry(sentence, reason: reason, by: author, at: time, audit: &audit)
         }
     }
 
-    private func note(
+    private func addAuditEntry(
         _ sentence: String,
         reason: Reason?,
         by author: String,
@@ -124,7 +124,7 @@ extension TrustRecords {
         at time: Timestamp,
         audit: inout AuditLog
     ) throws(Refusal) -> Acceptance {
-        guard isLabel(id.rawValue) else {
+        guard isDNSLabel(id.rawValue) else {
             throw Refusal(
                 .invalid,
                 "'\(id)' cannot name a cluster: use 1 to 63 of a-z, 0-9 and -, with no hyphen first or last."

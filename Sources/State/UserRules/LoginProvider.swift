@@ -148,7 +148,7 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     }
 
     func check() throws(Refusal) {
-        try require(isLabel(name) && name.count <= 16, "The name of a provider has 1 to 16 of a-z, 0-9 and -.")
+        try require(isDNSLabel(name) && name.count <= 16, "The name of a provider has 1 to 16 of a-z, 0-9 and -.")
         try require(!issuer.isEmpty && !clientID.isEmpty, "A provider needs --issuer and --client-id.")
         let texts = [issuer, clientID, groupsClaim, nameClaim, uidClaim ?? "-"] + scopes + mappings.map(\.group)
         try require(

@@ -31,7 +31,7 @@ package enum UserCommand: SubsystemCommand {
     /// Adds requests that changed nothing to the audit log, as reported by the agent that received them.
     ///
     /// Needs state format 11.
-    case recordRequests([RequestNote], node: NodeID)
+    case recordRequests([AuditedRequest], node: NodeID)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {

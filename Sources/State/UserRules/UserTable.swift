@@ -85,7 +85,7 @@ package struct UserTable: Sendable, Codable, Equatable {
     }
 
     /// The users whose memberships have expired by this time but are not yet marked as lapsed, sorted by name.
-    package func lapsing(at time: Timestamp) -> [UserID] {
+    package func usersWithExpiredMembership(at time: Timestamp) -> [UserID] {
         records.values.filter { record in
             guard let membership = record.membership, !membership.isLapsed else { return false }
             return expiry(of: membership).map { $0 <= time } ?? false
@@ -128,12 +128,12 @@ package struct UserTable: Sendable, Codable, Equatable {
     // MARK: Keys
 
     /// The key with this ID, capped by its owner's membership; nil if it is unknown or its owner has no role.
-    package func current(_ id: String) -> UserKey? { keys[id].flatMap(limited) }
+    package func effectiveKey(_ id: String) -> UserKey? { keys[id].flatMap(cappedByMembership) }
 
     /// Caps a key's role and expiry at those of its owner's membership.
     ///
     /// This also applies to job tokens, which are stored in job records.
-    package func limited(_ key: UserKey) -> UserKey? {
+    package func cappedByMembership(_ key: UserKey) -> UserKey? {
         var key = key
         guard let membership = self[key.user]?.membership else { return key }
         guard let role = role(of: membership), let expiry = expiry(of: membership) else { return nil }
@@ -144,11 +144,13 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     /// The key with this hash, capped by its owner's membership; nil unless it is valid at the given time.
     package func key(hash: String, at time: Timestamp) -> UserKey? {
-        current(UserKey.id(of: hash)).flatMap { $0.hash == hash && time < $0.expires ? $0 : nil }
+        effectiveKey(UserKey.id(of: hash)).flatMap { $0.hash == hash && time < $0.expires ? $0 : nil }
     }
 
     /// The keys that are valid at a time, in no order.
-    package func keys(at time: Timestamp) -> [UserKey] { keys.keys.compactMap(current).filter { time < $0.expires } }
+    package func keys(at time: Timestamp) -> [UserKey] {
+        keys.keys.compactMap(effectiveKey).filter { time < $0.expires }
+    }
 
     /// All valid keys with their effective permissions: first the given job tokens, then the table's own keys.
     ///
@@ -159,9 +161,9 @@ package struct UserTable: Sendable, Codable, Equatable {
         jobTokens: [UserKey] = []
     ) -> [(key: UserKey, permissions: UserPermissions)] {
         (jobTokens + Array(keys.values)).compactMap { stored in
-            guard let key = limited(stored), time < key.expires else { return nil }
+            guard let key = cappedByMembership(stored), time < key.expires else { return nil }
             var permissions = stored.role.permissions.intersection(permissionLimit(of: key.user))
-            if stored.role == .read, !makerSeesAll(stored) { permissions.remove(.viewAll) }
+            if stored.role == .read, !creatorSeesAll(stored) { permissions.remove(.viewAll) }
             return (key, permissions)
         }
     }
@@ -174,7 +176,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         return membership.isLapsed ? [] : role(of: membership)?.permissions ?? []
     }
 
-    private func makerSeesAll(_ key: UserKey) -> Bool {
+    private func creatorSeesAll(_ key: UserKey) -> Bool {
         if let recorded = key.makerSeesAll { return recorded }
         var creatorRoles: [UserRole?] = []
         for case .token(let id) in key.origins { creatorRoles.append(keys[id]?.role) }

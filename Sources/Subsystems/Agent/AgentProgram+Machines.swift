@@ -40,7 +40,7 @@ extension AgentProgram {
         for file in try FileSystem.list(folder).sorted() where file.hasSuffix(".yaml") || file.hasSuffix(".yml") {
             let name = String(file[..<(file.lastIndex(of: ".") ?? file.endIndex)])
             let path = "\(folder)/\(file)"
-            guard isLabel(name), name.count <= 40, providers[name] == nil, providers.count < 16 else {
+            guard isDNSLabel(name), name.count <= 40, providers[name] == nil, providers.count < 16 else {
                 throw Failure(
                     "\(path): an agent has up to 16 providers, each with a unique name of up to 40 of a-z, 0-9 and -; "
                         + "rename or remove the file",

@@ -46,10 +46,10 @@ extension AgentProgram {
         let now = WallClock.now()
         write("The log of node \(recovery.node) will be used to create a new cluster of one.\n")
         for line in recovery.summary(now: now) { write("  \(line)\n") }
-        if let missingKeysMessage = try OwnKeys(folder: folder).undecryptableJobsMessage(in: recovery.state) {
+        if let missingKeysMessage = try NodeKeyring(folder: folder).undecryptableJobsMessage(in: recovery.state) {
             write("This node did not vote: if a voter is left, recover that one instead. \(missingKeysMessage)\n")
         }
-        try await requireStopped(recovery.others)
+        try await requireStopped(recovery.otherMembers)
         if !isConfirmed { try confirm(recovery.node, loss: "Writes that are missing from this node's log are lost.") }
 
         let copy = "\(folder)/state.before-recovery-\(folderTimestamp(now))"

@@ -33,7 +33,9 @@ extension AgentProgram {
         try await restore(backup, as: bundle.identity, configuration) { recovery, addresses in
             try await requireStopped(addresses)
             if !isConfirmed { try confirm(recovery.node, loss: "Every change since the backup is lost.") }
-            guard recovery.others.allSatisfy({ recovery.state.node($0.node)?.state.isLive != true }) else { return }
+            guard recovery.otherMembers.allSatisfy({ recovery.state.node($0.node)?.state.isLive != true }) else {
+                return
+            }
             // The new leader waits only for the leases of nodes that the backup lists. It lists no other live node, so
             // wait here for the leases of any nodes that joined after the backup.
             let delay = lossDelay(of: recovery, configuration)
@@ -85,10 +87,10 @@ extension AgentProgram {
             )
             // Check this node's old address too, since this machine may be replacing one that is still running.
             let ownAddress = recovery.state.node(node).map { [(node: node, address: $0.address)] } ?? []
-            try await approve(recovery, ownAddress + recovery.others)
+            try await approve(recovery, ownAddress + recovery.otherMembers)
 
             // The key is written before the state, so that the restore can be repeated after a crash in between.
-            try OwnKeys.keep(backupKey: [UInt8](backup.privateKey), in: folder)
+            try NodeKeyring.save(backupKey: [UInt8](backup.privateKey), in: folder)
             for page in content.recordPages { try await store.records.write(RecordPage(packed: [UInt8](page))) }
             _ = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: false)
             try await store.commit(initialBatch(of: recovery))

@@ -37,7 +37,8 @@ extension AgentProgram {
         mutating func add(_ feature: NodeFeature, _ problem: String?, has detail: String, remedy: String) {
             let name = feature.reportName
             reports.append(
-                problem.map { .absent(name, $0, cost: feature.cost, remedy: remedy) } ?? .present(name, detail)
+                problem.map { .absent(name, $0, cost: feature.impactIfMissing, remedy: remedy) }
+                    ?? .present(name, detail)
             )
         }
     }
@@ -45,15 +46,17 @@ extension AgentProgram {
     /// Probes the node's features; without root, it also removes the checks that apply only to root from `result`.
     static func features(_ configuration: AgentConfiguration, _ result: inout NodeProbe.Result) async -> Features {
         var features = Features()
-        var namespaceProblem = result.capabilities.first { $0.name == UserNamespace.capabilityName && !$0.isPresent }?
-            .detail
+        var namespaceProblem = result.prerequisites.first {
+            $0.name == UserNamespace.prerequisiteName && !$0.isPresent
+        }?
+        .detail
         if !Privileges.current.isRoot {
             features = await rootlessFeatures(configuration, hasRunc: result.facts.runc != nil)
             namespaceProblem = features.engine == .runc ? nil : "containers do not run in a user namespace"
             let rootlessChecks = [
                 "kernel", "umoci", "skopeo", "tar", "criu", "tmpfs", "stateSpace", "clock", "openFiles",
             ]
-            result.capabilities.removeAll { !rootlessChecks.contains($0.name) }
+            result.prerequisites.removeAll { !rootlessChecks.contains($0.name) }
         }
         let problem =
             !configuration.limits.portableJobs

@@ -27,7 +27,7 @@ extension AgentProgram {
         let (configuration, storedBundle) = try readIdentity(configurationPath: configurationPath, settings: settings)
         let watchdog = PilotWatchdog(configuration.machines)
         let bundle = try await enrol(storedBundle, configuration)
-        guard let node = bundle.identity.node, let site = bundle.identity.place?.site else {
+        guard let node = bundle.identity.node, let site = bundle.identity.siteAndNode?.site else {
             throw Failure(
                 "\(configuration.identity.bundle) is the certificate of \(bundle.identity), and an agent needs a node certificate; make it "
                     + "with `godwit ca issue --node NAME --site SITE --role worker`",
@@ -54,7 +54,7 @@ extension AgentProgram {
             logger.debug("criu.cache.failed", metadata: ["error": "\(problem)"])
         }
         let (probed, engine) = await probe(configuration)
-        let reports = probed.capabilities
+        let reports = probed.prerequisites
         for report in reports where !report.isPresent {
             logger.log(
                 level: report.isRequired ? .warning : .info,
@@ -62,7 +62,7 @@ extension AgentProgram {
                 metadata: ["capability": "\(report.name)", "cost": "\(report.cost)", "remedy": "\(report.remedy)"]
             )
         }
-        var facts = OwnNode(
+        var facts = LocalNodeInfo(
             cluster: bundle.identity.cluster,
             site: site,
             node: node,
@@ -72,7 +72,7 @@ extension AgentProgram {
             startedAt: .now
         )
         facts.owner = bundle.identity.owner
-        facts.probeAgain = { [NodeProbe.stateSpace(in: configuration.folders.state)] }
+        facts.recheckPrerequisites = { [NodeProbe.stateSpace(in: configuration.folders.state)] }
         let cgroups = Privileges.current.isRoot ? try? CgroupHierarchy.detect() : nil
         let inventory = GPUInventory(limitsCgroup: cgroups?.unifiedMountPoint.map { $0 + configuration.cgroup.parent })
         let monitor = await ResourceMonitor(inventory: inventory)
@@ -83,7 +83,7 @@ extension AgentProgram {
         let base = try await AgentBase(
             settings,
             store: store,
-            keys: try OwnKeys(folder: configuration.folders.state),
+            keys: try NodeKeyring(folder: configuration.folders.state),
             registry: registry,
             logger: logger,
             recentLines: past.lines,

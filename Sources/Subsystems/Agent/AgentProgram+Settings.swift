@@ -22,14 +22,14 @@ import Transport
 extension AgentProgram {
     static func assemblySettings(
         _ configuration: AgentConfiguration,
-        _ facts: OwnNode,
+        _ facts: LocalNodeInfo,
         devices: [DeviceSample],
         platform: NodePlatform?
     ) throws -> AssemblySettings {
         let hasBridge = facts.capabilities.contains { $0.name == "network.bridge" && $0.isPresent }
-        let network = hasBridge ? configuration.network.offered : nil
+        let network = hasBridge ? configuration.network.nodeNetwork : nil
         var settings = AssemblySettings(
-            facts: facts,
+            nodeInfo: facts,
             seeds: configuration.cluster.join,
             controller: try nodeSettings(configuration, devices: devices, network: network)
         )
@@ -114,7 +114,7 @@ extension AgentProgram {
     static func checkpointStore(
         _ configuration: AgentConfiguration,
         _ replica: Replica,
-        _ secrets: SecretKeeper
+        _ secrets: SecretManager
     ) throws -> SystemCheckpointStore {
         let threads = configuration.checkpoints.compressionThreads
         return SystemCheckpointStore(
@@ -205,7 +205,7 @@ extension AgentProgram {
                     logger.info("connection.closed", metadata: ["address": "\(address)", "reason": "\(reason)"])
                 }
             },
-            isEndless: handler.isEndless
+            isLongRunning: handler.isLongRunning
         )
     }
 

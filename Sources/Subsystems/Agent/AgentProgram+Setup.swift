@@ -154,7 +154,7 @@ extension AgentProgram {
                 let channel = try await relay.connect(to: PeerAddress(address), on: group.next())
                 return try await RPCClient.connect(
                     over: channel.eventLoop.makeSucceededFuture(channel),
-                    place: address,
+                    peerName: address,
                     tls: tls,
                     configuration: RPCClientConfiguration(software: "godwitd \(productVersion)")
                 )

@@ -68,10 +68,10 @@ package enum AgentProgram {
     }
 
     static func capabilities(_ configuration: AgentConfiguration) async -> [PrerequisiteReport] {
-        let commonReports = await probe(configuration).result.capabilities + gpuCheckpointCapability()
+        let commonReports = await probe(configuration).result.prerequisites + gpuCheckpointCapability()
         return await Privileges.current.isRoot
-            ? commonReports + NetworkPrograms.capabilities(ports: publicPorts(configuration)) + [
-                ProxyProcess.capability
+            ? commonReports + NetworkPrograms.prerequisiteReports(ports: publicPorts(configuration)) + [
+                ProxyProcess.prerequisiteReport
             ] : commonReports
     }
 
@@ -96,17 +96,17 @@ package enum AgentProgram {
         probe.tmpfsFolder = FileSystem.parent(of: configuration.checkpoints.tmpfs)
         probe.stateFolder = configuration.folders.state
         var result = await NodeProbe(probe).run()
-        result.capabilities.append(await ContainerBridge.capability(configuration.network.bridge))
+        result.prerequisites.append(await ContainerBridge.prerequisiteReport(configuration.network.bridge))
         if Privileges.current.isRoot {
-            result.capabilities.append(UserNamespace.capability(in: configuration.folders.state))
+            result.prerequisites.append(UserNamespace.prerequisiteReport(in: configuration.folders.state))
             if let criu = result.facts.criu, criu.hasLazyPages {
-                result.capabilities.append(UserfaultDevice.capability(criu: criu.tool.path))
+                result.prerequisites.append(UserfaultDevice.prerequisiteReport(criu: criu.tool.path))
             }
         }
         let features = await features(configuration, &result)
-        result.capabilities += features.reports + [stateFileSystem(configuration.folders.state)]
-        result.capabilities.append(await GPUInventory().capability())
-        result.capabilities += SecurityModules.reports()
+        result.prerequisites += features.reports + [stateFileSystem(configuration.folders.state)]
+        result.prerequisites.append(await GPUInventory().prerequisiteReport())
+        result.prerequisites += SecurityModules.reports()
         return (result, features.engine)
     }
 

@@ -55,7 +55,7 @@ struct GPUSelfTest {
             "Run `nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml` and `godwitd doctor`."
         ) {
             guard Privileges.current.isRoot else { throw Skipped("needs root") }
-            try await GPUContainerTrial(configuration: $0.configuration, device: device).run()
+            try await GPUContainerTest(configuration: $0.configuration, device: device).run()
             return "the kernel ran in an isolated container, as a user without privileges"
         }
         await check("gpu.sharing", "Use MPS, or the default compute mode: nvidia-smi -c DEFAULT.") {
@@ -246,7 +246,7 @@ struct GPUSelfTest {
 
     private func runTransition(_ process: Int32, to goal: GPUTransition.Goal, with driver: CUDAHelper) async throws {
         let transition = GPUTransition([process], to: goal, timeouts: GPUTimeouts(call: timeout, memory: .zero))
-        guard try await driver.carryOut(transition, isMember: { _ in true }) == 1 else {
+        guard try await driver.perform(transition, isMember: { _ in true }) == 1 else {
             throw CUDAError("the driver does not find the process; run the test as root")
         }
     }

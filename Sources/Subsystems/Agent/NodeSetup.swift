@@ -44,7 +44,7 @@ struct NodeSetup {
     ///
     /// `defaults` returns the command's default settings for the node's folder, which `options` can override.
     init(_ options: SetupOptions, cluster: ClusterID, role: NodeRole, defaults: (String) -> [String]) throws {
-        guard let name = options.name ?? Machine.nodeName, isLabel(name) else {
+        guard let name = options.name ?? Machine.nodeName, isDNSLabel(name) else {
             throw Failure(
                 "\(quoted(options.name ?? Machine.hostName)) cannot name a node: give --name with 1 to 63 of a-z, 0-9 "
                     + "and -",

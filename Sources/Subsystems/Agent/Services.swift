@@ -18,7 +18,7 @@ struct LeadershipService: Service {
 
     func run() async throws {
         try? await gracefulShutdown()
-        await replica.handOver()
+        await replica.transferLeadership()
     }
 }
 
@@ -61,18 +61,18 @@ struct MaintenanceService: Service {
                 // A sweep for leftover output checks every job, so do it only hourly once 1,000 jobs have been
                 // archived.
                 let isSmall = await replica.isView ? false : replica.state.lastArchived < 1000
-                await pass(sweeps: isSmall || minute.isMultiple(of: 60))
+                await runPass(sweeps: isSmall || minute.isMultiple(of: 60))
             }
         }
-        await replica.saveLastSnapshot()
+        await replica.saveShutdownSnapshot()
     }
 
     /// Deletes expired jobs with their remaining data, and thins the history.
-    func pass(sweeps: Bool = true) async {
+    func runPass(sweeps: Bool = true) async {
         do {
             if await replica.status.isLeader, await mayPrune() {
                 let outcome = try await replica.propose(.job(.prune(time: now())))
-                for job in outcome.acceptance?.pruned ?? [] { await forget(job) }
+                for job in outcome.acceptance?.pruned ?? [] { await deleteData(job) }
             }
             await replica.replaceOversizedSnapshot()
             try await releaseImages()
@@ -101,14 +101,15 @@ struct MaintenanceService: Service {
         let unlistedJobs = holders.filter { state.job($0) == nil }
         // Keep the images of a job that is in neither the state nor the archive, since this replica may be lagging.
         let archived =
-            unlistedJobs.isEmpty ? [] : Set(unlistedJobs).subtracting(try await replica.forgotten(among: unlistedJobs))
+            unlistedJobs.isEmpty
+            ? [] : Set(unlistedJobs).subtracting(try await replica.jobsMissingFromArchive(among: unlistedJobs))
         await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
     }
 
     /// Whether a job has ended; false for a job that this replica does not know yet.
     private func hasEnded(_ job: JobID) async -> Bool {
         if let record = await replica.state.job(job) { return record.state.isFinal }
-        return (try? await replica.forgotten(among: [job]))?.isEmpty == true
+        return (try? await replica.jobsMissingFromArchive(among: [job]))?.isEmpty == true
     }
 
     /// Deletes expired jobs from the archive in small batches, because each write delays writes to the Raft log.
@@ -122,8 +123,8 @@ struct MaintenanceService: Service {
                 limit: 100
             )
             guard !expiredJobs.isEmpty else { return }
-            try await store.commit(StateBatch(forgotten: expiredJobs))
-            for job in expiredJobs { await forget(job) }
+            try await store.commit(StateBatch(purgedJobs: expiredJobs))
+            for job in expiredJobs { await deleteData(job) }
         }
     }
 
@@ -137,13 +138,13 @@ struct MaintenanceService: Service {
         let state = await replica.state
         // Skip the sweep while the local archive has gaps, because the missing jobs would look like deleted jobs.
         guard try await replica.archiveGaps().isEmpty else { return }
-        for job in try await replica.forgotten(among: jobsWithOutput.filter { state.job($0) == nil }) {
-            await forget(job)
+        for job in try await replica.jobsMissingFromArchive(among: jobsWithOutput.filter { state.job($0) == nil }) {
+            await deleteData(job)
         }
     }
 
-    private func forget(_ job: JobID) async {
-        do { try await host.forget(job) } catch {
+    private func deleteData(_ job: JobID) async {
+        do { try await host.deleteJobData(job) } catch {
             logger.warning("job.forget.failed", metadata: ["job": "\(job)", "error": "\(error)"])
         }
     }
@@ -218,7 +219,7 @@ struct NotifierService: Service {
 
 extension ReplicaStatus {
     /// The text that completes the status "waits for ..."; nil once the agent has joined and knows a leader.
-    func awaited(from seeds: [PeerAddress]) -> String? {
+    func waitDescription(from seeds: [PeerAddress]) -> String? {
         if membership.isEmpty {
             return "the cluster to let it join, through \(seeds.map { $0.text() }.joined(separator: " or "))"
         }

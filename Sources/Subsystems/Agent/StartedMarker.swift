@@ -19,7 +19,7 @@ struct StartedMarker {
     func startupError(for stored: StoredState) -> String? {
         guard stored.hardState == nil, stored.nextIndex == 1, configuration.cluster.join.isEmpty else { return nil }
         let folder = configuration.folders.state
-        let existingFiles = [marker, "\(folder)/\(OwnKeys.fileName)"].filter { FileSystem.exists($0) }
+        let existingFiles = [marker, "\(folder)/\(NodeKeyring.fileName)"].filter { FileSystem.exists($0) }
         guard !existingFiles.isEmpty else { return nil }
         return "this node has run before, but its database in \(folder)/state is missing or empty. Check that its disk "
             + "is mounted. If the cluster has other nodes, start the agent with --join HOST or set cluster.join. If "

@@ -36,7 +36,7 @@ struct SupportBundle {
             await add("addresses") { Machine.addresses().joined(separator: "\n") }
             await add("certificate") {
                 let certificate = try IdentityBundle.load(configuration.identity.bundle).certificate.summary
-                return "\(certificate.identity), issued \(certificate.issued), expires \(certificate.notAfter)"
+                return "\(certificate.identity), issued \(certificate.issuedAt), expires \(certificate.notAfter)"
             }
             await add("state directory") { try Self.listing(of: configuration.folders.state) }
             await add("agent") { try await Self.status(configuration) }

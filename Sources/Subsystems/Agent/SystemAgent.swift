@@ -81,7 +81,7 @@ struct SystemAgent: Sendable {
             generator: SeededGenerator(seed: .random(in: .min ... .max)),
             tls: { tls.client },
             observe: { event in
-                base.refusals.note(event)
+                base.refusals.record(event)
                 if case .closed(let node) = event {
                     Task(name: "replica.disconnected") { await base.replica.lostConnection(to: node) }
                 }
@@ -97,7 +97,7 @@ struct SystemAgent: Sendable {
             Mirroring(
                 queue: queue,
                 folder: folder,
-                cluster: base.settings.facts.cluster,
+                cluster: base.settings.nodeInfo.cluster,
                 node: base.node,
                 configuration
             )
@@ -123,7 +123,7 @@ struct SystemAgent: Sendable {
             host: host,
             output: host,
             fileServices: fileServices,
-            images: images,
+            checkpointStore: images,
             link: peers,
             address: try AgentProgram.advertisedAddress(configuration, port: configuration.listen.port),
             signer: tls.server,
@@ -173,8 +173,8 @@ struct SystemAgent: Sendable {
             handler: assembly.handler,
             logger: base.logger
         )
-        serverSettings.isStarting = { [gate = assembly.gate] in gate.isStarting }
-        serverSettings.prelude = { [relay] in relay.greetingReader() }
+        serverSettings.isStarting = { [gate = assembly.readiness] in gate.isStarting }
+        serverSettings.makePreTLSHandler = { [relay] in relay.greetingReader() }
         server = RPCServer(configuration: serverSettings, tls: tls.server, group: group, handler: assembly.handler)
         lateServer.connect(server)
     }
@@ -194,14 +194,16 @@ struct SystemAgent: Sendable {
         defer { linkTask.cancel() }
         let receiveTask = Task(name: "cluster.intake") { await assembly.cluster.receiveMessages() }
         defer { receiveTask.cancel() }
-        let addressTask = Task(name: "cluster.address") { await followAddress(from: ownAddress) }
+        let addressTask = Task(name: "cluster.address") { await trackAddressChanges(from: ownAddress) }
         defer { addressTask.cancel() }
         let node = base.node
-        let cluster = base.settings.facts.cluster
+        let cluster = base.settings.nodeInfo.cluster
         let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
             let place =
                 "node \(node) of cluster \(cluster) answers on \((registrar.advertised ?? ownAddress).text())"
-            return await base.replica.status.awaited(from: base.settings.seeds).map { "waits for \($0); \(place)" }
+            return await base.replica.status.waitDescription(from: base.settings.seeds).map {
+                "waits for \($0); \(place)"
+            }
                 ?? place
         }
         if try await joinCluster(notifying: notifier) {
@@ -227,7 +229,7 @@ struct SystemAgent: Sendable {
         } else {
             await server.shutdown(grace: .zero)
         }
-        if assembly.departure.reason != nil, base.settings.facts.owner == nil {
+        if assembly.departure.reason != nil, base.settings.nodeInfo.owner == nil {
             await assembly.ingress?.remove()
             await assembly.network.remove()
         }
@@ -244,8 +246,8 @@ struct SystemAgent: Sendable {
     }
 
     /// Advertises another address of the machine while the original address is gone, as after a new DHCP lease.
-    private func followAddress(from first: PeerAddress) async {
-        guard choosesAddress, gatewayAddress == nil, base.settings.facts.owner == nil else { return }
+    private func trackAddressChanges(from first: PeerAddress) async {
+        guard choosesAddress, gatewayAddress == nil, base.settings.nodeInfo.owner == nil else { return }
         while (try? await Ticker.wait(.seconds(5))) != nil {
             let hosts = Machine.addresses().filter { $0.contains(":") == first.host.contains(":") }
             guard let host = hosts.contains(first.host) ? first.host : hosts.first,
@@ -257,7 +259,7 @@ struct SystemAgent: Sendable {
 
     /// The automatic address selection; nil unless this is a gateway without a configured address.
     private var gatewayAddress: GatewayAddress? {
-        guard base.settings.facts.role == .gateway, choosesAddress else { return nil }
+        guard base.settings.nodeInfo.role == .gateway, choosesAddress else { return nil }
         let isIPv4Only = configuration.listen.address == "0.0.0.0"
         return GatewayAddress { isIPv4Only && $0.contains(":") ? nil : Machine.address(toward: $0) }
     }
@@ -272,7 +274,7 @@ struct SystemAgent: Sendable {
         let addresses = AgentProgram.linkAddresses(configuration, advertised: ownAddress, ports: ports)
         await relay.start(server, at: addresses) { [peers] in peers.routeAppeared(to: $0) }
         return Task(name: "sites.follow") {
-            await assembly.sites.follow(remembering: configuration.folders.state + "/gateways")
+            await assembly.sites.syncRelay(savingAddressesTo: configuration.folders.state + "/gateways")
         }
     }
 
@@ -280,7 +282,7 @@ struct SystemAgent: Sendable {
     ///
     /// Returns false if the node was removed from the cluster in the meantime.
     private func joinCluster(notifying notifier: NotifierService) async throws -> Bool {
-        if base.isAlone { return true }
+        if base.isSingleNode { return true }
         let notifyTask = Task(name: "service.notify") { await notifier.reportWaiting() }
         // Watch the identity file while joining, so that an agent with an expired certificate can join as soon as the
         // file is renewed.
@@ -289,13 +291,13 @@ struct SystemAgent: Sendable {
             notifyTask.cancel()
             trustTask.cancel()
         }
-        let isMember = try await assembly.departure.begin {
-            try await assembly.cluster.enter(within: configuration.cluster.partitionTimeout)
-            if base.settings.facts.owner == nil { await assembly.network.prepare() }
-            try await assembly.controller.open()
+        let isMember = try await assembly.departure.runUnlessRemoved {
+            try await assembly.cluster.joinAndCatchUp(within: configuration.cluster.partitionTimeout)
+            if base.settings.nodeInfo.owner == nil { await assembly.network.prepare() }
+            try await assembly.controller.adoptContainers()
         }
         await assembly.trust?.reconcile()
-        if isMember { assembly.gate.open() }
+        if isMember { assembly.readiness.markReady() }
         return isMember
     }
 

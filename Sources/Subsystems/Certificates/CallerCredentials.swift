@@ -52,7 +52,7 @@ package struct CallerCredentials: Sendable {
                 expires: own.notAfter,
                 limit: own.notAfter,
                 origins: [UserKey.Origin(serial: own.serial)] + issuer,
-                authenticated: storesOrigins ? try own.summary.issued : nil
+                authenticated: storesOrigins ? try own.summary.issuedAt : nil
             )
         }
         let hash = own.keyHash
@@ -68,7 +68,7 @@ package struct CallerCredentials: Sendable {
         }
         let tokens = await replica.activeTokens().values
         guard let key = tokens.first(where: { $0.hash == hash && $0.user.rawValue == call.peer.commonName }) else {
-            throw RPCServer.keyEnded
+            throw RPCServer.credentialEnded
         }
         let authenticationTime = storesOrigins ? key.authenticated ?? key.created : nil
         return Grant(

@@ -44,7 +44,7 @@ package struct CertificateIssuer: Sendable {
     /// Signs a renewal request, and returns the new certificate with its chain in PEM.
     ///
     /// - Throws: `RPCFailure` if the renewal is refused or cannot be audited; no certificate is released then.
-    func answer(
+    func signRenewal(
         _ request: [UInt8],
         from identity: PeerIdentity,
         _ certificate: CertificateSummary?
@@ -76,8 +76,8 @@ package struct CertificateIssuer: Sendable {
             let authority = try CertificateAuthority.load(from: folder)
             // A certificate from a site's CA is renewed only under that CA. Otherwise a node could exchange it for a
             // certificate from the cluster's CA, which would stay valid after the site's CA is removed.
-            if let site = revocations.site(of: certificate.authority),
-                authority.root.fingerprintDigits != certificate.authority
+            if let site = revocations.site(of: certificate.rootFingerprint),
+                authority.root.fingerprintDigits != certificate.rootFingerprint
             {
                 throw TLSError(
                     .wrongPeer,
@@ -86,7 +86,7 @@ package struct CertificateIssuer: Sendable {
                         + "`godwit ca renew FILE`"
                 )
             }
-            signed = try authority.answer(
+            signed = try authority.signRequest(
                 request,
                 from: identity,
                 now: moment,
@@ -115,14 +115,14 @@ package struct CertificateIssuer: Sendable {
         isRevoked: Bool,
         now: Timestamp
     ) -> String? {
-        guard let node = identity.node, let site = identity.place?.site, certificate.identity == identity else {
+        guard let node = identity.node, let site = identity.siteAndNode?.site, certificate.identity == identity else {
             return "\(identity) is not a node, or did not present its own certificate"
         }
         if isRevoked { return "the certificate of node \(node) was revoked" }
         if now > certificate.notAfter {
             return "the certificate of node \(node) has expired: renew it with `godwit ca renew FILE`"
         }
-        if certificate.issued + certificate.lifetime * earliestRenewalFraction > now {
+        if certificate.issuedAt + certificate.lifetime * earliestRenewalFraction > now {
             return "the certificate of node \(node) is not half-way through its life yet"
         }
         guard let record else { return isSelf ? nil : "node \(node) has not joined this cluster yet" }

@@ -23,7 +23,7 @@ extension Certifier {
         var authority: String?
     }
 
-    func answer(_ request: WireCertifyRequest, _ call: RPCCall) async throws -> WireCertifyReply {
+    func handleCertify(_ request: WireCertifyRequest, _ call: RPCCall) async throws -> WireCertifyReply {
         try await replica.requireVoter(call)
         return try await sign(request)
     }
@@ -42,7 +42,7 @@ extension Certifier {
                 return try .with { $0.certificates = Data(try issuer.root.pem.utf8) }
             }
             if !request.host.isEmpty {
-                _ = try await replica.state(on: facts.node) {
+                _ = try await replica.state(on: nodeInfo.node) {
                     $0.service(JobID(rawValue: request.service))?.certificate(for: request.host) == .cluster
                 }
                 let pem = try issuer.issue(host: request.host, now: now()).pem
@@ -61,7 +61,7 @@ extension Certifier {
                     throw RPCFailure(.unavailable, "its issuer does not belong to the invitation's CA")
                 }
             }
-            let signed = try issuer.answer(
+            let signed = try issuer.signRequest(
                 pem,
                 from: grant.identity,
                 allowsUsers: true,
@@ -80,14 +80,14 @@ extension Certifier {
 
     /// Throws if agents would not accept a certificate for this identity from this issuer.
     private func require(_ issuer: CertificateAuthority, vouchesFor identity: PeerIdentity) throws {
-        guard tls?.trusted.contains(issuer.root.fingerprintDigits) ?? true,
+        guard tls?.trustedFingerprints.contains(issuer.root.fingerprintDigits) ?? true,
             issuer.canIssue(for: identity, under: tls?.revocations ?? RevocationList(), now: now())
         else { throw RPCFailure(.unavailable, "its issuer may not sign this, has expired or is no longer trusted") }
     }
 
     private func grant(ofMachine request: WireCertifyRequest, key: String) async throws -> Grant {
         let name = NodeID(rawValue: request.machine)
-        let state = try await replica.state(on: facts.node) { state in
+        let state = try await replica.state(on: nodeInfo.node) { state in
             guard let record = state.machines[name] else { return false }
             return record.power == .booting && record.token == request.token
                 && (request.isNewcomer || record.key == key)
@@ -96,10 +96,10 @@ extension Certifier {
             throw RPCFailure(.conflict, "no class has machine \(name)")
         }
         if let refusal = settings.owner.flatMap(state.refusal(ofOwner:)) { throw refusal }
-        let identity = identity(record, settings, isNewcomer: request.isNewcomer)
+        let identity = identity(record, settings, isBootstrap: request.isNewcomer)
         return Grant(
             identity: identity,
-            lifetime: request.isNewcomer ? settings.effectiveBootLimit : settings.certificateLife,
+            lifetime: request.isNewcomer ? settings.effectiveBootTimeout : settings.certificateLife,
             issued: state.firstValidTime(of: identity, from: now())
         )
     }
@@ -107,14 +107,14 @@ extension Certifier {
     private func grant(ofInvitee request: WireCertifyRequest, key: String) async throws -> Grant {
         let id = InvitationID(rawValue: request.invitation)
         let name = request.machine
-        let state = try await replica.state(on: facts.node) { $0.invitations[id]?.use(by: name, key: key) != nil }
+        let state = try await replica.state(on: nodeInfo.node) { $0.invitations[id]?.use(by: name, key: key) != nil }
         guard let invitation = state.invitations[id], let use = invitation.use(by: name, key: key) else {
             throw RPCFailure(.conflict, "invitation \(id) has not been redeemed")
         }
         // Check the redemption again, or a repeated request would still get a certificate after a revocation.
         var dryRunState = state
         if let refusal = dryRunState.apply(.invitation(.redeemInvitation(id: id, use: use))).refusal { throw refusal }
-        let identity = try invitation.grant.identity(named: name, in: facts.cluster)
+        let identity = try invitation.grant.identity(named: name, in: nodeInfo.cluster)
         return Grant(
             identity: identity,
             lifetime: CertificateAuthority.defaultIssuedLifetime,
@@ -149,7 +149,7 @@ extension Invitation.Grant {
             return .node(cluster: cluster, site: site, node: NodeID(rawValue: name), role: role)
         case .ownedNodes(let site): return .owned(cluster: cluster, site: site, node: NodeID(rawValue: name))
         case .user(let user, let role):
-            guard let right = UserRight(role: role) else {
+            guard let right = AccessRole(role: role) else {
                 throw RPCFailure(.invalid, "the role of a user is read, submit or admin")
             }
             return .user(cluster: cluster, user: user, right: right)

@@ -17,7 +17,7 @@ import Transport
 /// The leader authorizes each request, and an agent with a CA key (an issuer) signs it. So the leader needs no CA key
 /// itself.
 package struct Certifier: Sendable {
-    let facts: OwnNode
+    let nodeInfo: LocalNodeInfo
     let replica: Replica
     let link: any PeerLink
     let signer: any Signer
@@ -30,14 +30,14 @@ package struct Certifier: Sendable {
 
     /// Creates a certifier whose `tls` and `issuerFolder` are not set yet.
     package init(
-        facts: OwnNode,
+        nodeInfo: LocalNodeInfo,
         replica: Replica,
         link: any PeerLink,
         signer: any Signer,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        self.facts = facts
+        self.nodeInfo = nodeInfo
         self.replica = replica
         self.link = link
         self.signer = signer
@@ -46,9 +46,9 @@ package struct Certifier: Sendable {
     }
 
     /// Creates the bootstrap identity file, including its private key, for a machine that is about to be started.
-    package func newcomer(_ record: MachineRecord, of settings: ClassSettings) async throws -> String {
+    package func bootstrapIdentity(_ record: MachineRecord, of settings: ClassSettings) async throws -> String {
         guard let tls else { return "" }
-        let pending = try PendingCertificate(of: tls.bundle, for: identity(record, settings, isNewcomer: true))
+        let pending = try PendingCertificate(of: tls.bundle, for: identity(record, settings, isBootstrap: true))
         let signingRequest = WireCertifyRequest.with {
             $0.request = Data(pending.request)
             $0.isNewcomer = true
@@ -86,7 +86,7 @@ package struct Certifier: Sendable {
             // Verify the request's signature here. The invitation's ID is not secret, so a forwarding agent could
             // falsely claim that the caller holds the invitation.
             guard (try? SignedRequest(call.request)?.signer(verifiedBy: signer)) == call.peer else {
-                throw RPCFailure(.forbidden, "the request is not signed with a known invitation", wasNotBegun: true)
+                throw RPCFailure(.forbidden, "the request is not signed with a known invitation", isSafeToRetry: true)
             }
             let use = Invitation.Use(
                 name: String(uri.split(separator: "/").last ?? ""),
@@ -112,7 +112,7 @@ package struct Certifier: Sendable {
     /// Commits a command, but keeps it out of the log if it would be refused or has already taken effect.
     func commitIfNew(_ command: Command, isDone: (ClusterState) -> Bool) async throws {
         guard await replica.isUpToDate() else {
-            throw RPCFailure(.unavailable, "the leader is not confirmed by a quorum; try again", wasNotBegun: true)
+            throw RPCFailure(.unavailable, "the leader is not confirmed by a quorum; try again", isSafeToRetry: true)
         }
         let state = await replica.state
         var dryRunState = state
@@ -123,9 +123,9 @@ package struct Certifier: Sendable {
     /// Asks the issuers in turn to sign a request, starting with those at the given site.
     func requestSignature(_ signingRequest: WireCertifyRequest, near site: SiteID?) async throws -> WireCertifyReply {
         var failure = "no agent has an issuer"
-        for issuer in await replica.state.issuers(near: site ?? facts.site).prefix(16) {
+        for issuer in await replica.state.issuers(near: site ?? nodeInfo.site).prefix(16) {
             do {
-                if issuer == facts.node { return try await sign(signingRequest) }
+                if issuer == nodeInfo.node { return try await sign(signingRequest) }
                 return try await link.call(.certify, signingRequest, on: issuer, timeout: .seconds(5))
             } catch {
                 failure = "node \(issuer): \((error as? RPCFailure)?.message ?? "\(error)")"
@@ -135,13 +135,13 @@ package struct Certifier: Sendable {
         throw RPCFailure(.unavailable, "no certificate \(outcome) (\(failure))")
     }
 
-    func identity(_ record: MachineRecord, _ settings: ClassSettings, isNewcomer: Bool) -> PeerIdentity {
-        if isNewcomer {
-            return .newcomer(cluster: facts.cluster, site: settings.site, node: record.name, token: record.token)
+    func identity(_ record: MachineRecord, _ settings: ClassSettings, isBootstrap: Bool) -> PeerIdentity {
+        if isBootstrap {
+            return .newcomer(cluster: nodeInfo.cluster, site: settings.site, node: record.name, token: record.token)
         }
         return settings.owner != nil
-            ? .owned(cluster: facts.cluster, site: settings.site, node: record.name)
-            : .node(cluster: facts.cluster, site: settings.site, node: record.name, role: .worker)
+            ? .owned(cluster: nodeInfo.cluster, site: settings.site, node: record.name)
+            : .node(cluster: nodeInfo.cluster, site: settings.site, node: record.name, role: .worker)
     }
 }
 
@@ -152,7 +152,8 @@ extension Subsystem {
         return Subsystem(
             "enrolment",
             routes: [
-                Route(.enrol, certifier.enrol), Route(.certify, certifier.answer), Route(.invite, invitations.create),
+                Route(.enrol, certifier.enrol), Route(.certify, certifier.handleCertify),
+                Route(.invite, invitations.create),
                 Route(.invitationList, invitations.list), Route(.invitationRevoke, invitations.revoke),
             ]
         )
@@ -161,5 +162,5 @@ extension Subsystem {
 
 extension Method<WireCertifyRequest, WireCertifyReply> {
     /// Asks an issuer to sign a first certificate.
-    static let certify = Self(.certify, place: .here, right: .node, on: .byVoters, lane: .cluster)
+    static let certify = Self(.certify, routing: .local, permission: .node, on: .votersOnly, lane: .cluster)
 }

@@ -33,14 +33,14 @@ package struct IngressCertificates: Sendable {
     package func fetch(service: JobID, host: String) async throws -> (pem: String, notAfter: Timestamp) {
         let request = WireRouteCertificateRequest.with { ($0.service, $0.host) = (service.rawValue, host) }
         let replica = certifier.replica
-        let ownNode = certifier.facts.node
+        let ownNode = certifier.nodeInfo.node
         let reply: WireRouteCertificateReply
         if await replica.isUpToDate() {
-            reply = try await answer(request, of: ownNode)
+            reply = try await handleFetch(request, of: ownNode)
         } else {
             guard let member = await replica.status.leader,
                 let leader = await replica.state.node(withMember: member.rawValue)?.node, leader != ownNode
-            else { throw RPCFailure(.unavailable, "the cluster has no leader", wasNotBegun: true) }
+            else { throw RPCFailure(.unavailable, "the cluster has no leader", isSafeToRetry: true) }
             reply = try await certifier.link.call(.routeCertificate, request, on: leader, timeout: .seconds(15))
         }
         let certificate = try HostCertificate(pem: [UInt8](reply.pem))
@@ -56,18 +56,22 @@ package struct IngressCertificates: Sendable {
         throw RPCFailure(.forbidden, "node \(node) is not approved for TLS keys; an administrator can run `\(command)`")
     }
 
-    fileprivate func answer(
+    fileprivate func handleFetch(
         _ request: WireRouteCertificateRequest,
         of caller: NodeID
     ) async throws -> WireRouteCertificateReply {
         guard await certifier.replica.isUpToDate() else {
-            throw RPCFailure(.unavailable, "node \(certifier.facts.node) does not lead; try again", wasNotBegun: true)
+            throw RPCFailure(
+                .unavailable,
+                "node \(certifier.nodeInfo.node) does not lead; try again",
+                isSafeToRetry: true
+            )
         }
         let state = await certifier.replica.state
         guard let node = state.node(caller), node.isIngress, node.state.isLive else {
             throw RPCFailure(.forbidden, "node \(caller) is not an ingress node, and only those get certificates")
         }
-        let isVoter = await certifier.replica.votes(caller)
+        let isVoter = await certifier.replica.isVoter(caller)
         try Self.requireTrust(in: caller, isVoter: isVoter, shares: state.shares)
         guard let service = state.service(JobID(rawValue: request.service)),
             let source = service.certificate(for: request.host)
@@ -100,12 +104,12 @@ extension ServiceView {
 extension Subsystem {
     /// Gives ingress nodes the certificates of routes.
     package static func ingressCertificates(_ certificates: IngressCertificates) -> Subsystem {
-        let route = Route(.routeCertificate) { try await certificates.answer($0, of: $1.request.callingNode()) }
+        let route = Route(.routeCertificate) { try await certificates.handleFetch($0, of: $1.request.callingNode()) }
         return Subsystem("routeCertificates", routes: [route])
     }
 }
 
 extension Method<WireRouteCertificateRequest, WireRouteCertificateReply> {
     /// Asks the leader for the certificate of a route.
-    static let routeCertificate = Self(.routeCertificate, place: .here, right: .node, on: .caller)
+    static let routeCertificate = Self(.routeCertificate, routing: .local, permission: .node, on: .caller)
 }

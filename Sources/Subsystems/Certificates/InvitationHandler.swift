@@ -42,7 +42,7 @@ struct InvitationHandler: Sendable {
             reply.invitation = wire(invitation, state)
             reply.cluster = invitation.cluster.rawValue
             reply.caFingerprint = invitation.authority
-            reply.addresses = state.addresses(for: invitation.grant, home: certifier.facts.site)
+            reply.addresses = state.addresses(for: invitation.grant, home: certifier.nodeInfo.site)
             reply.isNewSite = invitation.grant.site.map { site in !state.nodes.contains { $0.site == site } } ?? false
             if case .user(let name, _) = invitation.grant, !request.isExistingUser {
                 reply.warnings = state.shares.accounts.filter { $0.hasMember(name) }.prefix(10).map {
@@ -99,7 +99,7 @@ struct InvitationHandler: Sendable {
         let lifetime = request.lifetimeSeconds.isFinite ? min(max(request.lifetimeSeconds, 0), 1e9) : 0
         var invitation = Invitation(
             keyHash: request.keyHash,
-            cluster: certifier.facts.cluster,
+            cluster: certifier.nodeInfo.cluster,
             authority: "",
             grant: grant,
             useLimit: Int(request.useLimit),
@@ -119,7 +119,7 @@ struct InvitationHandler: Sendable {
 
     private func grant(of request: WireInviteRequest) throws -> Invitation.Grant {
         guard request.user.isEmpty else { return .user(name: UserID(rawValue: request.user), role: request.role) }
-        let site = request.site.isEmpty ? certifier.facts.site : SiteID(rawValue: request.site)
+        let site = request.site.isEmpty ? certifier.nodeInfo.site : SiteID(rawValue: request.site)
         if request.role == PeerIdentity.ownedUnit { return .ownedNodes(site: site) }
         guard let role = NodeRole(rawValue: request.role) else {
             throw RPCFailure(.invalid, "the role of a node is worker or gateway")
@@ -139,7 +139,7 @@ struct InvitationHandler: Sendable {
         }
         do {
             let root = try await certifier.requestSignature(probe, near: invitation.grant.site).certificates
-            return try readAuthorities(pem: [UInt8](root), place: "the issuer's answer")[0].fingerprintDigits
+            return try readAuthorities(pem: [UInt8](root), source: "the issuer's answer")[0].fingerprintDigits
         } catch let failure as RPCFailure {
             let remedy =
                 identity.node == nil

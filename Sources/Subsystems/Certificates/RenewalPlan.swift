@@ -27,15 +27,15 @@ struct RenewalPlan: Sendable, Equatable {
     init(jitter: Double) { self.jitter = jitter }
 
     /// When the certificate is to be replaced.
-    func due(_ certificate: CertificateSummary) -> Timestamp {
-        certificate.issued + certificate.lifetime * (0.5 + Self.jitterRange * jitter)
+    func renewalTime(_ certificate: CertificateSummary) -> Timestamp {
+        certificate.issuedAt + certificate.lifetime * (0.5 + Self.jitterRange * jitter)
     }
 
     /// The next action for this certificate.
     ///
     /// `issuers` are the nodes that have said that they renew certificates; their order does not matter.
     func next(_ certificate: CertificateSummary, issuers: [NodeID], now: Timestamp) -> Step {
-        let time = max(due(certificate), retryTime ?? .distantPast)
+        let time = max(renewalTime(certificate), retryTime ?? .distantPast)
         guard now >= time else { return .wait(until: time) }
         guard !issuers.isEmpty else { return .noIssuer }
         let first = Int(jitter * Double(issuers.count))
@@ -46,7 +46,7 @@ struct RenewalPlan: Sendable, Equatable {
     ///
     /// The retry delay is at most an eighth of the certificate's remaining lifetime, and jitter shortens it by up to
     /// half.
-    mutating func failed(_ certificate: CertificateSummary, now: Timestamp, random: Double) {
+    mutating func recordFailure(_ certificate: CertificateSummary, now: Timestamp, random: Double) {
         let remainingLifetime = max(.seconds(8), certificate.notAfter - now)
         failureCount += 1
         let retryDelay = min(Self.backoff.delay(attempt: failureCount), remainingLifetime / 8)
@@ -54,7 +54,7 @@ struct RenewalPlan: Sendable, Equatable {
     }
 
     /// Records that the certificate was replaced.
-    mutating func succeeded() {
+    mutating func recordSuccess() {
         failureCount = 0
         retryTime = nil
     }

@@ -104,7 +104,7 @@ package final class RenewalService: Service {
             let pending = try PendingCertificate(of: tls.bundle)
             let answer =
                 if let issuer, issuerNode == node {
-                    try await issuer.answer(pending.request, from: tls.identity, certificate)
+                    try await issuer.signRenewal(pending.request, from: tls.identity, certificate)
                 } else {
                     try await peers.renew(pending.request, from: issuerNode, timeout: .seconds(15))
                 }
@@ -116,7 +116,7 @@ package final class RenewalService: Service {
             )
             try tls.replace(with: bundle)
             state.withLock { state in
-                state.plan.succeeded()
+                state.plan.recordSuccess()
                 state.lastFailure = nil
             }
             metrics.certificateRenewals.increment()
@@ -128,7 +128,7 @@ package final class RenewalService: Service {
         } catch {
             let reason = (error as? RPCFailure)?.message ?? "\(error)"
             let count = state.withLock { state in
-                state.plan.failed(certificate, now: now(), random: random())
+                state.plan.recordFailure(certificate, now: now(), random: random())
                 state.lastFailure = "node \(issuerNode): \(reason)"
                 return state.plan.failureCount
             }

@@ -21,7 +21,11 @@ extension Subsystem {
             guard let issuer else {
                 throw RPCFailure(.unimplemented, "node \(node) has no issuer (`identity.issuer` of its configuration)")
             }
-            let chain = try await issuer.answer([UInt8](request.request), from: call.peer, call.request.certificate)
+            let chain = try await issuer.signRenewal(
+                [UInt8](request.request),
+                from: call.peer,
+                call.request.certificate
+            )
             return .with { $0.certificates = Data(chain) }
         }
         return Subsystem(
@@ -36,7 +40,7 @@ extension Subsystem {
 
 extension Method<WireRenewRequest, WireRenewReply> {
     /// Asks a node that has an issuer for the caller's next certificate.
-    static let renew = Self(.renew, place: .here, right: .node, on: .caller, lane: .cluster)
+    static let renew = Self(.renew, routing: .local, permission: .node, on: .caller, lane: .cluster)
 }
 
 extension PeerLink {

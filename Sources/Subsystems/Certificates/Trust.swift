@@ -22,7 +22,7 @@ struct Trust: Equatable {
     private static let replyLimit = 1000
 
     /// The fingerprints of all site CAs that have ever been removed.
-    var removed: Set<String> {
+    var removedAuthorities: Set<String> {
         Set(
             revocations.compactMap { revocation in
                 guard case .identity(let name, _) = revocation else { return nil }

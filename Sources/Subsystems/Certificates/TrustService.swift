@@ -36,11 +36,11 @@ package actor TrustService: Service {
     /// The invitations whose keys TLS accepts.
     private var invitations = InvitationTable()
     /// The applied log index at the last reconcile pass.
-    private var applied: LogIndex = 0
+    private var appliedIndex: LogIndex = 0
     /// The trust settings from another agent, which apply until the local log reaches their index.
     private var fetchedTrust: (trust: Trust, index: LogIndex, isFromSeed: Bool)?
     /// The fingerprints of all CAs that were trusted at the last pass, including those in the identity file.
-    private let trusted = Mutex<Set<String>>([])
+    private let trustedFingerprints = Mutex<Set<String>>([])
 
     package init(
         replica: Replica,
@@ -70,7 +70,7 @@ package actor TrustService: Service {
             // A separate task, so that an unresponsive agent cannot delay a revocation.
             group.addTask(name: "trust.ask") {
                 for attempt in 0... {
-                    await self.ask(attempt: attempt)
+                    await self.fetchTrust(attempt: attempt)
                     do { try await self.replica.idleBackoff.wait(self.period, wakingOn: .cluster) } catch { return }
                 }
             }
@@ -82,8 +82,10 @@ package actor TrustService: Service {
             if let subscription = hub?.subscribe(toAll: true) {
                 group.addTask(name: "trust.users") {
                     defer { subscription.end() }
-                    await self.followUsers(andJobs: nil)
-                    for await _ in subscription.changes { await self.followUsers(andJobs: subscription.take()) }
+                    await self.syncUsers(andJobs: nil)
+                    for await _ in subscription.changes {
+                        await self.syncUsers(andJobs: subscription.takeChangedJobs())
+                    }
                 }
             }
             while !Task.isCancelled {
@@ -100,7 +102,7 @@ package actor TrustService: Service {
     private var hasKeyExpired: Bool { boundUsers.until.map { $0 <= now() } ?? false }
 
     /// Updates TLS after a change to users, invitations or these jobs' tokens; nil checks all jobs.
-    private func followUsers(andJobs jobs: [JobID]?) async {
+    private func syncUsers(andJobs jobs: [JobID]?) async {
         let tokens = await replica.activeTokens(of: jobs)
         for id in jobs ?? Array(tokens.keys) where jobTokens.all[id] != tokens[id] {
             jobTokens.all[id] = tokens[id]
@@ -124,10 +126,10 @@ package actor TrustService: Service {
             registered.keys[key.hash] =
                 key.kind == .link
                 ? .invitee(cluster: cluster, invitation: InvitationID(keyHash: key.hash))
-                : .user(cluster: cluster, user: key.user, right: UserRight(permissions))
+                : .user(cluster: cluster, user: key.user, right: AccessRole(permissions))
         }
         registered.disabled = Set(users.records.values.filter(\.isDisabled).map(\.name))
-        registered.admitsVisitors = !users.providers.isEmpty
+        registered.allowsAnonymous = !users.providers.isEmpty
         tls.revocations.bind(users: registered)
         boundUsers = (users, keys.map(\.key.expires).min())
         return true
@@ -137,8 +139,8 @@ package actor TrustService: Service {
     package func reconcile() async {
         let (state, applied) = await replica.stateForTrust(resolvedThrough: fetchedTrust?.index ?? 0)
         // Of two concurrent passes, the older must not overwrite the newer.
-        guard applied >= self.applied else { return }
-        self.applied = applied
+        guard applied >= self.appliedIndex else { return }
+        self.appliedIndex = applied
         reloadIdentity()
         if let fetched = fetchedTrust {
             // A seed (an agent in `cluster.join`) might not be a voter. So its answer is trusted only until this node
@@ -155,8 +157,8 @@ package actor TrustService: Service {
         tls.revocations.bind(invitations: Set(invitations.all.map(\.keyHash)))
         let hasChanged = [bind(state.users), bind(state.nodes), desiredTrust != activeTrust].contains(true)
         if desiredTrust != activeTrust { activate(desiredTrust) }
-        let fingerprints = tls.trusted
-        if trusted.withLock({ exchange(&$0, with: fingerprints) }) != fingerprints || hasChanged {
+        let fingerprints = tls.trustedFingerprints
+        if trustedFingerprints.withLock({ exchange(&$0, with: fingerprints) }) != fingerprints || hasChanged {
             await closeUntrustedConnections()
         }
         // TLS checks expiry only during the handshake, so open connections are checked here.
@@ -174,10 +176,10 @@ package actor TrustService: Service {
     }
 
     /// Fetches the trusted CAs and revocations from another agent, if this agent has no contact with a leader.
-    func ask(attempt: Int) async {
+    func fetchTrust(attempt: Int) async {
         let status = await replica.status
         guard !status.hasLeaderContact(at: replica.clock()),
-            let reply = await sources?.ask(
+            let reply = await sources?.fetchChanges(
                 attempt: attempt,
                 after: max(status.applied, fetchedTrust?.index ?? 0),
                 status
@@ -190,16 +192,20 @@ package actor TrustService: Service {
     /// Whether a peer that has shown this certificate would be refused now.
     package nonisolated func refuses(_ certificate: CertificateSummary) -> Bool {
         if tls.revocations.revokes(certificate) { return true }
-        guard !certificate.authority.isEmpty else { return false }
-        return !trusted.withLock { $0.contains(certificate.authority) }
-            || !tls.revocations.allows(certificate.identity, of: certificate.authority, through: certificate.delegation)
+        guard !certificate.rootFingerprint.isEmpty else { return false }
+        return !trustedFingerprints.withLock { $0.contains(certificate.rootFingerprint) }
+            || !tls.revocations.allows(
+                certificate.identity,
+                of: certificate.rootFingerprint,
+                through: certificate.delegation
+            )
     }
 
     private func activate(_ trust: Trust) {
         tls.revocations.replace(with: trust.revocations)
         do {
             let added = try trust.authorities.flatMap { authority in
-                try readAuthorities(pem: Array(authority.pem.utf8), place: "an added authority").map {
+                try readAuthorities(pem: Array(authority.pem.utf8), source: "an added authority").map {
                     (certificate: $0, fingerprint: $0.fingerprintDigits, site: authority.site)
                 }
             }
@@ -208,7 +214,7 @@ package actor TrustService: Service {
             // restriction.
             tls.revocations.bind(
                 authorities: Dictionary(siteRestrictions) { first, _ in first },
-                removed: trust.removed.subtracting(added.map(\.fingerprint))
+                removed: trust.removedAuthorities.subtracting(added.map(\.fingerprint))
             )
             try tls.trust(added.map(\.certificate))
             if trust.authorities != activeTrust.authorities {
@@ -222,7 +228,9 @@ package actor TrustService: Service {
 
     /// Ends every connection whose peer would be refused now.
     private func closeUntrustedConnections() async {
-        var closedCount = server.disconnect(because: RPCServer.keyEnded) { $0.keyHash != nil && self.refuses($0) }
+        var closedCount = server.disconnect(because: RPCServer.credentialEnded) {
+            $0.keyHash != nil && self.refuses($0)
+        }
         closedCount += server.disconnect { $0.keyHash == nil && self.refuses($0) }
         closedCount += await peers?.disconnect(where: refuses) ?? 0
         guard closedCount > 0 else { return }
@@ -247,23 +255,23 @@ package actor TrustService: Service {
 package struct TrustView: Sendable {
     package let tls: ReloadableTLSContext
     /// Returns the certificates of the peers that are connected to this agent.
-    let connected: @Sendable () -> [CertificateSummary]
+    let peerCertificates: @Sendable () -> [CertificateSummary]
 
-    package init(tls: ReloadableTLSContext, connected: @escaping @Sendable () -> [CertificateSummary]) {
+    package init(tls: ReloadableTLSContext, peerCertificates: @escaping @Sendable () -> [CertificateSummary]) {
         self.tls = tls
-        self.connected = connected
+        self.peerCertificates = peerCertificates
     }
 
     /// The connected node whose certificate has this serial number, in any notation; nil if there is none.
     package func node(ofSerial serial: String) -> NodeID? {
         let target = TLS::Revocation(serial: serial)
-        return connected().first { TLS::Revocation(serial: $0.serial) == target }?.identity.node
+        return peerCertificates().first { TLS::Revocation(serial: $0.serial) == target }?.identity.node
     }
 
     /// Nodes that are connected with certificates of a CA, by name.
     package func nodes(of authority: String) -> [NodeID] {
-        let nodes = connected().compactMap { certificate -> NodeID? in
-            guard certificate.authority == authority, case .node(_, _, let node, _) = certificate.identity else {
+        let nodes = peerCertificates().compactMap { certificate -> NodeID? in
+            guard certificate.rootFingerprint == authority, case .node(_, _, let node, _) = certificate.identity else {
                 return nil
             }
             return node

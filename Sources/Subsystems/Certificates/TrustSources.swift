@@ -29,13 +29,13 @@ package struct TrustSources: Sendable {
     }
 
     /// Asks the next source in rotation for changes after an index; nil if it has none or does not answer.
-    func ask(attempt: Int, after index: LogIndex, _ status: ReplicaStatus) async -> WireTrustFetchReply? {
+    func fetchChanges(attempt: Int, after index: LogIndex, _ status: ReplicaStatus) async -> WireTrustFetchReply? {
         let voters = status.membership.voters.filter { $0 != status.member }.compactMap(directory.node(of:)).sorted()
         let request = WireTrustFetchRequest.with { $0.index = index }
         var reply: WireTrustFetchReply?
         if !status.membership.contains(status.member), !seeds.isEmpty {
             let bytes = try? await link.call(
-                Method.trustFetch.facts,
+                Method.trustFetch.descriptor,
                 payload: ByteBuffer(message: request),
                 at: seeds[attempt % seeds.count],
                 until: .now + Self.timeout
@@ -70,5 +70,5 @@ extension Method<WireTrustFetchRequest, WireTrustFetchReply> {
     /// Fetches the trusted CAs and revocations.
     ///
     /// A new node may call this before it is a member.
-    static let trustFetch = Self(.trustFetch, place: .here, right: .node, on: .cluster, lane: .cluster)
+    static let trustFetch = Self(.trustFetch, routing: .local, permission: .node, on: .cluster, lane: .cluster)
 }

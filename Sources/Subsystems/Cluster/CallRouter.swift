@@ -9,7 +9,7 @@ import Transport
 
 /// Tells `RoutingHandler` which agent answers a call, from this node's replica and from gossip.
 package struct CallRouter: CallRouting {
-    let facts: OwnNode
+    let facts: LocalNodeInfo
     let replica: Replica
     let directory: PeerDirectory
     let gossip: GossipService
@@ -41,7 +41,7 @@ package struct CallRouter: CallRouting {
         if let refusal = await replica.state.versionRefusal(toVersion: version) { throw RPCFailure(refusal) }
     }
 
-    package func isCutOff(_ node: NodeID) async -> Bool {
+    package func isPartitioned(_ node: NodeID) async -> Bool {
         let state = await replica.state
         return state.node(node).map { $0.site != facts.site && state.sites[$0.site].cutOffSince != nil } ?? false
     }
@@ -51,7 +51,7 @@ package struct CallRouter: CallRouting {
         return access.isEnforced(.privacy) ? access.requestRate : nil
     }
 
-    package func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {
+    package func holder(ofJob reference: String, for viewer: Viewer) async -> JobLocation {
         guard let record = try? await replica.resolve(reference, for: viewer) else { return .unknown }
         guard record.state.mayHaveContainer, let holder = record.node else { return .nobody }
         // A user-owned node lacks the job's history and may not query other nodes, so the leader handles the call and

@@ -20,25 +20,25 @@ extension ClusterNode: PeerDelegate {
     }
 
     package func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
-        await leadership.renew(node, keeping: revision, pause: pause)
+        await leadership.renew(node, confirmedRevision: revision, pause: pause)
     }
 
-    package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeAnswer {
+    package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeReply {
         guard case .node(_, let site, let node, let role) = identity else {
             throw RPCFailure(.forbidden, "only a member of the cluster can propose commands")
         }
         do throws(Refusal) {
-            if let position = try await replica.take(commands, of: node, site: site, role: role) {
+            if let position = try await replica.appendForwarded(commands, of: node, site: site, role: role) {
                 return .appended(term: position.term, index: position.lastIndex)
             }
         } catch {
-            throw RPCFailure(.forbidden, error.message, wasNotBegun: true)
+            throw RPCFailure(.forbidden, error.message, isSafeToRetry: true)
         }
         let leader = await replica.leader.flatMap(directory.node(of:))
         return .notLeader(leader: leader, address: leader.flatMap { directory.addresses(of: $0).first })
     }
 
-    package func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer {
+    package func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinReply {
         guard case .node(_, let site, let node, let role) = identity else {
             throw RPCFailure(.forbidden, "only a node can join a cluster")
         }
@@ -55,7 +55,8 @@ extension ClusterNode: PeerDelegate {
         }
         // A node that is too old to support `privacy` would turn that setting off by registering. It is refused here
         // and not in the state machine, which must replay existing logs unchanged.
-        if !StateFeature.privacy.exists(in: request.speaks), await request.speaks >= replica.state.version,
+        if !StateFeature.privacy.exists(in: request.supportedFormat),
+            await request.supportedFormat >= replica.state.version,
             await replica.state.access.isEnforced(.privacy)
         {
             throw RPCFailure(
@@ -87,7 +88,7 @@ extension ClusterNode: PeerDelegate {
                         takesJobs: role == .worker,
                         labels: request.labels.map { Label(key: $0.key, value: $0.value) },
                         version: request.version,
-                        speaks: request.speaks,
+                        speaks: request.supportedFormat,
                         isReady: false,
                         time: now()
                     )
@@ -100,12 +101,12 @@ extension ClusterNode: PeerDelegate {
         directory.learn(node, member: request.member, address: request.address, from: .joined)
         cache.withLock { $0.isAdmittingSecondMember = true }
         defer { cache.withLock { $0.isAdmittingSecondMember = false } }
-        fence.note(isAlone: false, applied: await replica.status.applied)
+        fence.update(isSingleNode: false, applied: await replica.status.applied)
         try await addLearner(request.member)
         await updateDirectory()
         let status = await replica.status
         let records = await replica.state.members.filter { $0.state != .left }
-        return JoinAnswer(
+        return JoinReply(
             members: records.compactMap { record in
                 guard let address = try? PeerAddress(record.address) else { return nil }
                 let member = RaftMemberID(rawValue: record.member)
@@ -154,7 +155,7 @@ extension ClusterNode: PeerDelegate {
     }
 
     package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool {
-        cache.withLock { $0.departed[node] == member }
+        cache.withLock { $0.removedMembers[node] == member }
     }
 
     package func runtimeStatus() -> PeerRuntimeStatus {
@@ -162,9 +163,9 @@ extension ClusterNode: PeerDelegate {
             ?? PeerRuntimeStatus(
                 member: nil,
                 term: 0,
-                leads: false,
+                isLeader: false,
                 leader: nil,
-                applied: 0,
+                appliedIndex: 0,
                 version: productVersion,
                 time: now()
             )

@@ -20,7 +20,7 @@ package final class ClusterNode: Service {
     package let registrar: NodeRegistrar
     /// Finds the agent that answers a call.
     package let router: CallRouter
-    let facts: OwnNode
+    let facts: LocalNodeInfo
     private let seeds: [PeerAddress]
     let replica: Replica
     private let hub: ChangeHub
@@ -42,24 +42,24 @@ package final class ClusterNode: Service {
     /// Cached status, so that other agents can be answered without waiting for the replica.
     struct Cache {
         var cachedStatus: PeerRuntimeStatus?
-        var isAlone = true
-        var blocker: String?
+        var isSingleNode = true
+        var joinProblem: String?
         /// Whether a second member is being admitted; this node's lease must become finite before that happens.
         var isAdmittingSecondMember = false
         /// Members that are to become learners.
         var joiningMembers: Set<RaftMemberID> = []
         /// The values last written to the directory.
         var directoryInputs: (nodes: [NodeRecord], membership: Raft.Membership)?
-        var left = Memoized<NodeRecord, [(NodeID, RaftMemberID)]>()
+        var leftMembers = Memoized<NodeRecord, [(NodeID, RaftMemberID)]>()
         /// The nodes that have left the cluster and have been removed from the Raft group.
-        var departed: [NodeID: RaftMemberID] = [:]
+        var removedMembers: [NodeID: RaftMemberID] = [:]
     }
 
     /// The limit on queued Raft deliveries; Raft retransmits what is dropped.
     private static let inboxLimit = 4096
 
     package init(
-        facts: OwnNode,
+        facts: LocalNodeInfo,
         seeds: [PeerAddress],
         replica: Replica,
         hub: ChangeHub,
@@ -107,12 +107,12 @@ package final class ClusterNode: Service {
     ///
     /// A member stops waiting after `limit`, because its containers need supervision in any case. A new node never
     /// stops waiting, because it does not know the revocations yet.
-    package func enter(within limit: Duration) async throws {
+    package func joinAndCatchUp(within limit: Duration) async throws {
         let isNewcomer = await replica.state.node(facts.node)?.member != replica.member.rawValue
         try await join()
         let reason = await addressProblem()?.message ?? Self.notCaughtUpMessage
-        cache.withLock { $0.blocker = reason }
-        defer { cache.withLock { $0.blocker = nil } }
+        cache.withLock { $0.joinProblem = reason }
+        defer { cache.withLock { $0.joinProblem = nil } }
         var deadline = replica.clock() + limit
         var end: LogIndex?
         while isNewcomer || replica.clock() < deadline {
@@ -132,7 +132,7 @@ package final class ClusterNode: Service {
             if isNewcomer, replica.clock() >= deadline {
                 logger.warning(
                     "cluster.catchup.waiting",
-                    metadata: ["reason": "\(blocker ?? Self.notCaughtUpMessage)"]
+                    metadata: ["reason": "\(joinProblem ?? Self.notCaughtUpMessage)"]
                 )
                 deadline += .seconds(60)
             }
@@ -147,7 +147,7 @@ package final class ClusterNode: Service {
     }
 
     /// Why this agent cannot join its cluster; nil if nothing prevents it.
-    package var blocker: String? { follower?.problem ?? cache.withLock(\.blocker) }
+    package var joinProblem: String? { follower?.problem ?? cache.withLock(\.joinProblem) }
 
     private static let notCaughtUpMessage =
         "It has not caught up with a leader: a quorum of the voters must answer, and the leader must reach it "
@@ -162,7 +162,7 @@ package final class ClusterNode: Service {
         if let end = try? await peers.renewLease(from: leader, timeout: .seconds(2)) { return end }
         // After a disaster recovery the leader grants no leases for a while, so ask for its applied index instead.
         guard await replica.state.awaitsOldLeases else { return nil }
-        return try? await peers.ping(leader, timeout: .seconds(2)).applied
+        return try? await peers.ping(leader, timeout: .seconds(2)).appliedIndex
     }
 
     /// Joins the cluster through the seeds, unless this agent is already a member.
@@ -189,7 +189,7 @@ package final class ClusterNode: Service {
                     )
                     let answer = try await peers.join(request, at: seed, timeout: .seconds(15))
                     directory.replace(with: answer.members, from: .joined)
-                    voterVerifier.joined(answer)
+                    voterVerifier.recordJoin(answer)
                     directory.lineage = answer.lineage
                     logger.notice(
                         "cluster.joined",
@@ -197,7 +197,7 @@ package final class ClusterNode: Service {
                     )
                     return
                 } catch {
-                    cache.withLock { $0.blocker = "It could not join through \(seed.text()): \(error)" }
+                    cache.withLock { $0.joinProblem = "It could not join through \(seed.text()): \(error)" }
                     logger.warning("cluster.join.failed", metadata: ["seed": "\(seed.text())", "error": "\(error)"])
                 }
                 try Task.checkCancellation()
@@ -227,7 +227,7 @@ package final class ClusterNode: Service {
         defer { subscription.end() }
         Task(name: "cluster.changes") {
             for await _ in subscription.changes {
-                _ = subscription.take()
+                _ = subscription.takeChangedJobs()
                 await updateDirectory()
             }
         }
@@ -250,20 +250,22 @@ package final class ClusterNode: Service {
         guard await !replica.state.awaitsOldLeases else {
             // After a disaster recovery, a node of the old cluster may still run this node's jobs. So this node gets no
             // lease until the old leases have expired.
-            fence.note(isAlone: false, applied: status.applied)
+            fence.update(isSingleNode: false, applied: status.applied)
             return false
         }
         guard !status.isAlone || cache.withLock(\.isAdmittingSecondMember) else {
-            fence.note(isAlone: true, applied: status.applied)
+            fence.update(isSingleNode: true, applied: status.applied)
             return false
         }
         let revision = await applySiteTimeout()
-        let pause = await pause(under: status.isLeader ? facts.node : status.leader.flatMap(directory.node(of:)))
+        let pause = await leaseRenewalDelay(
+            under: status.isLeader ? facts.node : status.leader.flatMap(directory.node(of:))
+        )
         let sent = replica.clock()
         var answer: LogIndex?
         let grantor = await replica.leaseGrantor
         if grantor == replica.member {
-            answer = await leadership.renew(facts.node, keeping: revision, pause: pause)
+            answer = await leadership.renew(facts.node, confirmedRevision: revision, pause: pause)
         } else if let member = grantor, let leader = directory.node(of: member) {
             answer = try? await peers.renewLease(
                 from: leader,
@@ -271,22 +273,22 @@ package final class ClusterNode: Service {
                 pause: pause,
                 timeout: .seconds(2)
             )
-            if answer != nil { await replica.wasAnswered(by: member, pause: pause) }
+            if answer != nil { await replica.recordLeaseGrant(by: member, pause: pause) }
         }
         let applied = await replica.status.applied
         _ = await applySiteTimeout()
-        fence.note(isAlone: false, applied: applied, answer: answer.map { ($0, sent) })
+        fence.update(isSingleNode: false, applied: applied, answer: answer.map { ($0, sent) })
         return answer != nil && pause > .zero
     }
 
     /// By how much the next lease request may be delayed.
-    private func pause(under leader: NodeID?) async -> Duration {
+    private func leaseRenewalDelay(under leader: NodeID?) async -> Duration {
         let idleBackoff = replica.idleBackoff
         let state = await replica.state
         guard let leader, idleBackoff.isIdle(wakingOn: .jobs), state.mayRenewLessOften(facts.node, under: leader) else {
             return .zero
         }
-        return fence.configuration.pause(renewingEvery: idleBackoff.period)
+        return fence.configuration.extraRenewalDelay(renewingEvery: idleBackoff.period)
     }
 
     /// Applies this site's partition timeout to the node's lease.
@@ -338,22 +340,22 @@ package final class ClusterNode: Service {
         var cachedStatus = PeerRuntimeStatus(
             member: status.membership.contains(status.member) ? status.member : nil,
             term: status.term.rawValue,
-            leads: status.isLeader,
+            isLeader: status.isLeader,
             leader: status.leader.flatMap { $0 == status.member ? facts.node : directory.node(of: $0) },
-            applied: status.applied,
+            appliedIndex: status.applied,
             version: productVersion,
             time: now()
         )
         cachedStatus.voters = status.membership.voters + status.membership.outgoingVoters
         let records = await replica.state.nodes
         cache.withLock { cache in
-            let left = cache.left.value(of: records) { records in
+            let left = cache.leftMembers.value(of: records) { records in
                 records.filter { $0.state == .left }.map { ($0.node, RaftMemberID(rawValue: $0.member)) }
             }
             let departed = Dictionary(left.filter { !status.membership.contains($0.1) }) { first, _ in first }
             cache.cachedStatus = cachedStatus
-            cache.isAlone = status.isAlone
-            cache.departed = departed
+            cache.isSingleNode = status.isAlone
+            cache.removedMembers = departed
         }
     }
 }

@@ -21,16 +21,16 @@ package final class DepartureService: Service {
     private let directory: PeerDirectory
     private let peers: any PeerLink
     /// Nil for an agent without encryption keys.
-    private let keys: OwnKeys?
+    private let keys: NodeKeyring?
     /// Closes the connections to a node that has left.
-    private let forget: @Sendable (NodeID) async -> Void
+    private let disconnect: @Sendable (NodeID) async -> Void
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
     private let period: Duration = .seconds(1)
     /// After this long without a leader, the agent asks others whether it was removed.
     private let leaderlessTimeout: Duration = .seconds(10)
     /// The number of reconcile passes for which connections to a departed node stay open for its last replies.
-    private let passesUntilForgotten = 30
+    private let passesUntilDisconnect = 30
     /// How long a leaving agent waits for the leadership transfer, and for the removal of its vote.
     private let timeout: Duration
 
@@ -38,9 +38,9 @@ package final class DepartureService: Service {
         var reason: String?
         var stop: (@Sendable () -> Void)?
         /// For each departed member, the number of reconcile passes since its departure was first seen.
-        var departed: [RaftMemberID: Int] = [:]
+        var passesSinceDeparture: [RaftMemberID: Int] = [:]
         var lastRemovalCheck: ContinuousClock.Instant?
-        var left = Memoized<NodeRecord, [NodeRecord]>()
+        var leftNodes = Memoized<NodeRecord, [NodeRecord]>()
     }
     private let state = Mutex(State())
 
@@ -49,8 +49,8 @@ package final class DepartureService: Service {
         replica: Replica,
         directory: PeerDirectory,
         peers: any PeerLink,
-        keys: OwnKeys? = nil,
-        forget: @escaping @Sendable (NodeID) async -> Void = { _ in },
+        keys: NodeKeyring? = nil,
+        disconnect: @escaping @Sendable (NodeID) async -> Void = { _ in },
         timeout: Duration = .seconds(15),
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
@@ -59,7 +59,7 @@ package final class DepartureService: Service {
         self.replica = replica
         self.directory = directory
         self.peers = peers
-        self.forget = forget
+        self.disconnect = disconnect
         self.keys = keys
         self.timeout = timeout
         self.logger = logger
@@ -111,11 +111,11 @@ package final class DepartureService: Service {
         let needsCordon = await replica.status.isLeader && !record.isCordoned
         if needsCordon { try await commit(.node(.cordon(node: node, by: user, time: now()))) }
         do {
-            try await handOver(to: successors)
+            try await transferLeadership(to: successors)
             try await commit(
                 .node(.nodeLeft(NodeDeparture(node: node, abandonsCheckpoints: abandonsCheckpoints, time: now())))
             )
-        } catch let error as ReplicationError where error.isUnknown {
+        } catch let error as ReplicationError where error.isOutcomeUnknown {
             // The other nodes may have removed this member before it learned that its departure was committed.
             guard await waitForRemoval(confirmedBy: others) else {
                 throw RPCFailure(.unavailable, "it is not known whether node \(node) has left: \(error)")
@@ -147,7 +147,7 @@ package final class DepartureService: Service {
     /// Transfers leadership.
     ///
     /// If this is the only voter, another node is promoted to voter first.
-    private func handOver(to others: [NodeRecord]) async throws {
+    private func transferLeadership(to others: [NodeRecord]) async throws {
         let deadline = replica.clock() + timeout
         while await replica.status.isLeader {
             let membership = await replica.status.membership
@@ -161,7 +161,7 @@ package final class DepartureService: Service {
                     _ = try? await replica.changeMembership(MembershipChange([.voter(successor)]))
                 }
             }
-            if await shareKeys(to: replica.status.membership.voters) { await replica.handOver() }
+            if await shareKeys(to: replica.status.membership.voters) { await replica.transferLeadership() }
             guard replica.clock() < deadline else {
                 throw RPCFailure(.unavailable, "no other node could take over as leader; try again")
             }
@@ -173,11 +173,11 @@ package final class DepartureService: Service {
     /// them.
     private func shareKeys(to members: [RaftMemberID]) async -> Bool {
         let state = await replica.state
-        guard let keys, state.sealingKey(of: replica.member.rawValue) != nil else { return true }
+        guard let keys, state.publicEncryptionKey(of: replica.member.rawValue) != nil else { return true }
         let successors = members.filter { $0 != replica.member }.map(\.rawValue).filter {
-            state.sealingKey(of: $0) != nil
+            state.publicEncryptionKey(of: $0) != nil
         }
-        guard !successors.isEmpty, let shares = try? keys.commands(beforeVoteOf: successors, in: state) else {
+        guard !successors.isEmpty, let shares = try? keys.commands(beforePromoting: successors, in: state) else {
             return false
         }
         if shares.isEmpty { return true }
@@ -201,7 +201,7 @@ package final class DepartureService: Service {
 
     private func isRemovalConfirmed(by others: [NodeID]) async -> Bool {
         for other in others.prefix(5) {
-            if (try? await peers.ping(other, timeout: .seconds(2)))?.callerLeft == true { return true }
+            if (try? await peers.ping(other, timeout: .seconds(2)))?.isCallerRemoved == true { return true }
         }
         return false
     }
@@ -209,7 +209,7 @@ package final class DepartureService: Service {
     /// Stops the agent permanently.
     ///
     /// Only the first call has an effect.
-    package func end(because reason: String) {
+    package func stopAgent(because reason: String) {
         let stop = state.withLock { state -> (@Sendable () -> Void)? in
             guard state.reason == nil else { return nil }
             state.reason = reason
@@ -223,7 +223,7 @@ package final class DepartureService: Service {
     /// Runs the agent's startup, unless its node was removed, in which case waiting for a leader would never end.
     ///
     /// - Returns: true if the startup finished. Otherwise the replica is closed, and ``reason`` has the cause.
-    package func begin(_ body: @escaping @Sendable () async throws -> Void) async throws -> Bool {
+    package func runUnlessRemoved(_ body: @escaping @Sendable () async throws -> Void) async throws -> Bool {
         try await withThrowingTaskGroup(of: Bool.self) { group in
             group.addTask {
                 try await body()
@@ -246,7 +246,8 @@ package final class DepartureService: Service {
     package func run() async throws {
         await repeatUntilShutdown(every: period, unless: replica.idleBackoff) { [self] in
             await reconcile()
-            return state.withLock { $0.departed.values.contains { $0 < passesUntilForgotten } } ? nil : .cluster
+            return state.withLock { $0.passesSinceDeparture.values.contains { $0 < passesUntilDisconnect } }
+                ? nil : .cluster
         }
     }
 
@@ -254,18 +255,18 @@ package final class DepartureService: Service {
     func reconcile() async {
         let clusterState = await replica.state
         let status = await replica.status
-        let left = state.withLock { $0.left.value(of: clusterState.nodes) { $0.filter { $0.state == .left } } }
+        let left = state.withLock { $0.leftNodes.value(of: clusterState.nodes) { $0.filter { $0.state == .left } } }
         for record in left where record.node != node {
             let member = RaftMemberID(rawValue: record.member)
             // Stay connected until the node is removed from the Raft group, because its vote may be needed.
             guard !status.membership.contains(member) else { continue }
             let count = state.withLock { state in
-                state.departed[member, default: 0] += 1
-                return state.departed[member]
+                state.passesSinceDeparture[member, default: 0] += 1
+                return state.passesSinceDeparture[member]
             }
-            guard count == passesUntilForgotten else { continue }
+            guard count == passesUntilDisconnect else { continue }
             directory.forget(record.node)
-            await forget(record.node)
+            await disconnect(record.node)
         }
         let ownRecord = clusterState.node(node)
         let isRemoved = ownRecord?.state == .left && ownRecord?.member == replica.member.rawValue
@@ -275,7 +276,7 @@ package final class DepartureService: Service {
         guard isRemoved || isLeaderless, isRemovalCheckDue() else { return }
         if await isRemovalConfirmed(by: directory.nodes.filter { $0 != node }) {
             let why = isRemoved ? ownRecord?.reason ?? "" : "It was removed while it was away."
-            end(because: "Node \(node) has left the cluster. \(why)")
+            stopAgent(because: "Node \(node) has left the cluster. \(why)")
         }
     }
 
@@ -299,11 +300,11 @@ package struct DepartureMarker {
     private var path: String { "\(folder)/left" }
 
     /// The reason in the marker; nil if the node has not left.
-    var sentence: String? { try? FileSystem.readText(path) }
+    var message: String? { try? FileSystem.readText(path) }
 
     /// An error message if the marker forbids the agent to start; otherwise nil.
     package var startupError: String? {
-        sentence.map {
+        message.map {
             "\($0.split(separator: "\n").joined(separator: " ")) To use this machine again, remove \(path): the agent then starts with an empty state "
                 + "and joins through cluster.join or --join"
         }

@@ -12,7 +12,7 @@ package final class LeaderFence: Fence {
     private struct State {
         var nodeLease: NodeLease
         /// Whether this was the only member at the last pass.
-        var isAlone: Bool
+        var isSingleNode: Bool
         /// The expiry that the shims know, written by this process or the previous one.
         var writtenExpiry: ContinuousClock.Instant
         var problem: String?
@@ -43,37 +43,45 @@ package final class LeaderFence: Fence {
             writtenExpiry += .nanoseconds(max(0, nanoseconds - BootClock.nanoseconds()))
         }
         state = Mutex(
-            State(nodeLease: NodeLease(configuration: configuration), isAlone: isAlone, writtenExpiry: writtenExpiry)
+            State(
+                nodeLease: NodeLease(configuration: configuration),
+                isSingleNode: isAlone,
+                writtenExpiry: writtenExpiry
+            )
         )
         if isAlone || storedLease == .unlimited { write(newlyJoined: !isAlone) }
     }
 
-    package var mayRun: Bool { state.withLock { $0.isAlone || $0.nodeLease.mayRun(at: clock()) } }
+    package var mayRun: Bool { state.withLock { $0.isSingleNode || $0.nodeLease.mayRun(at: clock()) } }
 
     package var hasExpired: Bool {
-        state.withLock { !$0.isAlone && !$0.nodeLease.mayRun(at: clock()) && $0.writtenExpiry <= clock() }
+        state.withLock { !$0.isSingleNode && !$0.nodeLease.mayRun(at: clock()) && $0.writtenExpiry <= clock() }
     }
 
-    package var isUnlimited: Bool { state.withLock { $0.isAlone } }
+    package var isUnlimited: Bool { state.withLock { $0.isSingleNode } }
 
     /// Applies this site's partition timeout; false while the written lease is still longer than that.
     @discardableResult
     func applySiteTimeout(_ timeout: Duration) -> Bool {
         state.withLock { state in
             state.nodeLease.applySiteTimeout(timeout, at: clock())
-            return !state.isAlone && state.problem == nil && state.nodeLease.allows(state.writtenExpiry, at: clock())
+            return !state.isSingleNode && state.problem == nil
+                && state.nodeLease.allows(state.writtenExpiry, at: clock())
         }
     }
 
     /// Records whether this node is the only member, its applied log index, and the leader's answer to a lease request.
-    func note(isAlone: Bool, applied: LogIndex, answer: (index: LogIndex, sent: ContinuousClock.Instant)? = nil) {
+    func update(isSingleNode: Bool, applied: LogIndex, answer: (index: LogIndex, sent: ContinuousClock.Instant)? = nil)
+    {
         let wasAlone = state.withLock { state in
-            defer { state.isAlone = isAlone }
-            if let answer { state.nodeLease.granted(index: answer.index, toRequestSentAt: answer.sent, at: clock()) }
-            state.nodeLease.applied(through: applied)
-            return state.isAlone
+            defer { state.isSingleNode = isSingleNode }
+            if let answer {
+                state.nodeLease.recordGrant(index: answer.index, toRequestSentAt: answer.sent, at: clock())
+            }
+            state.nodeLease.recordApplied(through: applied)
+            return state.isSingleNode
         }
-        write(newlyJoined: wasAlone && !isAlone)
+        write(newlyJoined: wasAlone && !isSingleNode)
     }
 
     /// Writes the lease's expiry to the file.
@@ -82,7 +90,7 @@ package final class LeaderFence: Fence {
     private func write(newlyJoined: Bool) {
         let problem: String? = state.withLock { state in
             do {
-                if state.isAlone {
+                if state.isSingleNode {
                     try lease.setUnlimited()
                 } else if newlyJoined {
                     state.writtenExpiry = clock() + configuration.partitionTimeout

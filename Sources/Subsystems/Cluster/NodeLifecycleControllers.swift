@@ -17,7 +17,7 @@ struct AnnouncementController: LeaderController {
 }
 
 /// Declares nodes lost whose lease has expired, so that their jobs are rescheduled.
-struct LossController: LeaderController {
+struct NodeLossController: LeaderController {
     let name = "node.lost"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {

@@ -11,7 +11,7 @@ import Synchronization
 
 /// Keeps this node's advertised address, and its record in the replicated state, up to date.
 package final class NodeRegistrar: Sendable {
-    private let facts: OwnNode
+    private let facts: LocalNodeInfo
     private let replica: Replica
     private let fence: LeaderFence
     private let directory: PeerDirectory
@@ -26,7 +26,7 @@ package final class NodeRegistrar: Sendable {
     private let gatewayAddress = Mutex<GatewayAddress?>(nil)
 
     init(
-        facts: OwnNode,
+        facts: LocalNodeInfo,
         replica: Replica,
         fence: LeaderFence,
         directory: PeerDirectory,
@@ -101,7 +101,7 @@ package final class NodeRegistrar: Sendable {
     /// If the write fails, ``ClusterNode/run()`` retries it.
     ///
     /// - Parameter expected: the address that it will listen on; a port that the kernel chooses is registered later.
-    package func registerAlone(at expected: PeerAddress) async {
+    package func registerSingleNode(at expected: PeerAddress) async {
         directory.ownAddress = expected
         await register()
         directory.ownAddress = nil

@@ -10,14 +10,14 @@ extension Subsystem {
         _ node: ClusterNode,
         departure: DepartureService,
         voters: VoterPlan,
-        keys: OwnKeys,
+        keys: NodeKeyring,
         refusals: PeerRefusals
     ) -> Subsystem {
         Subsystem(
             "cluster",
             routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.noteContact(from: $0) }.routes,
             controllers: [
-                AnnouncementController(), LossController(),
+                AnnouncementController(), NodeLossController(),
                 VoterController(cluster: node.facts.cluster, plan: voters, keys: keys, raft: node.replica.raft),
             ],
             services: [node, departure],

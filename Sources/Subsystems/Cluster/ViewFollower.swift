@@ -23,7 +23,7 @@ package final class ViewFollower: ViewSource {
         /// The reason why no updates are arriving, if any.
         var problem: String?
         /// The bytes of the next update received so far.
-        var parts: [UInt8] = []
+        var partialUpdate: [UInt8] = []
     }
 
     private let link: any PeerLink
@@ -55,7 +55,7 @@ package final class ViewFollower: ViewSource {
                 }
                 try await follow(leader, into: replica, onUpdate)
             } catch { failure = error as? RPCFailure ?? RPCFailure(.unavailable, "\(error)") }
-            await replica.loseLeader()
+            await replica.recordLeaderLoss()
             let problem = "It receives no updates from the leader: \(failure?.message ?? "the stream has ended")"
             let previous = state.withLock { exchange(&$0, with: State(problem: problem)) }
             // The first failure is not logged, because the link takes a moment to come up at startup.
@@ -76,11 +76,11 @@ package final class ViewFollower: ViewSource {
         request.knownJobs = await replica.state.jobs.suffix(10_000).map(\.id.rawValue)
         try await link.stream(.viewFollow, request, from: leader, connectingWithin: .seconds(20)) { [self] reply in
             let bytes = state.withLock { state in
-                state.parts += reply.part
-                return reply.isLast ? exchange(&state.parts, with: []) : nil
+                state.partialUpdate += reply.part
+                return reply.isLast ? exchange(&state.partialUpdate, with: []) : nil
             }
             guard let bytes else { return }
-            await replica.follow(try StateCoding.decode(ViewUpdate.self, from: bytes))
+            await replica.applyViewUpdate(try StateCoding.decode(ViewUpdate.self, from: bytes))
             await onUpdate()
             let previous = state.withLock { exchange(&$0, with: State(leader: leader)) }
             if previous.leader == nil { logger.notice("view.following", metadata: ["leader": "\(leader)"]) }
@@ -89,7 +89,7 @@ package final class ViewFollower: ViewSource {
 
     private func leader() throws -> NodeID {
         let (leader, problem) = state.withLock { ($0.leader, $0.problem) }
-        guard let leader else { throw RPCFailure(.unavailable, problem ?? "no leader is known", wasNotBegun: true) }
+        guard let leader else { throw RPCFailure(.unavailable, problem ?? "no leader is known", isSafeToRetry: true) }
         return leader
     }
 
@@ -104,7 +104,7 @@ package final class ViewFollower: ViewSource {
             }
             reply = try await link.call(.viewPropose, request, on: leader(), timeout: timeout)
         } catch {
-            throw (error as? RPCFailure)?.wasNotBegun == true ? .notAppended("\(error)") : .unknown("\(error)")
+            throw (error as? RPCFailure)?.isSafeToRetry == true ? .notAppended("\(error)") : .unknown("\(error)")
         }
         guard reply.outcomes.count == commands.count else {
             throw .unknown("the leader's reply has the wrong number of outcomes")

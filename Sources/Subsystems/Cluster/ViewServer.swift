@@ -19,13 +19,13 @@ package final class ViewServer: Sendable {
     /// The stream to one node.
     private struct Feed {
         let subscription: ChangeHub.Subscription
-        let began: ContinuousClock.Instant
+        let startedAt: ContinuousClock.Instant
         /// The log index that the node's view must reach before the node sees the result of its latest proposal.
         var awaitedIndex: LogIndex = 0
     }
 
     /// The interval of empty updates, which show that there is a leader and report the log index.
-    private static let heartbeat = Duration.milliseconds(500)
+    private static let heartbeatInterval = Duration.milliseconds(500)
     private static let chunkSize = 512 << 10
     private static let maximumCommandSize = 256 << 10
 
@@ -45,14 +45,18 @@ package final class ViewServer: Sendable {
         [Route(streaming: .viewFollow, follow), Route(.viewPropose, propose), Route(.viewArchive, archive)]
     }
 
-    private static let notLeading = RPCFailure(.unavailable, "this agent does not lead; try again", wasNotBegun: true)
+    private static let notLeaderFailure = RPCFailure(
+        .unavailable,
+        "this agent does not lead; try again",
+        isSafeToRetry: true
+    )
 
     /// Identifies the calling user-owned node; throws unless this agent is confirmed as the leader.
     private func caller(of call: RPCCall) async throws -> (node: NodeID, site: SiteID, owner: UserID) {
         guard case .owned(_, let site, let node) = call.peer, let owner = node.owner else {
             throw RPCFailure(.forbidden, "\(call.peer) is not an owned node; only those get a view")
         }
-        guard await replica.isUpToDate() else { throw Self.notLeading }
+        guard await replica.isUpToDate() else { throw Self.notLeaderFailure }
         return (node, site, owner)
     }
 
@@ -63,19 +67,19 @@ package final class ViewServer: Sendable {
         let term = await replica.leadingTerm
         let subscription = try await subscribe(node)
         let ticker = Task(name: "view.heartbeat") {
-            repeat { subscription.wake() } while (try? await Task.sleep(for: Self.heartbeat)) != nil
+            repeat { subscription.wake() } while (try? await Task.sleep(for: Self.heartbeatInterval)) != nil
         }
         defer {
             ticker.cancel()
             subscription.end()
         }
-        var feed = ViewFeed(for: node, of: owner, known: request.knownJobs.map { JobID(rawValue: $0) })
+        var feed = ViewFeed(for: node, of: owner, sentJobs: request.knownJobs.map { JobID(rawValue: $0) })
         var sent = (index: LogIndex(0), at: ContinuousClock.now)
         for await _ in subscription.changes {
-            _ = subscription.take()
-            guard let term, await replica.leadingTerm == term else { throw Self.notLeading }
+            _ = subscription.takeChangedJobs()
+            guard let term, await replica.leadingTerm == term else { throw Self.notLeaderFailure }
             let ((state, index), began) = (await replica.indexedState, ContinuousClock.now)
-            let issued = replies.call.request.certificate?.issued ?? .epoch
+            let issued = replies.call.request.certificate?.issuedAt ?? .epoch
             if let refusal = state.refusal(ofOwned: node, in: replies.call.peer.cluster, issued: issued) {
                 throw RPCFailure(.forbidden, refusal.message)
             }
@@ -85,7 +89,7 @@ package final class ViewServer: Sendable {
             let changes = feed.changes(in: state)
             let isAwaited = feeds.withLock { $0[node]?.awaitedIndex ?? 0 } > sent.index
             var busyTime = began.duration(to: .now)
-            if !changes.isEmpty || isAwaited || sent.at.duration(to: began) > Self.heartbeat / 2 {
+            if !changes.isEmpty || isAwaited || sent.at.duration(to: began) > Self.heartbeatInterval / 2 {
                 let bytes = try StateCoding.encode(ViewUpdate(changes, at: index, of: await replica.status))
                 busyTime = began.duration(to: .now)
                 try await send(bytes, replies)
@@ -102,9 +106,9 @@ package final class ViewServer: Sendable {
         let began = feeds.withLock { feeds in
             let earlier = feeds[node]
             earlier?.subscription.end()
-            if feeds.count > 4096 { feeds = feeds.filter { $0.value.began > .now - .seconds(86400) } }
-            let began = min(max(.now, earlier.map { $0.began + .seconds(1) } ?? .now), .now + .seconds(1))
-            feeds[node] = Feed(subscription: subscription, began: began)
+            if feeds.count > 4096 { feeds = feeds.filter { $0.value.startedAt > .now - .seconds(86400) } }
+            let began = min(max(.now, earlier.map { $0.startedAt + .seconds(1) } ?? .now), .now + .seconds(1))
+            feeds[node] = Feed(subscription: subscription, startedAt: began)
             return began
         }
         do { try await Task.sleep(until: began) } catch {
@@ -127,7 +131,7 @@ package final class ViewServer: Sendable {
         var reply = WireViewArchiveReply()
         for id in request.jobs {
             guard let job = try await replica.job(JobID(rawValue: id)),
-                await replica.state.shows(job, toOwned: node, isKnown: true)
+                await replica.state.isVisible(job, toOwned: node, isKnown: true)
             else { continue }
             reply.records.append(Data(try StateCoding.encode(job.onNodes(of: owner))))
         }
@@ -186,12 +190,12 @@ extension Method<WireViewFollowRequest, WireViewFollowReply> {
     /// Streams the part of the state that a user-owned node may see, and its changes.
     static let viewFollow = Self(
         .viewFollow,
-        place: .here,
-        right: .node,
+        routing: .local,
+        permission: .node,
         on: .caller,
-        flow: .replies,
+        streaming: .serverStream,
         lane: .cluster,
-        isEndless: { _ in true }
+        isLongRunning: { _ in true }
     )
 }
 
@@ -199,9 +203,9 @@ extension Method<WireViewProposeRequest, WireViewProposeReply> {
     /// Hands an owned node's commands to the leader.
     static let viewPropose = Self(
         .viewPropose,
-        place: .here,
-        right: .node,
-        on: .heldJob,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
         lane: .cluster,
         lineage: .field(\.lineage)
     )
@@ -209,5 +213,5 @@ extension Method<WireViewProposeRequest, WireViewProposeReply> {
 
 extension Method<WireViewArchiveRequest, WireViewArchiveReply> {
     /// Fetches the records of jobs that are no longer in a user-owned node's view.
-    static let viewArchive = Self(.viewArchive, place: .here, right: .node, on: .heldJob, lane: .cluster)
+    static let viewArchive = Self(.viewArchive, routing: .local, permission: .node, on: .assignedJob, lane: .cluster)
 }

@@ -8,12 +8,12 @@ import Replication
 import Secrets
 import TLS
 
-/// Chooses the voters with `VoterPlan`, and the election timeout with `TimingPlan`.
+/// Chooses the voters with `VoterPlan`, and the election timeout with `ElectionTimeoutPlan`.
 struct VoterController: LeaderController {
     let name = "voters"
     private let cluster: ClusterID
     private let plan: VoterPlan
-    private var timing: TimingPlan
+    private var timing: ElectionTimeoutPlan
     /// For each member, the time since which it has answered this leader without interruption.
     private var responsiveSince: [RaftMemberID: ContinuousClock.Instant] = [:]
     /// A member counts as unresponsive after this long, which is four heartbeats of a learner.
@@ -22,10 +22,10 @@ struct VoterController: LeaderController {
     /// The delay before a failed leadership transfer is retried, because no commands are accepted during a transfer.
     private let transferRetryDelay: Duration = .seconds(10)
     private var lastTransfer: ContinuousClock.Instant?
-    private let keys: OwnKeys
+    private let keys: NodeKeyring
 
-    init(cluster: ClusterID, plan: VoterPlan, keys: OwnKeys, raft: RaftConfiguration = RaftConfiguration()) {
-        timing = TimingPlan(builtIn: raft.electionTimeout)
+    init(cluster: ClusterID, plan: VoterPlan, keys: NodeKeyring, raft: RaftConfiguration = RaftConfiguration()) {
+        timing = ElectionTimeoutPlan(defaultTimeout: raft.electionTimeout)
         self.cluster = cluster
         self.plan = plan
         self.keys = keys
@@ -60,7 +60,7 @@ struct VoterController: LeaderController {
                     ),
                     // A member counts as caught up within 1,000 entries of the leader's log.
                     isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
-                    isAnswering: peer.map { $0.heardUntil.duration(to: moment) < responseTimeout } ?? false,
+                    isResponding: peer.map { $0.silentSince.duration(to: moment) < responseTimeout } ?? false,
                     mayVote: record?.label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value
                         && record?.machineRank == nil
                         && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
@@ -69,8 +69,8 @@ struct VoterController: LeaderController {
         }
         // A voter must be able to decrypt secrets, which cannot be encrypted for a node until it has registered its
         // key. Until then, treat the node as not caught up, so that it is not promoted.
-        let membersWithKey = state.membersWithSealingKey
-        for index in members.indices where state.sealsSecrets && !membersWithKey.contains(members[index].member) {
+        let membersWithKey = state.membersWithEncryptionKey
+        for index in members.indices where state.encryptsSecrets && !membersWithKey.contains(members[index].member) {
             members[index].isCaughtUp = false
         }
         responsiveSince = responsiveSince.filter { number, _ in status.membership.contains(number) }
@@ -79,18 +79,18 @@ struct VoterController: LeaderController {
         if !state.access.mayVote(view.node),
             let successor = plan.successor(among: members, leader: status.member.rawValue)
         {
-            if successor.isVoter { return handOver(to: successor, at: moment) }
+            if successor.isVoter { return transferLeadership(to: successor, at: moment) }
             advice.step = .promote([successor.member])
             advice.reason = "Node \(successor.node) becomes a voter: node \(view.node), which leads, may not vote."
         }
-        let distantVoters = TimingPlan.remoteVoters(members, from: status.member.rawValue, after: advice.step)
+        let distantVoters = ElectionTimeoutPlan.remoteVoters(members, from: status.member.rawValue, after: advice.step)
         let roundTrips = distantVoters.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
         if let command = timing.command(state, roundTrips: roundTrips, at: moment, now: view.now) {
             return [.propose(command, notice: "voters.timing.changed")]
         }
         guard let step = advice.step else { return [] }
         if case .promote(let chosen) = step {
-            let shares = try keys.commands(beforeVoteOf: chosen, in: state)
+            let shares = try keys.commands(beforePromoting: chosen, in: state)
             guard shares.isEmpty else { return shares.map { .propose($0) } }
         }
         let change: MembershipChange =
@@ -103,7 +103,10 @@ struct VoterController: LeaderController {
         return [.changeMembers(change, reason: advice.reason)]
     }
 
-    private mutating func handOver(to successor: VoterMember, at moment: ContinuousClock.Instant) -> [LeaderStep] {
+    private mutating func transferLeadership(
+        to successor: VoterMember,
+        at moment: ContinuousClock.Instant
+    ) -> [LeaderStep] {
         if let lastTransfer, lastTransfer.duration(to: moment) < transferRetryDelay { return [] }
         lastTransfer = moment
         return [.handOver(to: RaftMemberID(rawValue: successor.member))]
@@ -127,7 +130,7 @@ struct VoterController: LeaderController {
         if hasLeft { return .left }
         if view.membersBeingRevoked.contains(member) { return .revoked }
         guard let peer else { return .silent(.zero) }
-        let silence = peer.heardUntil.duration(to: moment)
+        let silence = peer.silentSince.duration(to: moment)
         guard silence < responseTimeout else {
             responsiveSince[member] = nil
             // The node has rejoined with an empty state and a new member ID, so this old member will never answer

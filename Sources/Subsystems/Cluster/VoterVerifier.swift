@@ -39,7 +39,7 @@ final class VoterVerifier: Sendable {
     }
 
     /// Trusts the voters named in the join reply.
-    func joined(_ answer: JoinAnswer) {
+    func recordJoin(_ answer: JoinReply) {
         let voters = answer.members.filter(\.isVoter)
         state.withLock { $0.atJoin = (voters.map(\.node), answer.index) }
         for voter in voters { confirm(voter.member) }

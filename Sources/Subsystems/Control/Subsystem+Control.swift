@@ -17,14 +17,14 @@ package import Telemetry
 extension Subsystem {
     /// Submits, plans and restarts jobs, and starts the runs of schedules.
     package static func submissions(
-        on node: OwnNode,
+        on node: LocalNodeInfo,
         lookup: JobLookup,
         checks: AdmissionChain,
         controller: NodeController,
         gossip: GossipService? = nil,
         link: (any PeerLink)? = nil,
-        services: ServiceSources = ServiceSources(),
-        functions: FunctionSources? = nil,
+        services: ServiceHandlerDependencies = ServiceHandlerDependencies(),
+        functions: FunctionHandlerDependencies? = nil,
         metrics: AgentMetrics,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
@@ -61,15 +61,16 @@ extension Subsystem {
         )
         return Subsystem(
             "submissions",
-            routes: submit.routes + restart.routes + ServiceHandler(jobs: submit, sources: services).routes
-                + (functions.map { FunctionHandler(jobs: submit, sources: $0).routes } ?? []),
+            routes: submit.routes + restart.routes
+                + ServiceHandler(submitHandler: submit, dependencies: services).routes
+                + (functions.map { FunctionHandler(submitHandler: submit, dependencies: $0).routes } ?? []),
             controllers: [ScheduleController()]
         )
     }
 
     /// Cancels, holds, pauses, resizes, migrates, checkpoints and restores jobs.
     package static func jobChanges(
-        on node: OwnNode,
+        on node: LocalNodeInfo,
         lookup: JobLookup,
         controller: NodeController,
         liveness: Liveness,
@@ -96,7 +97,7 @@ extension Subsystem {
 
     /// Lists, shows and explains jobs, and sends their output.
     package static func jobQueries(
-        on node: OwnNode,
+        on node: LocalNodeInfo,
         lookup: JobLookup,
         summaries: JobSummaries,
         secrets: JobSecrets,
@@ -106,7 +107,7 @@ extension Subsystem {
     ) -> Subsystem {
         let replica = lookup.replica
         let controller = summaries.controller
-        let others = summaries.others
+        let others = summaries.otherNodes
         let routes = [
             JobListHandler(node: node, replica: replica, controller: controller, summaries: summaries, now: now).routes,
             JobSearchHandler(node: node, replica: replica, summaries: summaries, now: now).routes,
@@ -120,18 +121,18 @@ extension Subsystem {
                 summaries: summaries,
                 liveness: summaries.liveness,
                 secrets: secrets,
-                others: others,
+                otherNodes: others,
                 now: now
             ).routes,
             GraphHandler(replica: replica, lookup: lookup, now: now).routes,
-            OutputHandler(node: node, replica: replica, containerLogs: output, others: others, now: now).routes,
+            OutputHandler(node: node, replica: replica, containerLogs: output, otherNodes: others, now: now).routes,
         ]
         return Subsystem("queries", routes: routes.flatMap(\.self))
     }
 
     /// Lists, verifies, removes, exports and imports checkpoints.
     package static func checkpoints(
-        on node: OwnNode,
+        on node: LocalNodeInfo,
         lookup: JobLookup,
         checks: AdmissionChain,
         access: CheckpointAccess? = nil,
@@ -155,7 +156,7 @@ extension Subsystem {
 
     /// Shows nodes, members and the audit log, and takes nodes out of service.
     package static func nodes(
-        on node: OwnNode,
+        on node: LocalNodeInfo,
         replica: Replica,
         summaries: JobSummaries,
         resources: ResourceMonitor,
@@ -172,7 +173,7 @@ extension Subsystem {
                 liveness: liveness,
                 summaries: summaries,
                 gossip: liveness.gossip,
-                others: summaries.others,
+                otherNodes: summaries.otherNodes,
                 now: now
             ).routes,
             NodeAdminHandler(node: node, replica: replica, leader: liveness.leader, departure: departure, now: now)
@@ -185,7 +186,7 @@ extension Subsystem {
 
     /// Answers `godwit status`, and the echo with which clients test a connection.
     package static func status(
-        on node: OwnNode,
+        on node: LocalNodeInfo,
         replica: Replica,
         summaries: JobSummaries,
         problems: AgentProblems,
@@ -200,16 +201,16 @@ extension Subsystem {
             summaries: summaries,
             agentProblems: problems,
             trust: trust,
-            others: summaries.others,
+            otherNodes: summaries.otherNodes,
             now: now
         )
-        let echo = Route(atOnce: .echo) { request, _ in .with { $0.payload = request.payload } }
+        let echo = Route(inline: .echo) { request, _ in .with { $0.payload = request.payload } }
         return Subsystem("status", routes: status.routes + [echo])
     }
 
     /// Manages certificate authorities, revocations and the gossip keyring.
     package static func trust(
-        on node: OwnNode,
+        on node: LocalNodeInfo,
         replica: Replica,
         view: TrustView? = nil,
         leader: Leadership? = nil,

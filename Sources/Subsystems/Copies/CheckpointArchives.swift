@@ -89,37 +89,40 @@ package actor ArchiveUploads {
     private var uploads: [Key: Upload] = [:]
     /// The number of uploads whose archive is still being opened.
     private var openingCount = 0
-    private var sweep: Task<Void, Never>?
+    private var sweepTask: Task<Void, Never>?
     private let timeout: Duration
-    private let begin: @Sendable () async throws -> any IncomingArchive
+    private let openArchive: @Sendable () async throws -> any IncomingArchive
 
     /// The most concurrent uploads.
     static let limit = 4
 
     /// An upload that is idle for `timeout` is deleted.
-    package init(timeout: Duration = .seconds(120), begin: @escaping @Sendable () async throws -> any IncomingArchive) {
+    package init(
+        timeout: Duration = .seconds(120),
+        openArchive: @escaping @Sendable () async throws -> any IncomingArchive
+    ) {
         self.timeout = timeout
-        self.begin = begin
+        self.openArchive = openArchive
     }
 
     /// Starts a task that expires idle uploads until none is left.
     private func sweepLater() {
-        guard sweep == nil else { return }
-        sweep = Task(name: "archive.sweep") { [weak self, timeout] in
+        guard sweepTask == nil else { return }
+        sweepTask = Task(name: "archive.sweep") { [weak self, timeout] in
             repeat { try? await Task.sleep(for: timeout) } while await self?.sweepNow() == true
         }
     }
 
     private func sweepNow() -> Bool {
         uploads = uploads.filter { $0.value.isBusy || $0.value.lastUse + timeout > .now }
-        if uploads.isEmpty { sweep = nil }
+        if uploads.isEmpty { sweepTask = nil }
         return !uploads.isEmpty
     }
 
     /// Appends a chunk, and returns the number of bytes received and, after the last chunk, the archive.
     ///
     /// - Throws: `RPCFailure`, after which the upload must start again.
-    package func take(
+    package func append(
         _ bytes: [UInt8],
         at offset: UInt64,
         isLast: Bool,
@@ -139,7 +142,7 @@ package actor ArchiveUploads {
             }
             openingCount += 1
             defer { openingCount -= 1 }
-            let archive = try await begin()
+            let archive = try await openArchive()
             uploads[key] = Upload(archive: archive, lastUse: .now)
             sweepLater()
         }

@@ -13,7 +13,7 @@ package protocol CheckpointStore: Sendable {
         _ request: CheckpointRequest,
         folders: CheckpointFolders,
         hasLayer: Bool,
-        moment: CheckpointMoment,
+        moment: CheckpointTimes,
         onGrowing: @escaping @Sendable () -> Void
     ) async throws -> CheckpointRecord
     /// Returns an error message with a remedy if the checkpoint disk is not mounted.
@@ -43,7 +43,7 @@ package protocol CheckpointStore: Sendable {
     /// Verifies every byte at a limited rate, where 0 means unlimited; throws a `CopyProblem`.
     func verify(job: JobID, generation: CheckpointGeneration, bytesPerSecond: Int64) async throws
     /// Reads every byte at a limited rate and lists all damage; throws a `CopyProblem` if it is missing or unreadable.
-    func examine(
+    func findDamage(
         job: JobID,
         generation: CheckpointGeneration,
         bytesPerSecond: Int64,
@@ -52,19 +52,19 @@ package protocol CheckpointStore: Sendable {
     /// Opens an encrypted generation for sending to another node; throws a `CopyProblem`.
     ///
     /// Data that the receiver has in the generations `held` is left out.
-    func outgoing(
+    func openOutgoing(
         job: JobID,
         generation: CheckpointGeneration,
         held: [CheckpointGeneration]
     ) async throws -> any OutgoingCopy
     /// Opens a generation that is still being written; nil if there is none.
-    func growing(job: JobID, generation: CheckpointGeneration) -> (any CopyData)?
+    func openGrowing(job: JobID, generation: CheckpointGeneration) -> (any CopyData)?
     /// Starts receiving a copy.
     ///
     /// This method and those of the returned copy throw `CopyProblem`.
     ///
     /// With `sharing`, the copy reuses the data of earlier generations on this node.
-    func incoming(
+    func openIncoming(
         job: JobID,
         generation: CheckpointGeneration,
         sharing: Bool
@@ -113,18 +113,18 @@ package struct ExtractedImages: Sendable {
 }
 
 /// The timings that are stored with a checkpoint.
-package struct CheckpointMoment: Sendable, Equatable {
-    var taken: Timestamp
+package struct CheckpointTimes: Sendable, Equatable {
+    var takenAt: Timestamp
     /// The job's accounted CPU time at the freeze.
-    var ledger: Duration
-    var frozen: Duration
+    var cpuTime: Duration
+    var freezeDuration: Duration
     /// The time since the checkpoint was requested.
     var elapsed: Duration
 
-    package init(taken: Timestamp, ledger: Duration, frozen: Duration, elapsed: Duration) {
-        self.taken = taken
-        self.ledger = ledger
-        self.frozen = frozen
+    package init(takenAt: Timestamp, cpuTime: Duration, freezeDuration: Duration, elapsed: Duration) {
+        self.takenAt = takenAt
+        self.cpuTime = cpuTime
+        self.freezeDuration = freezeDuration
         self.elapsed = elapsed
     }
 }

@@ -14,7 +14,7 @@ package struct CopyCheck: Sendable, Equatable {
     package var isReplaced: Bool
 
     package init(
-        progress: VerificationProgress = VerificationProgress(checked: 0, total: 0),
+        progress: VerificationProgress = VerificationProgress(checkedBytes: 0, totalBytes: 0),
         result: ImageVerification? = nil,
         isReplaced: Bool = false
     ) {
@@ -26,7 +26,7 @@ package struct CopyCheck: Sendable, Equatable {
 
 // A holder is a node that stores a copy of a checkpoint. It verifies its copy when a user asks, or when another node
 // has received damaged data from it.
-extension CopyKeeper {
+extension CheckpointReplicator {
     /// The interval between progress messages.
     private static var progressInterval: Duration { .milliseconds(250) }
 
@@ -62,14 +62,18 @@ extension CopyKeeper {
     }
 
     /// Reads every byte and handles any damage; throws `RPCFailure`.
-    func examine(_ job: JobID, _ generation: CheckpointGeneration, _ progress: CheckProgress) async throws -> CopyCheck
-    {
+    func verifyCopy(
+        _ job: JobID,
+        _ generation: CheckpointGeneration,
+        _ progress: CheckProgress
+    ) async throws -> CopyCheck {
         let result: ImageVerification
         do {
             // The rate of 1 TiB/s is never reached. It is set because any rate limit makes the store use a single
             // thread, so that the check does not slow jobs down.
-            result = try await images.examine(job: job, generation: generation, bytesPerSecond: 1 << 40) { read in
-                progress.withLock { if read.checked > $0.checked { $0 = read } }
+            result = try await checkpointStore.findDamage(job: job, generation: generation, bytesPerSecond: 1 << 40) {
+                read in
+                progress.withLock { if read.checkedBytes > $0.checkedBytes { $0 = read } }
             }
         } catch CopyProblem.notFound(let reason) {
             throw RPCFailure(.notFound, reason)
@@ -80,7 +84,7 @@ extension CopyKeeper {
         if let problem = result.problem {
             check.isReplaced = await actOnDamage(job, generation, reason: problem)
         } else {
-            check.progress.checked = check.progress.total
+            check.progress.checkedBytes = check.progress.totalBytes
         }
         return check
     }
@@ -95,7 +99,7 @@ extension CopyKeeper {
 
 /// The progress that a running check shares with its observers.
 final class CheckProgress: Sendable {
-    private let value = Mutex(VerificationProgress(checked: 0, total: 0))
+    private let value = Mutex(VerificationProgress(checkedBytes: 0, totalBytes: 0))
 
     func withLock<Result>(_ body: (inout VerificationProgress) -> Result) -> Result { value.withLock { body(&$0) } }
 }
@@ -109,14 +113,14 @@ struct RunningCheck: Sendable {
 extension CopyCheck {
     var wire: WireCopyCheckReply {
         .with { reply in
-            reply.checkedBytes = progress.checked
-            reply.totalBytes = progress.total
+            reply.checkedBytes = progress.checkedBytes
+            reply.totalBytes = progress.totalBytes
             guard let result else { return }
             reply.isDone = true
             reply.problem = result.problem ?? ""
             reply.damagedCount = UInt64(result.damagedCount)
             reply.isReplaced = isReplaced
-            reply.damaged = result.damaged.map { region in
+            reply.damaged = result.damagedRegions.map { region in
                 .with {
                     $0.file = region.file
                     $0.region = UInt64(region.region)
@@ -128,10 +132,10 @@ extension CopyCheck {
     }
 
     init(_ wire: WireCopyCheckReply) {
-        self.init(progress: VerificationProgress(checked: wire.checkedBytes, total: wire.totalBytes))
+        self.init(progress: VerificationProgress(checkedBytes: wire.checkedBytes, totalBytes: wire.totalBytes))
         guard wire.isDone else { return }
         result = ImageVerification(
-            damaged: wire.damaged.prefix(ImageVerification.listed).map {
+            damagedRegions: wire.damaged.prefix(ImageVerification.listedRegionLimit).map {
                 DamagedRegion(
                     file: $0.file,
                     region: Int(clamping: $0.region),

@@ -10,7 +10,7 @@ struct CopyController: LeaderController {
     let name = "checkpoint.copy"
     let period = Duration.seconds(1)
     /// The minimum delay between passes, since jobs change constantly and few changes concern checkpoints.
-    let pause = Duration.milliseconds(100)
+    let cooldown = Duration.milliseconds(100)
     private let plan = CopyPlan()
 
     func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { state.hasCheckpoints(ofAny: jobs) }
@@ -28,7 +28,7 @@ package struct CheckpointKeyController: LeaderController {
     package let period = Duration.seconds(1)
 
     package func steps(_ view: LeaderView) throws -> [LeaderStep] {
-        view.state.keepsCopies ? try Self.steps(view.state, at: view.now, secret: view.secret) : []
+        view.state.keepsCopies ? try Self.steps(view.state, at: view.now, secret: view.randomBytes) : []
     }
 
     /// Returns the proposals that bring the keys up to date.
@@ -45,7 +45,7 @@ package struct CheckpointKeyController: LeaderController {
         let gossipKey = primaryKeyNumber ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
         // Once secrets are encrypted in the state, the controller of `Secrets` creates the keys.
-        if !state.sealsSecrets, let number = state.nextCheckpointKey(gossipKey: gossipKey) {
+        if !state.encryptsSecrets, let number = state.nextCheckpointKey(gossipKey: gossipKey) {
             let secret = SecretBytes(try secret(CheckpointKeys.byteCount))
             let key = CheckpointKey(number: number, secret: secret, gossipKey: gossipKey, time: time)
             steps.append(

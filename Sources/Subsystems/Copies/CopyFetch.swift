@@ -16,11 +16,11 @@ actor CopyFetch {
     private let job: JobID
     private let generation: CheckpointGeneration
     /// The checkpoint's encryption key number and index digest, against which the copy is verified.
-    private let seal: ImageSeal
+    private let seal: ImageEncryptionInfo
     /// An upper bound for the size of a valid index.
     private let indexLimit: UInt64
     private let isUrgent: Bool
-    private let images: any CheckpointStore
+    private let checkpointStore: any CheckpointStore
     private let metrics: CopyMetrics?
     private let link: any PeerLink
     private let onCorruptSource: @Sendable (NodeID, String) async -> Void
@@ -43,13 +43,13 @@ actor CopyFetch {
     init(
         job: JobID,
         generation: CheckpointGeneration,
-        seal: ImageSeal,
+        seal: ImageEncryptionInfo,
         raw: ByteCount,
         sources: [NodeID],
         earlyTransfer: Task<EarlyCopy?, Never>? = nil,
         isUrgent: Bool,
         limits: CopyTransferLimits,
-        images: any CheckpointStore,
+        checkpointStore: any CheckpointStore,
         link: any PeerLink,
         metrics: CopyMetrics? = nil,
         onCorruptSource: @escaping @Sendable (NodeID, String) async -> Void
@@ -65,7 +65,7 @@ actor CopyFetch {
         self.generation = generation
         self.seal = seal
         self.isUrgent = isUrgent
-        self.images = images
+        self.checkpointStore = checkpointStore
         self.link = link
         self.metrics = metrics
         self.onCorruptSource = onCorruptSource
@@ -109,11 +109,11 @@ actor CopyFetch {
         while true {
             let effects = core.drainEffects()
             if effects.isEmpty { return outcome != nil }
-            for effect in effects { await carryOut(effect) }
+            for effect in effects { await perform(effect) }
         }
     }
 
-    private func carryOut(_ effect: CopyTransferEffect) async {
+    private func perform(_ effect: CopyTransferEffect) async {
         switch effect {
         case .request(let node, let offset, let number): sendRequest(node, from: offset, number)
         case .cancelRequest:
@@ -144,7 +144,7 @@ actor CopyFetch {
         currentTask = Task(name: "copy.fetch") {
             do {
                 request.receiverGenerations = try await openCopy().localGenerations
-                try await link.fetchCopy(request, from: node) { piece in try await self.handlePiece(piece, number) }
+                try await link.fetchCopy(request, from: node) { piece in try await self.handleChunk(piece, number) }
                 receive(.ended(number: number))
             } catch let failure as RPCFailure where failure.code == .notFound {
                 receive(.corrupt(reason: failure.message, number: number))
@@ -158,7 +158,7 @@ actor CopyFetch {
         }
     }
 
-    private func handlePiece(_ piece: CopyPiece, _ number: Int) async throws {
+    private func handleChunk(_ piece: CopyChunk, _ number: Int) async throws {
         try Task.checkCancellation()
         metrics?.received.increment(by: piece.index.count + piece.data.count)
         if !piece.index.isEmpty {
@@ -194,7 +194,7 @@ actor CopyFetch {
 
     private func openCopy() async throws -> any IncomingCopy {
         if let incoming { return incoming }
-        let newCopy = try await images.incoming(job: job, generation: generation, sharing: reusesLocalData)
+        let newCopy = try await checkpointStore.openIncoming(job: job, generation: generation, sharing: reusesLocalData)
         incoming = newCopy
         return newCopy
     }

@@ -14,7 +14,7 @@ package protocol CopyData: Sendable {
 /// A stored checkpoint, opened for another node; it cannot be deleted while this object exists.
 package protocol OutgoingCopy: CopyData {
     /// The key number and digest by which the catalog identifies the checkpoint.
-    var seal: ImageSeal { get }
+    var seal: ImageEncryptionInfo { get }
     /// The index file.
     var index: [UInt8] { get }
     /// The size of the data file.
@@ -30,7 +30,7 @@ package protocol IncomingCopy: Sendable {
     /// The bytes that arrived before the index and need not be sent again; valid after `begin`.
     var retainedBytes: UInt64 { get }
     /// Checks the index against the catalog's `seal`, and returns the length of the data.
-    func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64
+    func begin(index: [UInt8], seal: ImageEncryptionInfo) async throws -> UInt64
     /// Writes data, which for a growing checkpoint arrives before the index.
     func write(_ bytes: [UInt8], at offset: UInt64) async throws
     /// Verifies all data against the index, and makes the copy durable.
@@ -75,32 +75,32 @@ struct TranslatedIncomingCopy: IncomingCopy {
     let job: JobID
     let generation: CheckpointGeneration
     let keys: JobKeyProvider
-    var localGenerations: [CheckpointGeneration] { copy.held }
+    var localGenerations: [CheckpointGeneration] { copy.localGenerations }
     var reusedBytes: UInt64 { copy.reusedBytes }
-    var retainedBytes: UInt64 { copy.kept }
+    var retainedBytes: UInt64 { copy.keptBytes }
 
-    func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64 {
-        try await translated {
-            try await keys.with(job, .checking(generation)) { try await copy.begin(index: index, seal: seal) }
+    func begin(index: [UInt8], seal: ImageEncryptionInfo) async throws -> UInt64 {
+        try await mappingStoreErrors {
+            try await keys.withKey(job, .verifying(generation)) { try await copy.begin(index: index, seal: seal) }
         }
     }
     func write(_ bytes: [UInt8], at offset: UInt64) async throws {
-        try await translated { try await copy.write(bytes, at: offset) }
+        try await mappingStoreErrors { try await copy.write(bytes, at: offset) }
     }
     func finish() async throws -> CheckpointRecord {
-        try await translated { try await keys.with(job, .checking(generation)) { try await copy.finish() } }
+        try await mappingStoreErrors { try await keys.withKey(job, .verifying(generation)) { try await copy.finish() } }
     }
 }
 
 /// Runs `body`, and converts an `ImageStoreError` to a ``CopyProblem``.
-func translated<Result: Sendable>(_ body: () async throws -> Result) async throws -> Result {
+func mappingStoreErrors<Result: Sendable>(_ body: () async throws -> Result) async throws -> Result {
     do { return try await body() } catch let error as ImageStoreError { throw CopyProblem(error) }
 }
 
 /// A source that fetches nothing, so only local checkpoints can be restored.
-package struct NoCopies: CopySource {
+package struct NoCopySource: CopySource {
     package init() {}
-    package func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws {}
+    package func fetchIfMissing(_ job: JobID, _ generation: CheckpointGeneration) async throws {}
     package func reportDamagedCopy(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool {
         false
     }

@@ -9,10 +9,10 @@ extension Method<WireCopyFetchRequest, WireCopyFetchReply> {
     /// Fetches a copy of a checkpoint from a node that has it.
     static let copyFetch = Self(
         .copyFetch,
-        place: .here,
-        right: .node,
-        on: .sealedCopy,
-        flow: .replies,
+        routing: .local,
+        permission: .node,
+        on: .encryptedCheckpoint,
+        streaming: .serverStream,
         lane: .copies,
         lineage: .field(\.lineage)
     )
@@ -22,9 +22,9 @@ extension Method<WireCopyOfferRequest, WireCopyOfferReply> {
     /// Announces a checkpoint that is being written here to a node that will probably be asked to store a copy.
     static let copyOffer = Self(
         .copyOffer,
-        place: .here,
-        right: .node,
-        on: .sealedCopy,
+        routing: .local,
+        permission: .node,
+        on: .encryptedCheckpoint,
         lane: .cluster,
         lineage: .field(\.lineage)
     )
@@ -34,10 +34,10 @@ extension Method<WireCopyCheckRequest, WireCopyCheckReply> {
     /// Asks a node to verify its copy of a checkpoint, and to handle any damage.
     static let copyCheck = Self(
         .copyCheck,
-        place: .here,
-        right: .node,
-        on: .sealedCopy,
-        flow: .replies,
+        routing: .local,
+        permission: .node,
+        on: .encryptedCheckpoint,
+        streaming: .serverStream,
         lane: .copies,
         lineage: .field(\.lineage)
     )
@@ -48,9 +48,9 @@ extension PeerLink {
     func fetchCopy(
         _ request: CopyRequest,
         from node: NodeID,
-        receiving receive: @escaping @Sendable (CopyPiece) async throws -> Void
+        receiving receive: @escaping @Sendable (CopyChunk) async throws -> Void
     ) async throws {
-        try await stream(.copyFetch, request.wire, from: node) { try await receive(CopyPiece($0)) }
+        try await stream(.copyFetch, request.wire, from: node) { try await receive(CopyChunk($0)) }
     }
 
     func offerCopy(_ job: JobID, _ generation: CheckpointGeneration, to node: NodeID, timeout: Duration) async throws {
@@ -103,7 +103,7 @@ extension CopyRequest {
     }
 }
 
-extension CopyPiece {
+extension CopyChunk {
     var wire: WireCopyFetchReply {
         .with { piece in
             piece.indexLength = indexLength

@@ -1,13 +1,13 @@
 /// Schedules the retries of failed fetches of checkpoint copies, and decides when to give up (decline the copy).
 struct CopyRetries {
     /// The delay between attempts.
-    let pause: Duration
+    let retryDelay: Duration
     /// The time from the first failure after which a copy is declined.
     let timeout: Duration
     private var failures: [JobGeneration: (first: ContinuousClock.Instant?, next: ContinuousClock.Instant)] = [:]
 
-    init(pause: Duration, timeout: Duration) {
-        self.pause = pause
+    init(retryDelay: Duration, timeout: Duration) {
+        self.retryDelay = retryDelay
         self.timeout = timeout
     }
 
@@ -19,9 +19,9 @@ struct CopyRetries {
     ///
     /// The timeout does not run while all nodes that have the checkpoint are down, because no other node could fetch
     /// the copy either.
-    mutating func failed(_ key: JobGeneration, hasHolder: Bool, now: ContinuousClock.Instant) -> Bool {
+    mutating func recordFailure(_ key: JobGeneration, hasHolder: Bool, now: ContinuousClock.Instant) -> Bool {
         let first = hasHolder ? failures[key]?.first ?? now : nil
-        failures[key] = (first, now + pause)
+        failures[key] = (first, now + retryDelay)
         return first.map { now < $0 + timeout } ?? true
     }
 

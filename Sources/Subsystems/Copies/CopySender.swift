@@ -24,7 +24,7 @@ struct CopyRequest: Sendable, Equatable {
 /// One message of a transfer.
 ///
 /// The first message carries the lengths, and the index is sent before the data.
-struct CopyPiece: Sendable, Equatable {
+struct CopyChunk: Sendable, Equatable {
     var indexLength: UInt64 = 0
     var dataLength: UInt64 = 0
     var index: [UInt8] = []
@@ -45,14 +45,14 @@ package final class CopySender: Sendable {
         var offset: UInt64
 
         /// Whether this transfer has priority over another.
-        func goes(before other: Transfer) -> Bool {
+        func ranks(before other: Transfer) -> Bool {
             job == other.job && generation == other.generation
                 && (offset > other.offset || offset == other.offset && number < other.number)
         }
     }
 
-    private let images: any CheckpointStore
-    private let rate: Mutex<ByteRate>
+    private let checkpointStore: any CheckpointStore
+    private let rate: Mutex<ByteRateLimiter>
     private let active = Mutex<(next: UInt64, transfers: [Transfer])>((0, []))
     private let metrics: CopyMetrics?
     private let now: @Sendable () -> ContinuousClock.Instant
@@ -63,7 +63,7 @@ package final class CopySender: Sendable {
     /// Further requests are refused and must be retried.
     static let limit = 8
     /// The size of a message; a few of them fill a stream's flow control window.
-    private static let pieceByteCount = 256 << 10
+    private static let chunkByteCount = 256 << 10
     /// Bandwidth that has been unused for this long goes to transfers of lower priority.
     private static let idleTime: Duration = .milliseconds(10)
     /// How long a transfer may delay one message in favor of other transfers, so that its receiver does not time out.
@@ -71,23 +71,23 @@ package final class CopySender: Sendable {
 
     /// `bytesPerSecond` limits all background transfers together; 0 means unlimited.
     package init(
-        images: any CheckpointStore,
+        checkpointStore: any CheckpointStore,
         bytesPerSecond: Int64,
         metrics: CopyMetrics? = nil,
         now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
     ) {
-        self.images = images
+        self.checkpointStore = checkpointStore
         self.metrics = metrics
         self.now = now
         self.sleep = sleep
-        rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
+        rate = Mutex(ByteRateLimiter(bytesPerSecond: bytesPerSecond))
     }
 
     /// Sends the index and then the data of a checkpoint.
     ///
     /// - Throws: `RPCFailure`; `notFound` if this node does not have the requested checkpoint.
-    func send(_ request: CopyRequest, _ sink: (CopyPiece) async throws -> Void) async throws {
+    func send(_ request: CopyRequest, _ sink: (CopyChunk) async throws -> Void) async throws {
         let transfer = active.withLock { active -> Transfer? in
             guard active.transfers.count < Self.limit else { return nil }
             active.next += 1
@@ -104,14 +104,14 @@ package final class CopySender: Sendable {
             throw RPCFailure(
                 .exhausted,
                 "\(Self.limit) checkpoints are being sent already; try again",
-                wasNotBegun: true
+                isSafeToRetry: true
             )
         }
         defer { active.withLock { $0.transfers.removeAll { $0.number == transfer.number } } }
         if request.isGrowing { return try await sendGrowing(request, transfer, sink) }
         let copy: any OutgoingCopy
         do {
-            copy = try await images.outgoing(
+            copy = try await checkpointStore.openOutgoing(
                 job: request.job,
                 generation: request.generation,
                 held: request.receiverGenerations
@@ -130,9 +130,9 @@ package final class CopySender: Sendable {
                 "this node's copy of checkpoint \(request.generation) of job \(request.job) does not match the catalog"
             )
         }
-        let size = Self.pieceByteCount
+        let size = Self.chunkByteCount
         for start in stride(from: 0, to: copy.index.count, by: size) {
-            var piece = CopyPiece()
+            var piece = CopyChunk()
             if start == 0 {
                 piece.indexLength = UInt64(copy.index.count)
                 piece.dataLength = copy.dataLength
@@ -147,9 +147,9 @@ package final class CopySender: Sendable {
     private func sendGrowing(
         _ request: CopyRequest,
         _ transfer: Transfer,
-        _ sink: (CopyPiece) async throws -> Void
+        _ sink: (CopyChunk) async throws -> Void
     ) async throws {
-        guard let copy = images.growing(job: request.job, generation: request.generation) else {
+        guard let copy = checkpointStore.openGrowing(job: request.job, generation: request.generation) else {
             throw RPCFailure(
                 .notFound,
                 "no checkpoint \(request.generation) of job \(request.job) is being written here"
@@ -163,15 +163,15 @@ package final class CopySender: Sendable {
         until end: UInt64,
         _ request: CopyRequest,
         _ transfer: Transfer,
-        _ sink: (CopyPiece) async throws -> Void
+        _ sink: (CopyChunk) async throws -> Void
     ) async throws {
         var offset = request.offset
         while offset < end {
-            let bytes = try await copy.read(from: offset, limit: Self.pieceByteCount)
+            let bytes = try await copy.read(from: offset, limit: Self.chunkByteCount)
             if bytes.isEmpty { break }
             offset += UInt64(bytes.count)
             if !request.isUrgent { try await yieldBandwidth(of: transfer.number) }
-            try await send(CopyPiece(data: bytes), request, sink)
+            try await send(CopyChunk(data: bytes), request, sink)
             recordProgress(offset, of: transfer.number)
         }
     }
@@ -189,7 +189,7 @@ package final class CopySender: Sendable {
         while now() < end {
             let isFirst = active.withLock { active in
                 guard let thisTransfer = active.transfers.first(where: { $0.number == number }) else { return true }
-                return !active.transfers.contains { $0.goes(before: thisTransfer) }
+                return !active.transfers.contains { $0.ranks(before: thisTransfer) }
             }
             if isFirst { return }
             let pause = rate.withLock { $0.timeUntilIdle(for: Self.idleTime, now: now()) }
@@ -199,14 +199,14 @@ package final class CopySender: Sendable {
     }
 
     private func send(
-        _ piece: CopyPiece,
+        _ piece: CopyChunk,
         _ request: CopyRequest,
-        _ sink: (CopyPiece) async throws -> Void
+        _ sink: (CopyChunk) async throws -> Void
     ) async throws {
         try await sink(piece)
         metrics?.sent.increment(by: piece.index.count + piece.data.count)
         guard !request.isUrgent else { return }
-        let pause = rate.withLock { $0.pause(after: piece.index.count + piece.data.count, now: now()) }
+        let pause = rate.withLock { $0.delay(after: piece.index.count + piece.data.count, now: now()) }
         if pause > .zero { try await sleep(pause) }
     }
 }

@@ -19,10 +19,10 @@ final class EarlyCopies: Sendable {
     private struct Transfer {
         let task: Task<EarlyCopy?, Never>
         /// When the data is deleted unless it has been claimed.
-        var end: ContinuousClock.Instant
+        var expiry: ContinuousClock.Instant
     }
 
-    private let images: any CheckpointStore
+    private let checkpointStore: any CheckpointStore
     private let link: any PeerLink
     private let limit: Int
     private let receiveTimeout: Duration
@@ -36,7 +36,7 @@ final class EarlyCopies: Sendable {
     ///
     /// Each may receive for `receiveTimeout`, and then waits for `timeout` to be claimed.
     init(
-        images: any CheckpointStore,
+        checkpointStore: any CheckpointStore,
         link: any PeerLink,
         limit: Int,
         receiveTimeout: Duration,
@@ -45,7 +45,7 @@ final class EarlyCopies: Sendable {
         metrics: CopyMetrics?,
         logger: Logger
     ) {
-        self.images = images
+        self.checkpointStore = checkpointStore
         self.link = link
         self.limit = limit
         self.receiveTimeout = receiveTimeout
@@ -63,10 +63,10 @@ final class EarlyCopies: Sendable {
                 task: Task(name: "copy.early") {
                     let copy = await receive(key, from: source)
                     let end = clock() + timeout
-                    self.transfers.withLock { $0[key]?.end = end }
+                    self.transfers.withLock { $0[key]?.expiry = end }
                     return copy
                 },
-                end: clock() + receiveTimeout
+                expiry: clock() + receiveTimeout
             )
         }
     }
@@ -80,7 +80,7 @@ final class EarlyCopies: Sendable {
     func dropUnclaimed(except wanted: Set<JobGeneration>) {
         let now = clock()
         let expiredTransfers = transfers.withLock { transfers in
-            let expiredTransfers = transfers.filter { !wanted.contains($0.key) && $0.value.end <= now }
+            let expiredTransfers = transfers.filter { !wanted.contains($0.key) && $0.value.expiry <= now }
             for key in expiredTransfers.keys { transfers[key] = nil }
             return expiredTransfers
         }
@@ -89,7 +89,7 @@ final class EarlyCopies: Sendable {
     }
 
     /// Cancels all transfers.
-    func end() {
+    func cancelAll() {
         for transfer in transfers.withLock({ $0.values.map(\.task) }) { transfer.cancel() }
     }
 
@@ -97,7 +97,11 @@ final class EarlyCopies: Sendable {
     private func receive(_ key: JobGeneration, from source: NodeID) async -> EarlyCopy? {
         let received = Mutex(UInt64(0))
         do {
-            let incoming = try await images.incoming(job: key.job, generation: key.generation, sharing: true)
+            let incoming = try await checkpointStore.openIncoming(
+                job: key.job,
+                generation: key.generation,
+                sharing: true
+            )
             let request = CopyRequest(
                 job: key.job,
                 generation: key.generation,

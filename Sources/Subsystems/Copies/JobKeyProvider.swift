@@ -8,33 +8,33 @@ import Secrets
 struct JobKeyProvider: Sendable {
     let keychain: CheckpointKeychain
     /// Returns the cluster's keys from the replicated state.
-    let known: @Sendable () async -> [CheckpointKey]
+    let clusterKeys: @Sendable () async -> [CheckpointKey]
     /// Returns the decrypted key for a job.
-    let open: @Sendable (JobID, KeyUse) async throws -> CheckpointKey?
+    let decryptKey: @Sendable (JobID, KeyUse) async throws -> CheckpointKey?
 
     /// Loads the cluster's keys into the keychain; for a key that is itself encrypted, only its number is loaded.
     func refresh() async {
-        let keys = await known()
+        let keys = await clusterKeys()
         let plainKeys = keys.filter { $0.shares == nil }.map { ($0.number, $0.secret.bytes) }
         let encryptedKeyNumbers = keys.filter { $0.shares != nil }.map(\.number)
         keychain.replace(with: Dictionary(plainKeys) { first, _ in first }, withheld: Set(encryptedKeyNumbers))
     }
 
     /// Runs `body` with a job's key in the keychain; an unavailable key is not reported as a damaged checkpoint.
-    func with<Result>(_ job: JobID, _ use: KeyUse, _ body: () async throws -> Result) async throws -> Result {
+    func withKey<Result>(_ job: JobID, _ use: KeyUse, _ body: () async throws -> Result) async throws -> Result {
         let key: CheckpointKey?
-        do { key = try await open(job, use) } catch {
+        do { key = try await decryptKey(job, use) } catch {
             throw ImageStoreError(Task.isCancelled ? .cancelled : .system, "Its key is not available: \(error).")
         }
         await refresh()
         guard let key else { return try await body() }
         let jobKey = CheckpointKeychain.Key(number: key.number, bytes: key.secret.bytes, isPerJob: key.isPerJob == true)
-        return try await keychain.lending(jobKey, to: job, body)
+        return try await keychain.withTemporaryKey(jobKey, for: job, body)
     }
 }
 
 /// An imported archive, which is encrypted with the key of the job that adopts it.
-struct SealingArchive: IncomingArchive {
+struct EncryptingArchive: IncomingArchive {
     let archive: ArchivedImage
     let keys: JobKeyProvider
 
@@ -47,6 +47,6 @@ struct SealingArchive: IncomingArchive {
         _ generation: CheckpointGeneration,
         incarnation: Incarnation
     ) async throws -> CheckpointRecord {
-        try await keys.with(job, .sealing) { try await archive.adopt(as: job, generation, incarnation: incarnation) }
+        try await keys.withKey(job, .writing) { try await archive.adopt(as: job, generation, incarnation: incarnation) }
     }
 }

@@ -30,14 +30,14 @@ package struct SystemCheckpointStore: CheckpointStore {
         disk = CheckpointDisk(folder: store.folder)
         self.store = store
         self.spaceLimit = spaceLimit
-        self.keys = JobKeyProvider(keychain: store.keychain, known: keys, open: openKey)
+        self.keys = JobKeyProvider(keychain: store.keychain, clusterKeys: keys, decryptKey: openKey)
     }
 
     package func store(
         _ request: CheckpointRequest,
         folders: CheckpointFolders,
         hasLayer: Bool,
-        moment: CheckpointMoment,
+        moment: CheckpointTimes,
         onGrowing: @escaping @Sendable () -> Void
     ) async throws -> CheckpointRecord {
         if let diskProblem = disk.mountProblem() { throw ImageStoreError(.system, diskProblem) }
@@ -53,14 +53,14 @@ package struct SystemCheckpointStore: CheckpointStore {
             job: request.job,
             incarnation: request.incarnation,
             generation: request.generation,
-            taken: moment.taken,
-            ledger: moment.ledger,
-            frozen: moment.frozen,
+            takenAt: moment.takenAt,
+            cpuTime: moment.cpuTime,
+            frozenTime: moment.freezeDuration,
             elapsed: moment.elapsed,
             imagesFolder: folders.images,
             layerArchive: hasLayer ? folders.layer : nil
         )
-        return try await keys.with(request.job, .sealing) {
+        return try await keys.withKey(request.job, .writing) {
             try await store.store(source, sharing: await sharesData(), onGrowing: onGrowing)
         }
     }
@@ -68,12 +68,12 @@ package struct SystemCheckpointStore: CheckpointStore {
     package func mountProblem() async -> String? { disk.mountProblem() }
 
     /// Runs `body` with the job's key, and reports an unmounted disk instead of a missing checkpoint.
-    private func reading<Result: Sendable>(
+    private func withReadAccess<Result: Sendable>(
         _ job: JobID,
         _ use: KeyUse,
         _ body: () async throws -> Result
     ) async throws -> Result {
-        do { return try await keys.with(job, use, body) } catch let error as ImageStoreError
+        do { return try await keys.withKey(job, use, body) } catch let error as ImageStoreError
             where error.code == .notFound
         {
             guard let diskProblem = disk.mountProblem() else { throw error }
@@ -81,8 +81,8 @@ package struct SystemCheckpointStore: CheckpointStore {
         }
     }
 
-    package func growing(job: JobID, generation: CheckpointGeneration) -> (any CopyData)? {
-        store.growing(job, generation)
+    package func openGrowing(job: JobID, generation: CheckpointGeneration) -> (any CopyData)? {
+        store.growingImage(job, generation)
     }
 
     package func catalog() async throws -> [CheckpointRecord] {
@@ -139,33 +139,35 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 
     package func verify(job: JobID, generation: CheckpointGeneration, bytesPerSecond: Int64) async throws {
-        try await translated {
-            _ = try await reading(job, .checking(generation)) {
+        try await mappingStoreErrors {
+            _ = try await withReadAccess(job, .verifying(generation)) {
                 try await store.verify(job, generation, bytesPerSecond: bytesPerSecond)
             }
         }
     }
 
-    package func examine(
+    package func findDamage(
         job: JobID,
         generation: CheckpointGeneration,
         bytesPerSecond: Int64,
         progress: @escaping @Sendable (VerificationProgress) -> Void
     ) async throws -> ImageVerification {
-        try await translated {
-            try await reading(job, .checking(generation)) {
+        try await mappingStoreErrors {
+            try await withReadAccess(job, .verifying(generation)) {
                 try await store.examine(job, generation, bytesPerSecond: bytesPerSecond, progress: progress)
             }
         }
     }
 
-    package func outgoing(
+    package func openOutgoing(
         job: JobID,
         generation: CheckpointGeneration,
         held: [CheckpointGeneration]
     ) async throws -> any OutgoingCopy {
-        try await translated {
-            try await reading(job, .checking(generation)) { try await store.outgoing(job, generation, held: held) }
+        try await mappingStoreErrors {
+            try await withReadAccess(job, .verifying(generation)) {
+                try await store.openOutgoing(job, generation, held: held)
+            }
         }
     }
 
@@ -175,7 +177,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         description: [UInt8],
         document: [UInt8]
     ) async throws -> any OutgoingArchive {
-        try await reading(job, .reading(generation)) {
+        try await withReadAccess(job, .reading(generation)) {
             try await store.export(job, generation, description: description, document: document)
         }
     }
@@ -189,10 +191,10 @@ package struct SystemCheckpointStore: CheckpointStore {
                     "Checkpoints take \(used) on this node, and `checkpoints.spaceLimit` allows \(spaceLimit)."
             )
         }
-        return SealingArchive(archive: try await store.receiveArchive(), keys: keys)
+        return EncryptingArchive(archive: try await store.receiveArchive(), keys: keys)
     }
 
-    package func incoming(
+    package func openIncoming(
         job: JobID,
         generation: CheckpointGeneration,
         sharing: Bool
@@ -206,8 +208,8 @@ package struct SystemCheckpointStore: CheckpointStore {
             )
         }
         return TranslatedIncomingCopy(
-            copy: try await translated {
-                try await store.incoming(job, generation, sharing: sharing, spaceLimit: copyLimit - used)
+            copy: try await mappingStoreErrors {
+                try await store.openIncoming(job, generation, sharing: sharing, spaceLimit: copyLimit - used)
             },
             job: job,
             generation: generation,
@@ -233,7 +235,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         _ body: () async throws -> Void
     ) async throws {
         do {
-            try await reading(job, .reading(generation), body)
+            try await withReadAccess(job, .reading(generation), body)
         } catch let error as ImageStoreError {
             throw error.restoreProblem
         }

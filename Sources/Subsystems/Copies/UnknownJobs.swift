@@ -12,17 +12,17 @@ package import Replication
 /// missing record means that it was purged.
 package actor UnknownJobs {
     /// The name and owner of a checkpoint's job, which the checkpoint's files do not contain.
-    package struct Title: Sendable, Codable, Equatable {
+    package struct NameAndOwner: Sendable, Codable, Equatable {
         /// The job's name.
         package var name: String
         package var user: UserID
     }
 
-    struct Notes: Codable, Equatable {
+    struct SavedJobs: Codable, Equatable {
         /// Identifies the state that `unknown` was compared with.
         var state = ""
         var unknown: Set<JobID> = []
-        var titles: [JobID: Title] = [:]
+        var titles: [JobID: NameAndOwner] = [:]
     }
 
     private let node: NodeID
@@ -30,7 +30,7 @@ package actor UnknownJobs {
     /// The file in which the unknown jobs and their names are saved; nil keeps them in memory.
     private let path: String?
     private let jobsWithLogs: @Sendable () async throws -> [JobID]
-    private var notes: Notes
+    private var savedJobs: SavedJobs
     private var hasCompared = false
 
     init(node: NodeID, replica: Replica, path: String?, jobsWithLogs: @escaping @Sendable () async throws -> [JobID]) {
@@ -40,7 +40,7 @@ package actor UnknownJobs {
         self.jobsWithLogs = jobsWithLogs
         // If the saved notes are missing or unreadable, the whole disk is compared with the state again.
         let bytes = path.flatMap { try? FileSystem.read($0, limit: 1 << 28) }
-        notes = bytes.flatMap { try? JSONDecoder().decode(Notes.self, from: Data($0)) } ?? Notes()
+        savedJobs = bytes.flatMap { try? JSONDecoder().decode(SavedJobs.self, from: Data($0)) } ?? SavedJobs()
     }
 
     /// The unknown jobs; nil until the disk has been compared with the current state.
@@ -48,13 +48,13 @@ package actor UnknownJobs {
     /// Nothing may be deleted while this is nil.
     package var all: Set<JobID>? {
         get async {
-            guard await replica.isCurrent(on: node), await stateID == notes.state, hasCompared else { return nil }
-            return notes.unknown
+            guard await replica.isCurrent(on: node), await stateID == savedJobs.state, hasCompared else { return nil }
+            return savedJobs.unknown
         }
     }
 
     /// The name and owner of a job that has checkpoints here.
-    package func title(of job: JobID) -> Title? { notes.titles[job] }
+    package func nameAndOwner(of job: JobID) -> NameAndOwner? { savedJobs.titles[job] }
 
     /// Identifies this node's state by its lineage (the ID of the cluster's history) and Raft member ID.
     ///
@@ -71,46 +71,46 @@ package actor UnknownJobs {
         let name = await stateID
         var unknownIDs: Set<JobID>?
         // A single node compares once after every start, because its database may have been restored from a backup.
-        if await replica.isAlone && !hasCompared || name != notes.state {
+        if await replica.isOnlyMember && !hasCompared || name != savedJobs.state {
             guard try await replica.archiveGaps().isEmpty else { return }
             let jobsOnDisk = checkpointed.union(try await jobsWithLogs())
             let state = await replica.state
             let jobsWithoutRecord = jobsOnDisk.filter { state.job($0) == nil }
-            unknownIDs = Set(try await replica.forgotten(among: jobsWithoutRecord.sorted()))
+            unknownIDs = Set(try await replica.jobsMissingFromArchive(among: jobsWithoutRecord.sorted()))
             // A user-owned node receives only part of the state, so a job without a record there may still be live.
             if await replica.isView { unknownIDs?.formUnion(jobsWithoutRecord.intersection(checkpointed)) }
         }
         let state = await replica.state
-        var newNotes = notes
+        var newNotes = savedJobs
         newNotes.state = name
-        newNotes.unknown = (unknownIDs ?? notes.unknown).filter { state.job($0) == nil }
-        newNotes.titles = notes.titles.filter {
+        newNotes.unknown = (unknownIDs ?? savedJobs.unknown).filter { state.job($0) == nil }
+        newNotes.titles = savedJobs.titles.filter {
             checkpointed.contains($0.key) || state.job($0.key)?.state.isFinal == false
         }
         try save(newNotes)
         hasCompared = true
-        try noteTitles(of: checkpointed.compactMap { state.job($0) })
+        try recordJobNames(of: checkpointed.compactMap { state.job($0) })
     }
 
-    func noteTitles(of jobs: [JobRecord]) throws {
-        var newNotes = notes
+    func recordJobNames(of jobs: [JobRecord]) throws {
+        var newNotes = savedJobs
         for job in jobs where newNotes.titles[job.id] == nil {
-            newNotes.titles[job.id] = Title(name: job.specification.name, user: job.submitter)
+            newNotes.titles[job.id] = NameAndOwner(name: job.specification.name, user: job.submitter)
         }
         try save(newNotes)
     }
 
-    private func save(_ newNotes: Notes) throws {
-        guard newNotes != notes else { return }
+    private func save(_ newNotes: SavedJobs) throws {
+        guard newNotes != savedJobs else { return }
         if let path { try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(newNotes)), to: path, mode: 0o600) }
-        notes = newNotes
+        savedJobs = newNotes
     }
 }
 
 extension Replica {
     /// Whether this replica has caught up with the leader, so that a missing record is not just replication lag.
     package func isCurrent(on name: NodeID) -> Bool {
-        if isAlone { return true }
+        if isOnlyMember { return true }
         guard let record = state.node(name), record.state == .active, leader != nil else { return false }
         return isView || record.member == member.rawValue && status.applied >= status.committed
     }

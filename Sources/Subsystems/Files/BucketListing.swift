@@ -9,14 +9,14 @@ package struct BucketListing: Sendable {
     private static let pageLimit = 1000
 
     private let storage: ObjectStorage
-    private let place: S3Location
+    private let location: S3Location
     /// The continuation token; nil after the last page.
     private var continuation: String? = ""
 
     /// `secret` is the value of the user's secret with this `name`.
     package init(of place: S3Location, secret: [UInt8], named name: String) throws {
         storage = try ObjectStorage(secret: secret, named: name)
-        self.place = place
+        self.location = place
     }
 
     private var query: String {
@@ -24,18 +24,18 @@ package struct BucketListing: Sendable {
         return token + "encoding-type=url&list-type=2&max-keys=1000&prefix=\(percentEncoded(prefix))"
     }
 
-    private var prefix: String { place.key.isEmpty ? "" : place.key + "/" }
+    private var prefix: String { location.key.isEmpty ? "" : location.key + "/" }
 
     /// Returns the next page of objects, named relative to the prefix; nil after the last page.
     ///
     /// An element is nil if the object's name is not UTF-8.
     package mutating func next(through http: any HTTPClient) async throws -> [SourceObject?]? {
         guard continuation != nil else { return nil }
-        var bucket = place
+        var bucket = location
         bucket.key = ""
         let storage = storage
         let query = query
-        let response = try await storage.send(through: http, TransferRetries(pauses: [.milliseconds(500)])) {
+        let response = try await storage.send(through: http, TransferRetries(delays: [.milliseconds(500)])) {
             storage.request("GET", bucket, query: query)
         }
         guard let root = XMLElement.parse(response.body), root.name == "ListBucketResult" else {
@@ -59,15 +59,16 @@ package struct BucketListing: Sendable {
         for _ in 0..<Self.pageLimit {
             guard let page = try await listing.next(through: http) else { return times }
             // Skip invalid names, which no job can have written and which could escape the prefix in a request.
-            for case let object? in page where FunctionCall.Input.isName(object.name) {
-                times["/" + object.name] = object.arrived
+            for case let object? in page where FunctionCall.Input.isValidName(object.name) {
+                times["/" + object.name] = object.arrivalTime
             }
         }
         return nil
     }
 
     /// Returns the sorted paths of the objects that were stored since a time and that a local folder lacks.
-    func leftovers(beside folder: String, since: Timestamp, through http: any HTTPClient) async throws -> [String] {
+    func leftovers(missingFrom folder: String, since: Timestamp, through http: any HTTPClient) async throws -> [String]
+    {
         let localPaths = try await tryOnThread { Set(try FileSystem.tree(at: folder).map(\.path)) }
         let objectTimes = try await modificationTimes(through: http) ?? [:]
         return objectTimes.filter { !localPaths.contains($0.key) && $0.value + Self.timeResolution >= since }.keys
@@ -85,7 +86,7 @@ package struct BucketListing: Sendable {
             name: String(decoding: key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self),
             version: "\(tag.isEmpty ? String(arrived.rawValue) : String(tag.prefix(200))) \(size)",
             size: .bytes(size),
-            arrived: arrived
+            arrivalTime: arrived
         )
     }
 }

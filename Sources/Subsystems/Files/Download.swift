@@ -15,7 +15,7 @@ struct Download: Sendable {
 
     /// The state of receiving one response body.
     private struct BodyState {
-        var writer: PartWriter?
+        var writer: PartialFileWriter?
         var total: Int64?
         var failure: (any Error)?
     }
@@ -34,7 +34,7 @@ struct Download: Sendable {
         return try await store.withLock(entry) {
             if let expected, store.entry(expected, of: owner).hasContent { return expected }
             let request = try await request()
-            return try await retries.run(bytesSoFar: { entry.partSize }) {
+            return try await retries.run(bytesSoFar: { entry.partialSize }) {
                 let cachedFields = (entry[note: "known"] ?? "").split(separator: "\n").map(String.init)
                 let isCached =
                     expected == nil && cachedFields.count == 2 && store.entry(cachedFields[0], of: owner).hasContent
@@ -66,7 +66,7 @@ struct Download: Sendable {
         var request = baseRequest
         // Resume only with a known ETag or date, or the remaining bytes could come from a different file.
         let version = entry[note: "version"] ?? ""
-        let offset = version.isEmpty ? 0 : entry.partSize
+        let offset = version.isEmpty ? 0 : entry.partialSize
         if offset > 0 {
             request.headers["Range"] = "bytes=\(offset)-"
             // S3 does not support If-Range.
@@ -80,7 +80,7 @@ struct Download: Sendable {
                 do {
                     if body.writer == nil { body = try begin(head, into: entry, at: offset) }
                     try body.writer?.append(bytes)
-                    progress.note(body.writer?.size ?? 0, of: body.total)
+                    progress.update(body.writer?.size ?? 0, of: body.total)
                 } catch { body.failure = error }
                 return body.failure == nil
             }
@@ -92,7 +92,7 @@ struct Download: Sendable {
         }
         if response.status == 304, offset == 0, cachedVersion != nil { return false }
         if offset > 0, [412, 416].contains(response.status) {
-            try FileSystem.removeAll(entry.part)
+            try FileSystem.removeAll(entry.partialPath)
             return try await download(baseRequest, into: entry, cachedVersion: nil, progress)
         }
         if !isRedirected, let redirected = ObjectStorage.redirect(baseRequest, after: response) {
@@ -120,7 +120,7 @@ struct Download: Sendable {
             return BodyState(writer: writer, total: length)
         }
         guard offset > 0, head.headers["content-range"]?.hasPrefix("bytes \(offset)-") == true else {
-            try FileSystem.removeAll(entry.part)
+            try FileSystem.removeAll(entry.partialPath)
             throw FileProblem("the server sent the wrong byte range", isTransient: true)
         }
         return BodyState(writer: try store.writer(to: entry), total: length.map { offset + $0 })

@@ -35,7 +35,7 @@ extension FileService {
     }
 
     /// Returns the input files and output folder of a call's container, and `environment` extended with their paths.
-    func supplies(
+    func fetchInputs(
         ofCall job: JobRecord,
         environment: [JobSpecification.EnvironmentVariable]
     ) async throws -> ([ContainerFile], [JobSpecification.EnvironmentVariable]) {
@@ -59,12 +59,12 @@ extension FileService {
         try FileSystem.createFolder(folder, mode: 0o700)
         var inputs: [LocalInput] = []
         for (number, input) in zip(1..., specification.files.call?.inputs ?? []) {
-            let local = try await providing("input \(number)", to: job) { progress in
-                guard FunctionCall.Input.isName(input.name) else {
+            let local = try await withInputProgress("input \(number)", to: job) { progress in
+                guard FunctionCall.Input.isValidName(input.name) else {
                     throw FileProblem("its name is not a relative path")
                 }
                 if let digest = input.digest {
-                    return LocalInput(name: input.name, path: try await copy(digest, of: job, progress).content)
+                    return LocalInput(name: input.name, path: try await copy(digest, of: job, progress).contentPath)
                 }
                 guard let trigger else { throw FileProblem("it was not uploaded, and the call has no trigger") }
                 guard let source = trigger.folder else {
@@ -113,7 +113,7 @@ extension FileService {
         scratch[shareOf: job.submitter] = store[shareOf: job.submitter]
         let download = Download(store: scratch, http: await http(for: job), retries: retries)
         let digest = try await download.fetch(name, for: job.submitter, expecting: nil, progress) { request }
-        return LocalInput(name: fileName, path: scratch.entry(digest, of: job.submitter).content)
+        return LocalInput(name: fileName, path: scratch.entry(digest, of: job.submitter).contentPath)
     }
 
     /// Copies a call's result from `folder` to the function's output, or keeps it for the caller.
@@ -219,7 +219,7 @@ extension FileService {
         savingTo part: String
     ) async throws -> String {
         let type = Shared("")
-        let status = try await caller.send(job.id) { [self] endpoint in
+        let status = try await serviceCaller.send(job.id) { [self] endpoint in
             var request = HTTPRequest("POST", "http://\(endpoint)\(path)", body: input == nil ? "" : nil)
             // Suppress `Expect`, because libcurl waits a second for a server that ignores it.
             request.headers = ["Content-Type": "application/octet-stream", "Expect": "", "Godwit-Call": "\(job.id)"]

@@ -7,7 +7,7 @@ import Synchronization
 
 /// The objects below a prefix of S3-compatible storage, as one user may reach them.
 package struct Bucket: Sendable {
-    fileprivate let place: S3Location
+    fileprivate let location: S3Location
     fileprivate let storage: ObjectStorage
     fileprivate let listing: BucketListing
     fileprivate let http: any HTTPClient
@@ -30,7 +30,7 @@ package struct Bucket: Sendable {
         let failure = Shared<(any Error)?>(nil)
         do {
             _ = try await storage.sendOnce(through: http, accepting: [404]) {
-                var request = storage.request("GET", place.appending(name))
+                var request = storage.request("GET", location.appending(name))
                 request.sink = { _, bytes in
                     do { try handle(bytes) } catch { failure.value.withLock { $0 = error } }
                     return failure.value.withLock { $0 == nil }
@@ -59,10 +59,10 @@ extension FileService {
         if let personalAccount = account,
             await !replica.state.shares.effectiveSettings(of: personalAccount).hasMember(user)
         {
-            account = ShareAccount.standard
+            account = ShareAccount.defaultName
         }
         return Bucket(
-            place: place,
+            location: place,
             storage: try ObjectStorage(secret: key, named: name),
             listing: try BucketListing(of: place, secret: key, named: name),
             http: unrestrictedHTTP.withAddressCheck(await replica.state.connectionRefusal(for: account, on: node))

@@ -40,7 +40,7 @@ extension FileService {
     /// Pins a registry reference to its current digest; runs on the leader.
     package func pinned(_ reference: String, for job: JobSpecification, of owner: UserID) async throws -> String {
         var access = ImageAccess()
-        await connect(
+        await restrictConnections(
             &access,
             for: job.isIsolated ? job.scheduling.account ?? AccountID(rawValue: owner.rawValue) : nil
         )
@@ -51,7 +51,7 @@ extension FileService {
     }
 
     /// Restricts `access` to the registries that an isolated job of `account` may reach; nil means no restriction.
-    func connect(_ access: inout ImageAccess, for account: AccountID?) async {
+    func restrictConnections(_ access: inout ImageAccess, for account: AccountID?) async {
         access.connectionRefusal = await replica.state.connectionRefusal(for: account, on: node)
         var probe = registries
         probe.http = probe.http.withAddressCheck(access.connectionRefusal)
@@ -88,17 +88,17 @@ extension FileService {
         }
     }
 
-    private func packed(_ image: PreparedImage, for job: JobRecord) throws -> FileStore.Entry {
+    private func packedImageEntry(_ image: PreparedImage, for job: JobRecord) throws -> FileStore.Entry {
         store.entry("image-" + (try RunningDigest.of(text: image.key.rawValue)), of: job.submitter)
     }
 
     private func pack(_ image: PreparedImage, for job: JobRecord) async throws -> String {
-        let entry = try packed(image, for: job)
+        let entry = try packedImageEntry(image, for: job)
         return try await store.withLock(entry) {
             if let digest = entry[note: "known"], store.entry(digest, of: job.submitter).hasContent { return digest }
             await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
             try store.requireSpace(for: image.size.rawValue, of: job.submitter)
-            try await nodeFiles?.images.pack(image, to: entry.part)
+            try await nodeFiles?.images.pack(image, to: entry.partialPath)
             let digest = try await store.commit(entry, of: job.submitter, expecting: nil)
             try entry.set(note: "known", to: digest)
             return digest
@@ -108,7 +108,7 @@ extension FileService {
     /// Whether `digest` identifies this node's packed copy of the job's image.
     func isPacked(_ digest: String, for job: JobRecord) async -> Bool {
         guard let image = await nodeFiles?.cachedImage(of: job) else { return false }
-        return (try? packed(image, for: job))?[note: "known"] == digest
+        return (try? packedImageEntry(image, for: job))?[note: "known"] == digest
     }
 
     // MARK: Fetching
@@ -125,7 +125,7 @@ extension FileService {
         // A cluster member unpacks as root, so it never takes an image from a user-owned node.
         let isUserOwned = await replica.isView
         let peers = await nearestPeers(for: job).filter { isUserOwned || $0.record.owner == nil }
-        let trustedPeers = peers.filter { $0.votes || Self.maySupplyImage($0.record, to: job.specification) }
+        let trustedPeers = peers.filter { $0.isVoter || Self.maySupplyImage($0.record, to: job.specification) }
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
             try await link.call(
                 .imageOffer,
@@ -146,7 +146,7 @@ extension FileService {
         }
         if case .registry = job.specification.image {
             // Other sites come first, because the nodes of this site probably cannot reach the registry either.
-            let others = trustedPeers.reversed().filter(\.votes) + trustedPeers.reversed().filter { !$0.votes }
+            let others = trustedPeers.reversed().filter(\.isVoter) + trustedPeers.reversed().filter { !$0.isVoter }
             sources = sources.prefix(2) + others.map(\.name).filter { !sources.contains($0) }
         }
         var failure = ""
@@ -163,7 +163,7 @@ extension FileService {
                     return try await Progress.reporting({
                         await self.recordEvent(job.id, .fetchingImage(from: source, progress: $0))
                     }) {
-                        try await self.fetch(digest, of: job, $0, tries: self.retries) { source }.content
+                        try await self.fetch(digest, of: job, $0, tries: self.retries) { source }.contentPath
                     }
                 }
                 try await images.record(offeredImage.healthCheck, of: image.key, from: job.specification.image)
@@ -193,7 +193,7 @@ extension FileService {
             job.environment.isEmpty && job.mounts.isEmpty && job.container.nonDefaultCapabilities.isEmpty
             && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess
         return hasNoPrivateData && job.volumes.isEmpty && !job.usesDatasets && job.steps == nil
-            || UnschedulableReason.constraint(of: job, on: other) == nil
+            || UnschedulableReason.violatedConstraint(of: job, on: other) == nil
                 && !UnschedulableReason.isRefused(job, by: other)
     }
 }

@@ -22,7 +22,7 @@ extension FileService {
 
     // MARK: Requests from users
 
-    func listKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+    func listKeptOutput(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         let viewer = await replica.visibility
         let resolvedID = JobNumber(request.job) == nil ? nil : try? await replica.resolve(request.job).id.rawValue
         let order = WireKeptOutputOrder.with {
@@ -38,7 +38,7 @@ extension FileService {
             guard let owner = other.owner, owner.user != user, call.peer.right != .admin else { return true }
             return owner.account.flatMap(state.shares.account)?.hasMember(user) == true
         }
-        var mergedReply = try await carryOut(order, on: node)
+        var mergedReply = try await perform(order, on: node)
         await withTaskGroup(of: WireKeptOutputReply.self) { group in
             for other in others {
                 let hasOutputLabel = other.labels.contains(NodeRecord.keptOutputLabel)
@@ -47,7 +47,7 @@ extension FileService {
                 group.addTask(name: "output.list") {
                     let unreachableWarning =
                         "Node \(other.node) keeps output and does not answer; see `godwit node list`."
-                    return (try? await self.carryOut(order, on: other.node))
+                    return (try? await self.perform(order, on: other.node))
                         ?? .with { $0.warnings = hasOutputLabel ? [unreachableWarning] : [] }
                 }
             }
@@ -67,7 +67,7 @@ extension FileService {
         return Self.bounded(mergedReply)
     }
 
-    func fetchKept(_ request: WireKeptOutputRequest, _ replies: Replies<WireKeptOutputPiece>) async throws {
+    func fetchKeptOutput(_ request: WireKeptOutputRequest, _ replies: Replies<WireKeptOutputPiece>) async throws {
         var sent: Set<String> = []
         let outputs = try await findOutputs(by: request, replies.call).outputs
         for kept in outputs { try await requireResidency(of: kept, for: replies.call) }
@@ -85,7 +85,7 @@ extension FileService {
         }
     }
 
-    func discardKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+    func discardKeptOutput(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         try await change(request, call, verb: "discard") { kept in
             try await discardOnHolder(kept)
             return "discarded its kept output"
@@ -96,10 +96,10 @@ extension FileService {
         var order = WireKeptOutputOrder()
         order.step = .discard
         order.id = kept.id
-        _ = try await carryOut(order, on: NodeID(rawValue: kept.node))
+        _ = try await perform(order, on: NodeID(rawValue: kept.node))
     }
 
-    func retryKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+    func retryKeptOutput(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         // Allow only S3, because a folder chosen now would bypass the path checks made at submission.
         guard request.to.isEmpty || S3Location(text: request.to) != nil else {
             throw RPCFailure(.invalid, "write --to s3://BUCKET/PREFIX; for a folder use `godwit output fetch`")
@@ -136,7 +136,7 @@ extension FileService {
                 $0.subfolders = names
                 $0.account = try job.account.map(JSONEncoder().encode) ?? Data()
             }
-            _ = try await carryOut(order, on: holder)
+            _ = try await perform(order, on: holder)
             kept.destination = "\(destination.appending(names.joined(separator: "/"))) of node \(holder)"
         case .dataset:
             throw RPCFailure(.invalid, "only a running job adds a version; restart it, or use `godwit output fetch`")
@@ -157,7 +157,7 @@ extension FileService {
             try await storage.probe(place, through: http(storingFor: job), retries)
             // A worker gets secrets only for running jobs, so the leader fetches the output and uploads it.
             if holder != node {
-                try await nodeFiles.keptOutputs.take(
+                try await nodeFiles.keptOutputs.transfer(
                     kept,
                     from: holder,
                     through: link,
@@ -181,7 +181,7 @@ extension FileService {
     /// Finds the kept output that a request names, and throws if there is none.
     private func findOutputs(by request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         guard !request.job.isEmpty else { throw RPCFailure(.invalid, "name a job; `godwit output list` shows them") }
-        var found = try await listKept(request, call)
+        var found = try await listKeptOutput(request, call)
         // Prefer the caller's own job. Only administrators may do more than fetch another user's output.
         let ownOutputs = found.outputs.filter { $0.user == call.peer.commonName }
         if await replica.visibility.isPrivate,
@@ -270,12 +270,12 @@ extension FileService {
 
     // MARK: Requests from the leader
 
-    func answer(_ order: WireKeptOutputOrder, _ call: RPCCall) async throws -> WireKeptOutputReply {
+    func handleOrder(_ order: WireKeptOutputOrder, _ call: RPCCall) async throws -> WireKeptOutputReply {
         try await requireVoter(call)
-        return try await mappingErrors { try await carryOutHere(order) }
+        return try await mappingErrors { try await performLocally(order) }
     }
 
-    func readKept(_ order: WireKeptOutputOrder, _ replies: Replies<WireKeptOutputPiece>) async throws {
+    func readKeptOutput(_ order: WireKeptOutputOrder, _ replies: Replies<WireKeptOutputPiece>) async throws {
         try await requireVoter(replies.call)
         if nodeFiles != nil { try await requireResidency(of: description(ofKept: order.id), for: replies.call) }
         try await mappingErrors { try await nodeFiles?.keptOutputs.send(order, replies.send) }
@@ -283,13 +283,14 @@ extension FileService {
 
     private func requireVoter(_ call: RPCCall) async throws {
         let caller = try call.request.callingNode()
-        guard await replica.votes(caller) else {
+        guard await replica.isVoter(caller) else {
             throw RPCFailure(.forbidden, "node \(caller) does not vote, and only a leader handles kept output")
         }
     }
 
-    private func carryOut(_ order: WireKeptOutputOrder, on holder: NodeID) async throws -> WireKeptOutputReply {
-        var reply = holder == node ? try await carryOutHere(order) : try await link.call(.keptOrder, order, on: holder)
+    private func perform(_ order: WireKeptOutputOrder, on holder: NodeID) async throws -> WireKeptOutputReply {
+        var reply =
+            holder == node ? try await performLocally(order) : try await link.call(.keptOrder, order, on: holder)
         for index in reply.outputs.indices { reply.outputs[index].node = holder.rawValue }
         return reply
     }
@@ -306,7 +307,7 @@ extension FileService {
         return kept
     }
 
-    private func carryOutHere(_ order: WireKeptOutputOrder) async throws -> WireKeptOutputReply {
+    private func performLocally(_ order: WireKeptOutputOrder) async throws -> WireKeptOutputReply {
         var reply = WireKeptOutputReply()
         guard let nodeFiles else { return reply }
         switch order.step {
@@ -342,7 +343,7 @@ extension FileService {
 extension WireKeptOutput {
     /// Whether `reference` is the output's ID, or the name or ID of its job or of that job's array or schedule.
     fileprivate func isNamed(_ reference: String) -> Bool {
-        ["", id, job, name, JobID(rawValue: job).lineage?.0.rawValue].contains(reference)
+        ["", id, job, name, JobID(rawValue: job).parentAndIndex?.0.rawValue].contains(reference)
             || name.hasPrefix(reference + "[")
     }
 }

@@ -38,7 +38,7 @@ extension FileService {
         case .folder(let path):
             let context = await replica.state.securityContext(of: job)
             return try await requireNodeFiles().userFiles.leftovers(
-                beside: folder,
+                notIn: folder,
                 in: path,
                 since: since,
                 under: context
@@ -46,7 +46,7 @@ extension FileService {
         case .storage(let place):
             let login = job.specification.files.output?.login ?? ""
             let listing = try await BucketListing(of: place, secret: secret(login, of: job), named: login)
-            return try await listing.leftovers(beside: folder, since: since, through: http(storingFor: job))
+            return try await listing.leftovers(missingFrom: folder, since: since, through: http(storingFor: job))
         }
     }
 }

@@ -22,14 +22,14 @@ extension FileService {
                 let previous = voters.map(\.node)
                 voters = await otherVoters()
                 // If this node was demoted, its copy does not count, and the client must upload to the new leader.
-                guard voters.map(\.node) != previous, await replica.votes(node) else { throw error }
+                guard voters.map(\.node) != previous, await replica.isVoter(node) else { throw error }
             }
         }
         try await replicate(digest, of: owner, to: voters)
     }
 
     private func replicate(_ digest: String, of owner: UserID, to voters: [NodeRecord]) async throws {
-        guard voters.allSatisfy({ $0.knows(.earlyUploadReplicas) }) else { return }
+        guard voters.allSatisfy({ $0.supports(.earlyUploadReplicas) }) else { return }
         var request = WireFileFetchRequest(digest, of: owner)
         request.replicate = true
         request.isLimited = store[shareOf: owner] != nil
@@ -59,7 +59,7 @@ extension FileService {
     }
 
     /// Copies an upload from the leader, at the leader's request.
-    func takeReplica(_ request: WireFileFetchRequest, _ call: RPCCall) async throws {
+    func fetchReplica(_ request: WireFileFetchRequest, _ call: RPCCall) async throws {
         let owner = try await entry(ofUserIn: request, call).owner
         await limitStorage(of: owner, isLimited: request.isLimited)
         try await mappingErrors {
@@ -72,7 +72,7 @@ extension FileService {
     func recover(_ digest: String, of owner: UserID) async {
         guard !store.entry(digest, of: owner).hasContent else { return }
         let request = WireFileFetchRequest(digest, of: owner)
-        let voters = await otherVoters().filter { $0.state == .active && $0.knows(.earlyUploadReplicas) }
+        let voters = await otherVoters().filter { $0.state == .active && $0.supports(.earlyUploadReplicas) }
         let found = await holders(among: voters.map(\.node)) {
             _ = try await self.link.call(.fileFind, request, on: $0)
         }
@@ -85,10 +85,10 @@ extension FileService {
     /// Finds an upload by user and digest, which only a voter may request.
     func entry(ofUserIn request: WireFileFetchRequest, _ call: RPCCall) async throws -> FileStore.Entry {
         let caller = try call.request.callingNode()
-        guard await replica.votes(caller) else {
+        guard await replica.isVoter(caller) else {
             throw RPCFailure(.forbidden, "node \(caller) does not vote, so it gets only the files of its jobs")
         }
-        guard JobFiles.isDigest(request.sha256), FunctionCall.Input.isName(request.user),
+        guard JobFiles.isDigest(request.sha256), FunctionCall.Input.isValidName(request.user),
             !request.user.utf8.contains(UInt8(ascii: "/"))
         else { throw RPCFailure(.invalid, "an upload is named by its user and its SHA-256") }
         return store.entry(request.sha256, of: UserID(rawValue: request.user))
@@ -96,7 +96,7 @@ extension FileService {
 
     private func fetch(_ digest: String, of owner: UserID, from holder: NodeID) async throws {
         let request = WireFileFetchRequest(digest, of: owner)
-        _ = try await fetch(request, of: owner, Progress(), tries: TransferRetries(pauses: [.seconds(1)])) { holder }
+        _ = try await fetch(request, of: owner, Progress(), tries: TransferRetries(delays: [.seconds(1)])) { holder }
     }
 
     /// The other voters; empty unless this node votes, since a user-owned node keeps its uploads to itself.

@@ -57,12 +57,12 @@ extension FileService {
             return share.isCurrent(free: free - added, at: .now) ? share : nil
         }
         if let share = current() { return share }
-        return try? await measuring.run {
+        return try? await measurementLock.run {
             if let share = current() { return share }
             var share = await measure(user, including: folder)
             // Users cannot delete cached files, so evict those before they use up the user's share.
             if let free = store.space?.free, share.map({ (free / 2).covers($0.floor) }) == false {
-                await collect(in: replica.state, of: user)
+                await collectGarbage(in: replica.state, of: user)
                 share = await measure(user, including: folder)
             }
             store[shareOf: user] = share

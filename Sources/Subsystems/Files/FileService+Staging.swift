@@ -33,7 +33,7 @@ extension FileService {
                 try store.requireSpace(for: size, of: owner)
                 try state.value.withLock {
                     if $0.isCancelled { throw CancellationError() }
-                    progress.note($0.byteCount, of: nil)
+                    progress.update($0.byteCount, of: nil)
                     $0.byteCount += size
                 }
             }
@@ -48,7 +48,7 @@ extension FileService {
     /// Expands a prefix in object storage to one input per object; returns any other input unchanged.
     func expanded(_ input: InputFile, of job: JobRecord) async throws -> [InputFile] {
         guard case .storageFolder(let place) = input.source else { return [input] }
-        return try await providing(input.target, to: job) { _ in
+        return try await withInputProgress(input.target, to: job) { _ in
             let login = if let name = input.login { try await secret(name, of: job) } else { [UInt8]() }
             var listing = try BucketListing(of: place, secret: login, named: input.login ?? "")
             var inputs: [InputFile] = []
@@ -190,7 +190,8 @@ extension FileService {
 extension InputFile {
     /// The input for one object of a listing; a name that ends in a slash marks a folder.
     fileprivate func entry(named name: String?, in place: S3Location) throws -> InputFile {
-        guard let name, name.isEmpty || FunctionCall.Input.isName(name.hasSuffix("/") ? String(name.dropLast()) : name)
+        guard let name,
+            name.isEmpty || FunctionCall.Input.isValidName(name.hasSuffix("/") ? String(name.dropLast()) : name)
         else { throw FileProblem("an object below \(place)/ has a name that is not a relative path; rename it") }
         var input = self
         input.source = name.isEmpty || name.hasSuffix("/") ? .folder : .storage(place.appending(name))

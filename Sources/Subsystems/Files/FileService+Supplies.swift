@@ -25,7 +25,7 @@ extension FileService: JobSupplier {
         if job.specification.isPortable, await !replica.isView {
             access.distrustsPin = await replica.state.nodes.contains { $0.owner != nil } || !policy.ownerRules.isEmpty
         }
-        await connect(&access, for: job.isolatedAccount)
+        await restrictConnections(&access, for: job.isolatedAccount)
         if job.specification.isIsolated { access.requireSpace = spaceCheck(of: job.submitter) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
         // A node that only fetches the image for another node gets no registry login, so it cannot check for updates.
@@ -33,7 +33,11 @@ extension FileService: JobSupplier {
         if let digest = files.imageDigest {
             access.upload = (
                 digest,
-                { try await self.providing("its image", to: job) { try await self.copy(digest, of: job, $0).content } }
+                {
+                    try await self.withInputProgress("its image", to: job) {
+                        try await self.copy(digest, of: job, $0).contentPath
+                    }
+                }
             )
         } else {
             access.fetchFromPeer = { try await self.fetchImageFromPeer(for: job, pinned: $0, $1) }
@@ -41,7 +45,7 @@ extension FileService: JobSupplier {
         return access
     }
 
-    package func supplies(
+    package func fetchInputs(
         of id: JobID,
         environment: [JobSpecification.EnvironmentVariable]
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable]) {
@@ -76,11 +80,11 @@ extension FileService: JobSupplier {
         }
         if job.stepIndex == 0 { try await probeStageOut(of: job) }
         var files: [ContainerFile] = []
-        if job.call != nil { (files, environment) = try await supplies(ofCall: job, environment: environment) }
+        if job.call != nil { (files, environment) = try await fetchInputs(ofCall: job, environment: environment) }
         let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
         // Later steps get the other inputs from the step before them.
         let isFirstStep = job.stepIndex == 0
-        for input in try await inputs(of: job, where: { isFirstStep || $0.isFixed || $0.source == .folder }) {
+        for input in try await inputs(of: job, where: { isFirstStep || $0.isPinnedByDigest || $0.source == .folder }) {
             for entry in try await expanded(input, of: job) { files.append(try await file(entry, of: job, variables)) }
         }
         return (files + secretFiles, environment)
@@ -102,7 +106,7 @@ extension FileService: JobSupplier {
     package func sharedFiles(of id: JobID) async throws -> [ContainerFile] {
         let job = try await record(id)
         var files: [ContainerFile] = []
-        for input in try await inputs(of: job, where: \.isFixed) {
+        for input in try await inputs(of: job, where: \.isPinnedByDigest) {
             files.append(try await file(input, of: job, [:]))
         }
         return files
@@ -150,7 +154,7 @@ extension FileService: JobSupplier {
                     retries
                 ) {
                     done += $0
-                    progress.note(done, of: total)
+                    progress.update(done, of: total)
                 }
             }
         }
@@ -176,9 +180,9 @@ extension FileService: JobSupplier {
         of job: JobRecord,
         _ variables: [String: String]
     ) async throws -> ContainerFile {
-        try await providing(input.target, to: job) { progress in
+        try await withInputProgress(input.target, to: job) { progress in
             func inlineFile(_ bytes: [UInt8]) throws -> ContainerFile {
-                let text = input.isTemplate ? try InputFile.filled(bytes, with: variables) : bytes
+                let text = input.isTemplate ? try InputFile.expandTemplate(bytes, with: variables) : bytes
                 return ContainerFile(.bytes(text, mode: input.isExecutable ? 0o755 : 0o644), at: input.target)
             }
             let entry: FileStore.Entry
@@ -191,22 +195,22 @@ extension FileService: JobSupplier {
                 do { entry = try await download(input, of: job, progress) } catch let problem as FileProblem {
                     // A presigned URL may have expired since the job began, while its previous node still has the file.
                     guard let digest = input.digest,
-                        let copy = try? await copy(digest, of: job, progress, tries: TransferRetries(pauses: []))
+                        let copy = try? await copy(digest, of: job, progress, tries: TransferRetries(delays: []))
                     else { throw problem }
                     entry = copy
                 }
             }
             store.touch(entry)
             if input.isTemplate {
-                guard FileSystem.status(entry.content)?.size.rawValue ?? 0 <= InputFile.textLimit else {
+                guard FileSystem.status(entry.contentPath)?.size.rawValue ?? 0 <= InputFile.textLimit else {
                     throw FileProblem("a template has at most 64 KiB; leave `template` out")
                 }
-                return try inlineFile(FileSystem.read(entry.content))
+                return try inlineFile(FileSystem.read(entry.contentPath))
             }
-            var path = entry.content
+            var path = entry.contentPath
             if input.unpacks { path = try await store.unpacked(entry) }
             if input.isExecutable { path = try await store.executable(entry) }
-            return ContainerFile(input.isFixed ? .shared(path) : .copy(of: path), at: input.target)
+            return ContainerFile(input.isPinnedByDigest ? .shared(path) : .copy(of: path), at: input.target)
         }
     }
 
@@ -228,7 +232,7 @@ extension FileService: JobSupplier {
     }
 
     /// Runs the transfer of one input, records its progress in the job's history, and names the input in any error.
-    package func providing<Value>(
+    package func withInputProgress<Value>(
         _ what: String,
         to job: JobRecord,
         _ body: (Progress) async throws -> Value

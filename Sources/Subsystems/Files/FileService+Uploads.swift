@@ -16,7 +16,7 @@ import Transport
 // Files that users upload with a job. The leader receives them, and other nodes fetch them by their SHA-256. A transfer
 // can resume from any node that has the file, because the receiver verifies the digest before it uses the file.
 extension FileService {
-    private static let pieceBytes = 256 << 10
+    private static let chunkBytes = 256 << 10
 
     func receive(
         _ request: WireFileUploadRequest,
@@ -33,11 +33,11 @@ extension FileService {
                 let isLimited = await replica.state.access.isEnforced(.privacy) && replies.call.peer.right != .admin
                 await limitStorage(of: owner, isLimited: isLimited)
                 // Check before the entry's folder is made, which takes an inode even if no data follows.
-                try store.requireSpace(for: size - min(size, entry.partSize), of: owner)
+                try store.requireSpace(for: size - min(size, entry.partialSize), of: owner)
             }
             try await store.withLock(entry) {
                 guard !entry.hasContent else { return }
-                let writer = try store.writer(to: entry, truncating: entry.partSize > size)
+                let writer = try store.writer(to: entry, truncating: entry.partialSize > size)
                 try await replies.send(.with { $0.offsetBytes = UInt64(writer.size) })
                 for try await piece in laterRequests {
                     guard Int64(piece.data.count) <= size - writer.size else {
@@ -66,7 +66,7 @@ extension FileService {
     // MARK: Sending
 
     func find(_ request: WireFileFetchRequest, _ call: RPCCall) async throws -> WireFileFetchReply {
-        if request.replicate { try await takeReplica(request, call) }
+        if request.replicate { try await fetchReplica(request, call) }
         let size = try await content(for: request, call).size
         return .with { $0.sizeBytes = UInt64(size) }
     }
@@ -74,7 +74,7 @@ extension FileService {
     func send(_ request: WireFileFetchRequest, _ replies: Replies<WireFileFetchReply>) async throws {
         let (path, size) = try await content(for: request, replies.call)
         let reader = try PartReader(path, min(Int64(clamping: request.offsetBytes), size)..<size)
-        while case let bytes = try reader.read(upTo: Self.pieceBytes), !bytes.isEmpty {
+        while case let bytes = try reader.read(upTo: Self.chunkBytes), !bytes.isEmpty {
             var reply = WireFileFetchReply()
             reply.sizeBytes = UInt64(size)
             reply.data = Data(bytes)
@@ -86,10 +86,10 @@ extension FileService {
     {
         let entry =
             request.user.isEmpty ? try await entry(ofJobIn: request, call) : try await entry(ofUserIn: request, call)
-        guard let entry, let size = FileSystem.status(entry.content)?.size
+        guard let entry, let size = FileSystem.status(entry.contentPath)?.size
         else { throw RPCFailure(.notFound, "node \(node) does not have this file of the job") }
         store.touch(entry)
-        return (entry.content, size.rawValue)
+        return (entry.contentPath, size.rawValue)
     }
 
     private func entry(ofJobIn request: WireFileFetchRequest, _ call: RPCCall) async throws -> FileStore.Entry? {
@@ -105,7 +105,7 @@ extension FileService {
         // The caller may have applied more of the Raft log than this node.
         let state = try await replica.wait(within: .seconds(2)) { state in
             guard let job = state.job(JobID(rawValue: id)) else { return false }
-            return await replica.votes(caller) || job.needsSecretsAndFiles(on: caller)
+            return await replica.isVoter(caller) || job.needsSecretsAndFiles(on: caller)
         }
         if let job = state?.job(JobID(rawValue: id)) { return job }
         throw RPCFailure(.forbidden, "node \(caller) neither runs this job nor votes, as far as node \(node) knows")
@@ -138,7 +138,7 @@ extension FileService {
             // every upload, and user-owned nodes, since a file uploaded to such a node exists only there at first.
             let queriedNodes =
                 peers.filter { $0.record.site == site && $0.record.owner == nil }.prefix(16).map(\.name)
-                + peers.filter { $0.votes || $0.record.owner != nil }.map(\.name)
+                + peers.filter { $0.isVoter || $0.record.owner != nil }.map(\.name)
             if let holder = await holders(
                 among: queriedNodes,
                 { _ = try await self.link.call(.fileFind, request, on: $0) }
@@ -178,7 +178,7 @@ extension FileService {
         let entry = store.entry(file.sha256, of: owner)
         try await store.withLock(entry) {
             guard !entry.hasContent else { return }
-            try await tries.run(bytesSoFar: { entry.partSize }) {
+            try await tries.run(bytesSoFar: { entry.partialSize }) {
                 let holder = try await holder()
                 let writer = try store.writer(to: entry)
                 var request = file
@@ -186,7 +186,7 @@ extension FileService {
                 do {
                     try await link.stream(.fileFetch, request, from: holder) {
                         try writer.append(Array($0.data))
-                        progress.note(writer.size, of: Int64(clamping: $0.sizeBytes))
+                        progress.update(writer.size, of: Int64(clamping: $0.sizeBytes))
                     }
                 } catch let failure as RPCFailure {
                     try Task.checkCancellation()
@@ -205,7 +205,7 @@ extension FileService {
     /// Another active node.
     struct Peer {
         let record: NodeRecord
-        let votes: Bool
+        let isVoter: Bool
         var name: NodeID { record.node }
     }
 
@@ -218,9 +218,9 @@ extension FileService {
             $0.node != node && $0.state == .active
                 && ($0.owner == nil || $0.admits(job) && ($0.machineRank == nil || $0.node == job.node))
         }.map {
-            Peer(record: $0, votes: $0.owner == nil && group.isVoter(.init(rawValue: $0.member)))
+            Peer(record: $0, isVoter: $0.owner == nil && group.isVoter(.init(rawValue: $0.member)))
         }
-        func rank(_ other: Peer) -> Int { (other.record.site == site ? 0 : 2) + (other.votes ? 0 : 1) }
+        func rank(_ other: Peer) -> Int { (other.record.site == site ? 0 : 2) + (other.isVoter ? 0 : 1) }
         return all.sorted { rank($0) < rank($1) }
     }
 

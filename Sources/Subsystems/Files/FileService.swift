@@ -21,11 +21,11 @@ package final class FileService: Service {
     let node: NodeID
     let replica: Replica
     let link: any PeerLink
-    let secrets: SecretKeeper
+    let secrets: SecretManager
     let store: FileStore
     /// Nil in an agent with simulated containers.
     let nodeFiles: NodeFiles?
-    let caller: ServiceCaller
+    let serviceCaller: ServiceCaller
     let now: @Sendable () -> Timestamp
     /// The HTTP client without a network policy.
     ///
@@ -45,16 +45,16 @@ package final class FileService: Service {
     /// Kept output is job output that stayed on a node because it could not be stored at its destination.
     let busyOutputs = Mutex<Set<String>>([])
     /// Serializes the measuring of users' disk usage.
-    let measuring = AsyncMutex()
+    let measurementLock = AsyncMutex()
 
     package init(
         node: NodeID,
         replica: Replica,
         link: any PeerLink,
-        secrets: SecretKeeper,
+        secrets: SecretManager,
         store: FileStore,
         nodeFiles: NodeFiles?,
-        caller: ServiceCaller,
+        serviceCaller: ServiceCaller,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -64,7 +64,7 @@ package final class FileService: Service {
         self.secrets = secrets
         self.store = store
         self.nodeFiles = nodeFiles
-        self.caller = caller
+        self.serviceCaller = serviceCaller
         self.logger = logger
         self.now = now
     }
@@ -77,12 +77,12 @@ package final class FileService: Service {
             while (try? await replica.idleBackoff.wait(.seconds(2), wakingOn: .jobs)) != nil {
                 let state = await replica.state
                 let isDue = nextCollection <= .now
-                let isVoter = await replica.votes(node) || state.isSingleNode
+                let isVoter = await replica.isVoter(node) || state.isSingleNode
                 // Resetting the watch rechecks all jobs, which also detects files deleted from the store.
                 if isDue || !isVoter { watch = UploadWatch() }
                 if isVoter { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
                 guard isDue else { continue }
-                await collect(in: state)
+                await collectGarbage(in: state)
                 await cleanUpCalls()
                 nextCollection = .now + .seconds(600)
             }
@@ -90,13 +90,13 @@ package final class FileService: Service {
     }
 
     /// Shrinks the store to its limit, or deletes all files of one user that no job has needed lately.
-    func collect(in state: ClusterState, of user: UserID? = nil) async {
+    func collectGarbage(in state: ClusterState, of user: UserID? = nil) async {
         await onThread { [store, now] in
             // Workers keep needed files too, because any node may have the only copy.
             let needed = state.jobs(in: .needingFiles).flatMap { job in
                 job.specification.files.digests.map { store.entry($0, of: job.submitter) }
             }
-            store.collect(keeping: Set(needed), of: user, now: now())
+            store.collectGarbage(keeping: Set(needed), of: user, now: now())
         }
     }
 
@@ -105,13 +105,13 @@ package final class FileService: Service {
         var isStored = [FileStore.Entry: Bool]()
         var failedJobs = [JobID]()
         for job in jobs where !Task.isCancelled {
-            for digest in job.specification.files.uploads {
+            for digest in job.specification.files.uploadDigests {
                 let entry = store.entry(digest, of: job.submitter)
                 if isStored[entry] == nil {
                     do {
                         if !entry.hasContent {
                             await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
-                            _ = try await copy(digest, of: job, Progress(), tries: TransferRetries(pauses: []))
+                            _ = try await copy(digest, of: job, Progress(), tries: TransferRetries(delays: []))
                         }
                         isStored[entry] = true
                     } catch {
@@ -162,12 +162,12 @@ extension Subsystem {
         Subsystem(
             "files",
             routes: [
-                Route(exchanging: .fileUpload, service.receive), Route(.fileFind, service.find),
+                Route(bidirectional: .fileUpload, service.receive), Route(.fileFind, service.find),
                 Route(streaming: .fileFetch, service.send), Route(.imageFind, service.findImage),
-                Route(.imageOffer, service.offer), Route(.keptList, service.listKept),
-                Route(streaming: .keptFetch, service.fetchKept), Route(.keptRetry, service.retryKept),
-                Route(.keptDiscard, service.discardKept), Route(.keptOrder, service.answer),
-                Route(streaming: .keptRead, service.readKept), Route(.functionResultList, service.listResult),
+                Route(.imageOffer, service.offer), Route(.keptList, service.listKeptOutput),
+                Route(streaming: .keptFetch, service.fetchKeptOutput), Route(.keptRetry, service.retryKeptOutput),
+                Route(.keptDiscard, service.discardKeptOutput), Route(.keptOrder, service.handleOrder),
+                Route(streaming: .keptRead, service.readKeptOutput), Route(.functionResultList, service.listResult),
                 Route(streaming: .functionResultFetch, service.fetchResult),
             ],
             services: [service],
@@ -187,23 +187,23 @@ extension Method<WireFileFetchRequest, WireFileFetchReply> {
     /// With `replicate`, a voter first copies the file.
     static let fileFind = Self(
         .fileFind,
-        place: .here,
-        right: .node,
-        on: .heldJob,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
         lineage: .field(\.lineage),
-        isEndless: { $0.replicate },
+        isLongRunning: { $0.replicate },
         timeout: { _ in .seconds(8) }
     )
     /// Streams the content of a file.
     static let fileFetch = Self(
         .fileFetch,
-        place: .here,
-        right: .node,
-        on: .heldJob,
-        flow: .replies,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
+        streaming: .serverStream,
         lane: .copies,
         lineage: .field(\.lineage),
-        isEndless: { _ in true }
+        isLongRunning: { _ in true }
     )
 }
 
@@ -211,12 +211,12 @@ extension Method<WireImageOfferRequest, WireImageOfferReply> {
     /// Asks a node to look for a job's image, to unpack it, or to pack it for transfer.
     static let imageOffer = Self(
         .imageOffer,
-        place: .here,
-        right: .node,
-        on: .heldJob,
-        since: 9,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
+        minimumFormat: 9,
         lineage: .field(\.lineage),
-        isEndless: { _ in true },
+        isLongRunning: { _ in true },
         timeout: { .seconds($0.step == .look ? 8 : 3600) }
     )
 }

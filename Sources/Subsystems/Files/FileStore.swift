@@ -21,20 +21,20 @@ package struct FileProblem: Error, CustomStringConvertible {
 
 /// A content-addressed store of the files that this node has for jobs, by owner and SHA-256.
 ///
-/// Users share nothing, so knowing a digest grants no access. A file is written as `part`, and renamed to `content`
-/// after it is verified and flushed. `content` is therefore always complete, and never changes.
+/// Users share nothing, so knowing a digest grants no access. A file is written as `partialPath`, and renamed to
+/// `contentPath` after it is verified and flushed. `contentPath` is therefore always complete, and never changes.
 package final class FileStore: Sendable {
     /// The folder of one file.
     struct Entry: Sendable, Hashable {
         fileprivate let path: String
         let owner: UserID
 
-        var content: String { path + "/content" }
-        var hasContent: Bool { FileSystem.exists(content) }
-        var contentSize: Int64 { FileSystem.status(content)?.size.rawValue ?? 0 }
+        var contentPath: String { path + "/content" }
+        var hasContent: Bool { FileSystem.exists(contentPath) }
+        var contentSize: Int64 { FileSystem.status(contentPath)?.size.rawValue ?? 0 }
         /// The path of the partial file during a transfer.
-        var part: String { path + "/part" }
-        var partSize: Int64 { FileSystem.status(part)?.size.rawValue ?? 0 }
+        var partialPath: String { path + "/part" }
+        var partialSize: Int64 { FileSystem.status(partialPath)?.size.rawValue ?? 0 }
 
         /// Reads a small metadata file of the entry.
         subscript(note name: String) -> String? { try? FileSystem.readText("\(path)/\(name)") }
@@ -98,21 +98,21 @@ package final class FileStore: Sendable {
     func touch(_ entry: Entry) { _ = unsafe utimes(entry.path, nil) }
 
     /// Opens an entry's partial file for appending; `truncating` truncates it.
-    func writer(to entry: Entry, truncating: Bool = false) throws -> PartWriter {
+    func writer(to entry: Entry, truncating: Bool = false) throws -> PartialFileWriter {
         let flags = O_WRONLY | O_CREAT | O_APPEND | (truncating ? O_TRUNC : 0)
-        return PartWriter(
-            try OwnedDescriptor(opening: entry.part, flags),
-            size: entry.partSize,
+        return PartialFileWriter(
+            try OwnedDescriptor(opening: entry.partialPath, flags),
+            size: entry.partialSize,
             of: entry.owner,
             in: self
         )
     }
 
     /// Opens a new file on the store's disk.
-    func writer(toFile path: String, of owner: UserID) throws -> PartWriter {
+    func writer(toFile path: String, of owner: UserID) throws -> PartialFileWriter {
         try FileSystem.createFolder(folder, mode: 0o700)
         try FileSystem.removeAll(path)
-        return PartWriter(try FileSystem.create(path, mode: 0o644), size: 0, of: owner, in: self)
+        return PartialFileWriter(try FileSystem.create(path, mode: 0o644), size: 0, of: owner, in: self)
     }
 
     func requireSpace(for byteCount: Int64, of owner: UserID) throws {
@@ -131,21 +131,21 @@ package final class FileStore: Sendable {
     @discardableResult
     func commit(_ entry: Entry, of owner: UserID, expecting expected: String?) async throws -> String {
         try await tryOnThread { [self] in
-            let digest = try RunningDigest.of(file: entry.part)
+            let digest = try RunningDigest.of(file: entry.partialPath)
             guard digest == expected ?? digest else {
-                try FileSystem.removeAll(entry.part)
+                try FileSystem.removeAll(entry.partialPath)
                 throw FileProblem("its SHA-256 is \(digest), not \(expected ?? "")")
             }
             let finalEntry = self.entry(digest, of: owner)
-            let file = try OwnedDescriptor(opening: entry.part, O_RDONLY)
+            let file = try OwnedDescriptor(opening: entry.partialPath, O_RDONLY)
             // Containers get hard links to this file, and so see its mode.
             _ = fchmod(file.rawValue, 0o644)
-            try file.synchronize(path: entry.part)
+            try file.synchronize(path: entry.partialPath)
             try FileSystem.createFolder(finalEntry.path, mode: 0o700)
             if finalEntry.hasContent {
-                try FileSystem.removeAll(entry.part)
+                try FileSystem.removeAll(entry.partialPath)
             } else {
-                try FileSystem.move(entry.part, to: finalEntry.content)
+                try FileSystem.move(entry.partialPath, to: finalEntry.contentPath)
             }
             touch(finalEntry)
             return digest
@@ -156,10 +156,10 @@ package final class FileStore: Sendable {
     func share(_ digest: String, of user: UserID, with other: UserID) async throws -> ByteCount? {
         let source = entry(digest, of: user)
         let target = entry(digest, of: other)
-        guard let size = FileSystem.status(source.content)?.size else { return nil }
+        guard let size = FileSystem.status(source.contentPath)?.size else { return nil }
         try await withLock(target) {
-            guard !target.hasContent, unsafe link(source.content, target.content) != 0 else { return }
-            throw SystemError.last("make a link", target.content)
+            guard !target.hasContent, unsafe link(source.contentPath, target.contentPath) != 0 else { return }
+            throw SystemError.last("make a link", target.contentPath)
         }
         return size
     }
@@ -169,9 +169,9 @@ package final class FileStore: Sendable {
     /// Returns the path of an executable copy; a hard link would share the original's mode.
     func executable(_ entry: Entry) async throws -> String {
         try await derivedFile("executable", of: entry) { path in
-            try requireSpace(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
+            try requireSpace(for: FileSystem.status(entry.contentPath)?.size.rawValue ?? 0, of: entry.owner)
             try await tryOnThread {
-                try OwnedDescriptor(opening: entry.content, O_RDONLY).copy(
+                try OwnedDescriptor(opening: entry.contentPath, O_RDONLY).copy(
                     to: FileSystem.create(path, mode: 0o755),
                     path: path
                 )
@@ -182,10 +182,10 @@ package final class FileStore: Sendable {
     /// Unpacks an archive once, and returns the world-readable folder.
     func unpacked(_ entry: Entry) async throws -> String {
         try await derivedFile("unpacked", of: entry) { path in
-            try requireSpace(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
+            try requireSpace(for: FileSystem.status(entry.contentPath)?.size.rawValue ?? 0, of: entry.owner)
             try await withSpaceCheck({ try self.requireSpace(for: 0, of: entry.owner) }) {
                 let result = try await Extractor(into: path, timeout: Self.timeLimit).unpackInput(
-                    HeldFile(entry.content)
+                    PathDescriptor(entry.contentPath)
                 )
                 guard !result.isSuccess else { return }
                 let errorLine = result.errorMessage.prefix { $0 != "\n" }.prefix(200)
@@ -220,7 +220,7 @@ package final class FileStore: Sendable {
     /// Deletes entries that were unused for a week, and the least recently used beyond the limit; blocks its thread.
     ///
     /// With a `user`, only that user's files are considered, and the size limit is zero.
-    func collect(keeping needed: Set<Entry>, of user: UserID? = nil, now: Timestamp) {
+    func collectGarbage(keeping needed: Set<Entry>, of user: UserID? = nil, now: Timestamp) {
         let limit = user == nil ? limit : .zero
         var unneeded: [(entry: Entry, used: Timestamp, size: ByteCount)] = []
         for owner in user.map({ [$0.rawValue] }) ?? (try? FileSystem.list(folder)) ?? [] {
@@ -254,7 +254,7 @@ package final class FileStore: Sendable {
 }
 
 /// Appends to a partial file, and fails when the disk or the owner's share is full.
-final class PartWriter: Sendable {
+final class PartialFileWriter: Sendable {
     private let file: OwnedDescriptor
     private let owner: UserID
     private let store: FileStore

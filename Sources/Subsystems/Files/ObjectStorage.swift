@@ -43,7 +43,7 @@ struct ObjectStorage: Sendable {
         // An incomplete or misspelt key is an error.
         let mentionsKey = values.keys.contains { $0.contains("KEY") }
         let isPublic = name.isEmpty || !mentionsKey && (address ?? givenRegion) != nil
-        guard key != nil || isPublic, isLabel(region.lowercased()),
+        guard key != nil || isPublic, isDNSLabel(region.lowercased()),
             let endpoint = baseURL(address ?? Self.awsEndpoint(of: region))
         else {
             throw FileProblem(
@@ -83,7 +83,7 @@ struct ObjectStorage: Sendable {
         guard [301, 302, 307, 400].contains(response.status), request.login == nil,
             let oldRegion = request.signature?.scope.split(separator: ":").first ?? hostRegion,
             let region = response.headers["x-amz-bucket-region"] ?? response.element("Region"), region != oldRegion,
-            isLabel(region.lowercased())
+            isDNSLabel(region.lowercased())
         else { return nil }
         var redirected = request
         redirected.signature?.scope = "\(region):s3"

@@ -8,12 +8,12 @@ package final class Progress: Sendable {
     package init() {}
 
     /// The number of bytes transferred so far.
-    package var done: Int64 { bytes.withLock(\.done) }
+    package var transferredBytes: Int64 { bytes.withLock(\.done) }
     /// The total number of bytes, if known.
     package var total: Int64? { bytes.withLock(\.total) }
 
     /// Sets the bytes so far and the total.
-    package func note(_ done: Int64, of total: Int64?) { bytes.withLock { $0 = (done, total) } }
+    package func update(_ done: Int64, of total: Int64?) { bytes.withLock { $0 = (done, total) } }
 
     /// Counts the bytes of one of several parallel transfers.
     package func add(_ count: Int64) { bytes.withLock { $0.done += count } }

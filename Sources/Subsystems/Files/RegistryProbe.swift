@@ -25,7 +25,7 @@ struct RegistryProbe: Sendable {
     ]
 
     /// `logins` is an authentication file as skopeo reads it.
-    func digest(of reference: String, logins: [UInt8]?) async -> ImageAccess.DigestAnswer {
+    func digest(of reference: String, logins: [UInt8]?) async -> ImageAccess.DigestLookup {
         guard let name = RegistryName(reference), !isConfigured(name.domain) else { return .unknown }
         var request = HTTPRequest("HEAD", "https://\(name.host)/v2/\(name.repository)/manifests/\(name.version)")
         request.headers["Accept"] = Self.manifestTypes.joined(separator: ", ")
@@ -52,7 +52,7 @@ struct RegistryProbe: Sendable {
         return .digest(digest)
     }
 
-    private static func verdict(on response: HTTPResponse) -> ImageAccess.DigestAnswer {
+    private static func verdict(on response: HTTPResponse) -> ImageAccess.DigestLookup {
         // Status 501 only means that the registry does not support HEAD.
         response.status == 429 || response.status >= 500 && response.status != 501 ? .unavailable : .unknown
     }

@@ -3,22 +3,22 @@
 /// Only attempts without progress count towards the limit, so a long transfer survives many interruptions.
 package struct TransferRetries: Sendable {
     /// The delays between attempts; the sequence restarts after an attempt that made progress.
-    var pauses: [Duration]
+    var delays: [Duration]
 
-    package init(pauses: [Duration] = [1, 2, 4, 8, 15].map { .seconds($0) }) { self.pauses = pauses }
+    package init(delays: [Duration] = [1, 2, 4, 8, 15].map { .seconds($0) }) { self.delays = delays }
 
     /// Runs `body` until it succeeds or the attempts are used up; `bytesSoFar` reports the transfer's progress.
     package func run<Value>(bytesSoFar: () -> Int64 = { 0 }, _ body: () async throws -> Value) async throws -> Value {
-        var remainingPauses = pauses[...]
+        var remainingPauses = delays[...]
         var furthestOffset = bytesSoFar()
         for _ in 0..<1000 {
             do { return try await body() } catch let problem as FileProblem where problem.isTransient {
                 if bytesSoFar() > furthestOffset {
-                    remainingPauses = pauses[...]
+                    remainingPauses = delays[...]
                     furthestOffset = bytesSoFar()
                 }
                 guard let pause = remainingPauses.popFirst() else {
-                    throw FileProblem("\(problem) (\(pauses.count + 1) tries)")
+                    throw FileProblem("\(problem) (\(delays.count + 1) tries)")
                 }
                 try await Task.sleep(for: pause)
             }

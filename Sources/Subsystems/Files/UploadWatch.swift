@@ -3,7 +3,7 @@ import ClusterState
 
 /// Finds the jobs whose uploaded files a Raft voter may still have to copy, without scanning all live jobs each time.
 struct UploadWatch {
-    private static let retryPause = Duration.seconds(60)
+    private static let retryDelay = Duration.seconds(60)
 
     private var previousState: ClusterState?
     private var failedJobs: Set<JobID> = []
@@ -31,6 +31,6 @@ struct UploadWatch {
     mutating func retry(_ jobs: [JobID], now: ContinuousClock.Instant) {
         guard !jobs.isEmpty else { return }
         failedJobs.formUnion(jobs)
-        nextRetry = nextRetry ?? now + Self.retryPause
+        nextRetry = nextRetry ?? now + Self.retryDelay
     }
 }

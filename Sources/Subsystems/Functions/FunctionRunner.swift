@@ -26,7 +26,7 @@ package struct TriggerReport: Sendable, Equatable {
 /// A runner lasts for one version of the function and one term of this leader.
 actor FunctionRunner {
     /// The wait after a failure, unless the trigger's interval is shorter.
-    private static let failurePause = Duration.seconds(2)
+    private static let retryDelay = Duration.seconds(2)
     /// The maximum delay before a failed listing is retried.
     ///
     /// It is short because the change event that prompted the listing will not be sent again.
@@ -36,9 +36,9 @@ actor FunctionRunner {
     private let id: JobID
     private let term: Term
     private let dependencies: FunctionDependencies
-    private let listings = Wakeup()
+    private let listingLoop = WakeableLoop()
     /// Woken when the function or one of its calls has changed.
-    nonisolated let calls = Wakeup()
+    nonisolated let callLoop = WakeableLoop()
     private var planner = CallPlanner()
     /// Whether an event has arrived since the last listing began.
     private var hasEvent = false
@@ -55,23 +55,23 @@ actor FunctionRunner {
     func run(_ function: JobRecord) async {
         let events = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         await withDiscardingTaskGroup { group in
-            group.addTask(name: "function.calls") { await self.calls.run { await self.makeCalls(of: function) } }
+            group.addTask(name: "function.calls") { await self.callLoop.run { await self.makeCalls(of: function) } }
             guard let trigger = function.specification.files.trigger else { return }
-            group.addTask(name: "function.list") { await self.listings.run { await self.list(function, trigger) } }
-            group.addTask(name: "function.events") { for await _ in events.stream { await self.hint() } }
+            group.addTask(name: "function.list") { await self.listingLoop.run { await self.list(function, trigger) } }
+            group.addTask(name: "function.events") { for await _ in events.stream { await self.requestListing() } }
             group.addTask(name: "function.watch") { [dependencies] in
                 repeat {
                     await dependencies.source.watch(function) { events.continuation.yield() }
-                } while (try? await Task.sleep(for: max(trigger.interval, Self.failurePause))) != nil
+                } while (try? await Task.sleep(for: max(trigger.interval, Self.retryDelay))) != nil
             }
         }
     }
 
     /// Records an event which suggests that the source has new files.
-    func hint() {
+    func requestListing() {
         hasEvent = true
         report.lastEvent = dependencies.now()
-        calls.wake()
+        callLoop.wake()
     }
 
     // MARK: Listing
@@ -90,7 +90,7 @@ actor FunctionRunner {
             for group in listing.skipped.groups {
                 report.summary.skipped.add(count: group.count, named: group.names, because: group.cause)
             }
-            calls.wake()
+            callLoop.wake()
         } catch {
             guard !Task.isCancelled else { return .zero }
             // Calls could not fetch their files either, so none are made until a listing succeeds.
@@ -101,9 +101,9 @@ actor FunctionRunner {
         let hasFailed = report.listingError != nil
         if hasFailed != (previousError != nil) { await recordOutage(report.listingError, of: trigger) }
         // Pause so that listing takes at most half of the time, however many events arrive.
-        try? await Task.sleep(for: hasFailed ? min(trigger.interval, Self.failurePause) : min(duration, .seconds(10)))
+        try? await Task.sleep(for: hasFailed ? min(trigger.interval, Self.retryDelay) : min(duration, .seconds(10)))
         isListing = false
-        calls.wake()
+        callLoop.wake()
         let regularInterval = max(trigger.interval, min(duration * 4, .seconds(60)))
         return hasFailed
             ? min(trigger.interval, Self.outageInterval)
@@ -139,14 +139,14 @@ actor FunctionRunner {
         }
         wasPaused = function.isOnHold
         let steps = planner.steps(for: function, in: state, now: now)
-        report.backlog = planner.pending
-        if !isListing, planner.wantsListing(for: settings, hasEvent: hasEvent) { listings.wake() }
+        report.backlog = planner.pendingCount
+        if !isListing, planner.needsListing(for: settings, hasEvent: hasEvent) { listingLoop.wake() }
         do {
             if !steps.isEmpty { try await propose(steps, of: function, now: now) }
             report.callError = nil
         } catch {
             report.callError = String("\(error)".prefix(500))
-            return Self.failurePause
+            return Self.retryDelay
         }
         return steps.isEmpty ? planner.deadline.map { $0 - now } : .zero
     }
@@ -171,7 +171,7 @@ actor FunctionRunner {
             case .retry(let failed):
                 submission.specification = template.call(repeating: try await secrets.specification(of: failed))
             }
-            let call = try await secrets.sealed(submission)
+            let call = try await secrets.encrypted(submission)
             let version = function.function?.version ?? 0
             commands.append(
                 .function(.addCall(function: id, version: version, call: call, origin: step.origin, time: now))
@@ -192,7 +192,7 @@ extension FunctionDependencies {
         var listing = Listing(
             of: trigger,
             handled: await replica.state.handledObjects(of: function.id),
-            since: function.function?.triggerSince ?? .epoch
+            watchedSince: function.function?.triggerSince ?? .epoch
         )
         let summary = try await source.list(function) { listing.add($0) }
         return (listing, summary)

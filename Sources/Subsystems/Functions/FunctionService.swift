@@ -9,13 +9,13 @@ import ServiceLifecycle
 /// The parts of the agent that function triggers depend on.
 package struct FunctionDependencies: Sendable {
     let replica: Replica
-    let secrets: SecretKeeper
+    let secrets: SecretManager
     let source: any TriggerSource
     let now: @Sendable () -> Timestamp
 
     package init(
         replica: Replica,
-        secrets: SecretKeeper,
+        secrets: SecretManager,
         source: any TriggerSource,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -41,7 +41,7 @@ package actor FunctionService: Service {
 
     private let dependencies: FunctionDependencies
     private let hub: ChangeHub
-    private let passes = Wakeup()
+    private let reconcileLoop = WakeableLoop()
     private var slots: [JobID: Slot] = [:]
     private var term: Term?
 
@@ -52,12 +52,12 @@ package actor FunctionService: Service {
 
     package nonisolated func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
-            async let reconciling: Void = passes.run {
+            async let reconciling: Void = reconcileLoop.run {
                 await self.reconcile()
                 return nil
             }
             await hub.follow("functions", changed: { await self.handleChanges($0) }) {
-                await self.followLeadership()
+                await self.checkLeadership()
                 try? await self.dependencies.replica.idleBackoff.wait(.milliseconds(500), wakingOn: .cluster)
             }
             await reconciling
@@ -69,13 +69,15 @@ package actor FunctionService: Service {
     package func report(of function: JobID) async -> TriggerReport? { await slots[function]?.runner.report }
 
     /// Asks for an early listing of a function's source.
-    package func hint(_ function: JobID) async { await slots[function]?.runner.hint() }
+    package func requestListing(_ function: JobID) async { await slots[function]?.runner.requestListing() }
 
     /// Lists a new function's source, and returns the number of objects that its trigger selects.
     ///
     /// `objects` marks every listed object as handled, for a trigger that skips existing files.
     @concurrent
-    package nonisolated func survey(_ function: JobRecord) async throws -> (count: Int, objects: HandledObjects) {
+    package nonisolated func listExistingObjects(
+        _ function: JobRecord
+    ) async throws -> (count: Int, objects: HandledObjects) {
         var count = 0
         var objects = HandledObjects()
         let trigger = function.specification.files.trigger
@@ -86,8 +88,8 @@ package actor FunctionService: Service {
         return (count, objects)
     }
 
-    private func followLeadership() async {
-        if await dependencies.replica.leadingTerm != term { passes.wake() }
+    private func checkLeadership() async {
+        if await dependencies.replica.leadingTerm != term { reconcileLoop.wake() }
     }
 
     private func handleChanges(_ changed: [JobID]) async {
@@ -98,9 +100,9 @@ package actor FunctionService: Service {
             let job = state.job(id)
             // Wake the runner only when a call ends, which frees a concurrency slot and lets its files be processed
             // again.
-            if job?.state.isFinal == true, let parent = job?.parent { slots[parent]?.runner.calls.wake() }
-            if slots[id]?.version != job.flatMap(Self.version) { passes.wake() }
-            slots[id]?.runner.calls.wake()
+            if job?.state.isFinal == true, let parent = job?.parent { slots[parent]?.runner.callLoop.wake() }
+            if slots[id]?.version != job.flatMap(Self.version) { reconcileLoop.wake() }
+            slots[id]?.runner.callLoop.wake()
         }
     }
 

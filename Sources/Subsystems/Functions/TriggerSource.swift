@@ -13,13 +13,13 @@ package protocol TriggerSource: Sendable {
     /// Calls back whenever a new listing may find new files, until the task is cancelled.
     ///
     /// It returns at once for a source without events. If it returns later, it is called again after a pause.
-    func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async
+    func watch(_ function: JobRecord, onChange: @escaping @Sendable () -> Void) async
 }
 
 /// The files that a listing left out.
 package struct ListingSummary: Sendable, Equatable {
     /// The number of files that are still being written, and of DICOM studies that are not yet stable.
-    package var unfinished = 0
+    package var unfinishedCount = 0
     /// The entries for which the function is not called.
     package var skipped = SkippedFiles()
     /// The time until the first unfinished file may be ready, by which the next listing must run.

@@ -22,13 +22,13 @@ final class CrossSiteGossip: Sendable {
         var local: Set<MemberEndpoint> = []
     }
 
-    private let own: NodeID
+    private let localNode: NodeID
     private let site: SiteID
     private let routes: any PeerRoutes
     private let table = Mutex(Table())
 
-    init(own: NodeID, site: SiteID, routes: any PeerRoutes) {
-        self.own = own
+    init(localNode: NodeID, site: SiteID, routes: any PeerRoutes) {
+        self.localNode = localNode
         self.site = site
         self.routes = routes
     }
@@ -41,7 +41,7 @@ final class CrossSiteGossip: Sendable {
     }
 
     /// Rebuilds the address table from the members, which must be in the order in which they joined.
-    func follow(_ entries: [Entry]) {
+    func updateMembers(_ entries: [Entry]) {
         var newTable = Table(local: Set(entries.filter { $0.site == site }.compactMap(\.endpoint)))
         for entry in entries {
             let alias = Self.alias(entry.node)
@@ -61,7 +61,7 @@ final class CrossSiteGossip: Sendable {
     func node(at endpoint: MemberEndpoint) -> NodeID? { table.withLock { $0.nodes[endpoint]?.node } }
 
     /// Creates the transport of the common pool, which delivers received datagrams on `eventLoop`.
-    func link(beside port: any GossipLink, eventLoop: any EventLoop) -> any GossipLink {
+    func link(fallback port: any GossipLink, eventLoop: any EventLoop) -> any GossipLink {
         Link(gossip: self, port: port, eventLoop: eventLoop)
     }
 
@@ -82,7 +82,8 @@ final class CrossSiteGossip: Sendable {
                 return port.send(bytes, to: destination)
             }
             // With an alias, UDP would deliver the datagram or its reply to the other node that has this address.
-            let usesAlias = destination == alias(entry.node) || gossip.endpoint(of: gossip.own) == alias(gossip.own)
+            let usesAlias =
+                destination == alias(entry.node) || gossip.endpoint(of: gossip.localNode) == alias(gossip.localNode)
             if usesAlias || entry.site != gossip.site, gossip.routes.send(bytes, to: entry.node) { return }
             guard let endpoint = entry.endpoint,
                 entry.site == gossip.site || !gossip.table.withLock({ $0.local.contains(endpoint) })

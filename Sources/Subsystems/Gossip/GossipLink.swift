@@ -47,7 +47,7 @@ final class GossipPort: GossipLink {
     }
 
     /// A named pool's share of the port.
-    private final class Lane: GossipLink {
+    private final class PoolLink: GossipLink {
         private let port: GossipPort
         private let tag: UInt32
 
@@ -84,14 +84,14 @@ final class GossipPort: GossipLink {
         let receiver = Receiver()
         let socket = try await GossipSocket.open(
             address,
-            datagramByteLimit: datagramByteLimit + GossipSeal.overheadByteCount + GossipSeal.poolTagByteCount,
+            datagramByteLimit: datagramByteLimit + GossipCipher.overheadByteCount + GossipCipher.poolTagByteCount,
             eventLoop: eventLoop,
             reportError: { message, count in
                 logger.warning("gossip.socket.failed", metadata: ["reason": "\(message)", "count": "\(count)"])
             },
             receive: { bytes, source in
                 // Malformed packets go to the common pool, which counts them.
-                let tag = GossipSeal.poolTag(of: bytes) ?? 0
+                let tag = GossipCipher.poolTag(of: bytes) ?? 0
                 receiver.receive.withLock { $0[tag] }?(bytes, MemberEndpoint(source))
             }
         )
@@ -104,7 +104,7 @@ final class GossipPort: GossipLink {
     /// Returns a link for one pool.
     ///
     /// Closing that link leaves the port open for the other pools.
-    func lane(for pool: PoolName) -> any GossipLink { Lane(self, tag: pool.tag) }
+    func poolLink(for pool: PoolName) -> any GossipLink { PoolLink(self, tag: pool.tag) }
 
     func start(_ receive: @escaping @Sendable ([UInt8], MemberEndpoint) -> Void) {
         receiver.receive.withLock { $0[0] = receive }

@@ -30,12 +30,12 @@ actor GossipPools {
     private static let bridgePeriod: TimeAmount = .milliseconds(100)
 
     /// The settings that all pools share.
-    struct Base: Sendable {
-        var own: PoolPlan.Node
+    struct CommonSettings: Sendable {
+        var localNode: PoolPlan.Node
         var cluster: ClusterID
         var endpoint: MemberEndpoint
         /// Returns the incarnation and the nonce session for a newly opened pool.
-        var begin: @Sendable () throws -> (incarnation: MemberIncarnation, session: GossipSeal.Session)
+        var newSession: @Sendable () throws -> (incarnation: MemberIncarnation, session: GossipCipher.Session)
         var profile: GossipProfile
         /// Nil if gossip uses only UDP.
         var crossSite: CrossSiteGossip?
@@ -55,7 +55,7 @@ actor GossipPools {
         var lastSearch = ContinuousClock.now
     }
 
-    private let base: Base
+    private let commonSettings: CommonSettings
     private let port: GossipPort
     private let streams: any GossipStreams
     private let registry: MetricsRegistry
@@ -71,7 +71,7 @@ actor GossipPools {
     private var isClosed = false
 
     init(
-        _ base: Base,
+        _ base: CommonSettings,
         keyring: GossipKeyring,
         port: GossipPort,
         streams: any GossipStreams,
@@ -81,7 +81,7 @@ actor GossipPools {
     ) {
         self.eventLoop = eventLoop
         executor = eventLoop.executor
-        self.base = base
+        self.commonSettings = base
         self.keyring = keyring
         self.port = port
         self.streams = streams
@@ -93,19 +93,20 @@ actor GossipPools {
 
     /// Joins and leaves pools to match the cluster's node list; called periodically and after each change.
     /// - Throws: `MembershipConfigurationError` or `TLSError`; pools that are already open stay open.
-    func follow(_ nodes: [GossipNode]) async throws {
+    func reconcile(_ nodes: [GossipNode]) async throws {
         guard !isClosed else { return }
-        let plan = plan.value(of: nodes) { [own = base.own] in PoolPlan(own: own, nodes: $0.map(\.plan)) }
+        let plan = plan.value(of: nodes) { [own = commonSettings.localNode] in PoolPlan(own: own, nodes: $0.map(\.plan))
+        }
         let now = ContinuousClock.now
-        isActingGateway = await mustStandIn(plan, nodes, now)
-        var wantedPools: Set<PoolName> = [plan.home]
+        isActingGateway = await mustActAsGateway(plan, nodes, now)
+        var wantedPools: Set<PoolName> = [plan.homePool]
         if plan.isGateway || isActingGateway { wantedPools.insert(.common) }
         for name in wantedPools.sorted() {
             let settings = configuration(of: name, plan)
             if pools[name] == nil {
                 try await open(name, settings, nodes, plan)
             } else if pools[name]?.settings != settings {
-                try await pools[name]?.shell.adopt(settings)
+                try await pools[name]?.shell.reconfigure(settings)
                 pools[name]?.settings = settings
             }
             pools[name]?.leavingSince = nil
@@ -126,7 +127,7 @@ actor GossipPools {
     }
 
     private func configuration(of pool: PoolName, _ plan: PoolPlan) -> MembershipConfiguration {
-        switch base.profile {
+        switch commonSettings.profile {
         case .lan: .lan
         case .wan: .wan
         case .auto: pool == .common && plan.commonSpansSites ? .wan : .lan
@@ -134,11 +135,16 @@ actor GossipPools {
     }
 
     /// Whether this node must act as its site's gateway, because no gateway has been available for the grace period.
-    private func mustStandIn(_ plan: PoolPlan, _ nodes: [GossipNode], _ now: ContinuousClock.Instant) async -> Bool {
-        guard plan.home != .common, !plan.isGateway, let home = pools[plan.home]?.shell else { return false }
+    private func mustActAsGateway(_ plan: PoolPlan, _ nodes: [GossipNode], _ now: ContinuousClock.Instant) async -> Bool
+    {
+        guard plan.homePool != .common, !plan.isGateway, let home = pools[plan.homePool]?.shell else { return false }
         let gateways = Set(nodes.filter(\.plan.isGateway).map(\.plan.node))
         guard await home.state == .running else { return isActingGateway }
-        if plan.mustStandIn(own: MemberKey(base.own.node), view: await home.members, gateways: gateways) {
+        if plan.mustActAsBridge(
+            own: MemberKey(commonSettings.localNode.node),
+            view: await home.members,
+            gateways: gateways
+        ) {
             withGatewaySince = nil
             withoutGatewaySince = withoutGatewaySince ?? now
         } else {
@@ -146,7 +152,7 @@ actor GossipPools {
             withGatewaySince = withGatewaySince ?? now
         }
         if let since = withoutGatewaySince, now - since >= Self.gracePeriod {
-            if !isActingGateway { logger.notice("gossip.standsIn", metadata: ["pool": "\(plan.home)"]) }
+            if !isActingGateway { logger.notice("gossip.standsIn", metadata: ["pool": "\(plan.homePool)"]) }
             return true
         }
         if let since = withGatewaySince, now - since >= Self.gracePeriod { return false }
@@ -159,13 +165,13 @@ actor GossipPools {
         _ nodes: [GossipNode],
         _ plan: PoolPlan
     ) async throws {
-        let (incarnation, session) = try base.begin()
-        let crossSite = name == .common ? base.crossSite : nil
-        let lane = port.lane(for: name)
+        let (incarnation, session) = try commonSettings.newSession()
+        let crossSite = name == .common ? commonSettings.crossSite : nil
+        let lane = port.poolLink(for: name)
         var settings = MembershipSettings(
-            cluster: base.cluster,
-            node: base.own.node,
-            endpoint: crossSite?.endpoint(of: base.own.node) ?? base.endpoint,
+            cluster: commonSettings.cluster,
+            node: commonSettings.localNode.node,
+            endpoint: crossSite?.endpoint(of: commonSettings.localNode.node) ?? commonSettings.endpoint,
             incarnation: incarnation,
             keyring: keyring,
             session: session,
@@ -175,7 +181,7 @@ actor GossipPools {
         settings.configuration = configuration
         let shell = try MembershipShell(
             settings,
-            link: crossSite?.link(beside: lane, eventLoop: eventLoop) ?? lane,
+            link: crossSite?.link(fallback: lane, eventLoop: eventLoop) ?? lane,
             streams: streams,
             eventLoop: eventLoop,
             registry: registry,
@@ -204,8 +210,10 @@ actor GossipPools {
         _ plan: PoolPlan,
         besides known: Set<NodeID>
     ) -> [MemberEndpoint] {
-        let members = Set(plan.members[name, default: []]).subtracting(known).subtracting([base.own.node])
-        let crossSite = name == .common ? base.crossSite : nil
+        let members = Set(plan.members[name, default: []]).subtracting(known).subtracting([
+            commonSettings.localNode.node
+        ])
+        let crossSite = name == .common ? commonSettings.crossSite : nil
         return nodes.filter { members.contains($0.plan.node) }.compactMap { node in
             node.endpoint.map { crossSite?.endpoint(of: node.plan.node) ?? $0 }
         }
@@ -265,7 +273,7 @@ actor GossipPools {
     // MARK: For the agent
 
     /// All nodes that any of the pools knows, in the order of their keys.
-    func view() -> [SeenMember] {
+    func view() -> [ObservedMember] {
         PoolSnapshot.combined(pools.values.map { $0.shell.assumeIsolated { $0.snapshot } })
     }
 

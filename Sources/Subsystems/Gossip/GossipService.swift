@@ -20,7 +20,7 @@ import Transport
 /// Gossip detects crashes within seconds. A suspect node gets no new jobs, and is shown to users. Gossip does not
 /// decide which node may run a job; the leader's leases do.
 package final class GossipService: Service, GossipStreams {
-    private let facts: OwnNode
+    private let nodeInfo: LocalNodeInfo
     private let replica: Replica
     private let peers: any PeerLink
     private let crossSite: CrossSiteGossip?
@@ -40,7 +40,7 @@ package final class GossipService: Service, GossipStreams {
         var pools: GossipPools?
         var hasLeft = false
         /// Numeric addresses of the nodes' names, so that a name is looked up once.
-        var resolved: [String: MemberEndpoint] = [:]
+        var resolvedEndpoints: [String: MemberEndpoint] = [:]
         /// The node list last given to the pools, cached with the records that it was built from.
         var cachedNodes: (records: [NodeRecord], nodes: [GossipNode], isComplete: Bool)?
     }
@@ -48,7 +48,7 @@ package final class GossipService: Service, GossipStreams {
     private let state = Mutex(State())
 
     package init(
-        facts: OwnNode,
+        nodeInfo: LocalNodeInfo,
         replica: Replica,
         peers: any PeerLink,
         routes: (any PeerRoutes)?,
@@ -59,12 +59,12 @@ package final class GossipService: Service, GossipStreams {
         now: @escaping @Sendable () -> Timestamp,
         summary: @escaping @Sendable () async -> NodeFactsSummary
     ) {
-        self.facts = facts
+        self.nodeInfo = nodeInfo
         self.replica = replica
         self.peers = peers
         self.summary = summary
         self.profile = profile
-        crossSite = routes.map { CrossSiteGossip(own: facts.node, site: facts.site, routes: $0) }
+        crossSite = routes.map { CrossSiteGossip(localNode: nodeInfo.node, site: nodeInfo.site, routes: $0) }
         self.group = group
         self.registry = registry
         self.logger = logger
@@ -77,7 +77,7 @@ package final class GossipService: Service, GossipStreams {
     private var pools: GossipPools? { state.withLock { $0.pools } }
 
     /// Every node that gossip knows at any site, with its facts; empty while gossip is not running.
-    func view() async -> [SeenMember] { await pools?.view() ?? [] }
+    func view() async -> [ObservedMember] { await pools?.view() ?? [] }
 
     /// Nodes that are suspect or dead, have left, or are at a partitioned site.
     package func suspects() async -> Set<NodeID> {
@@ -125,15 +125,15 @@ package final class GossipService: Service, GossipStreams {
                     version = 0
                 }
                 if let keyring = await self.replica.state.keyring, keyring.version != version {
-                    if await self.use(keyring) { version = keyring.version }
+                    if await self.applyKeyring(keyring) { version = keyring.version }
                 }
                 if let pools = self.pools {
-                    await self.follow(pools)
+                    await self.reconcilePools(pools)
                     await pools.setFacts(await self.ownFacts())
                 }
                 // With several sites, keep polling even when idle, since only gossip shows that a gateway is missing.
                 let records = await self.replica.state.members
-                let isOneSite = singleSiteCache.value(of: records) { $0.allSatisfy { $0.site == self.facts.site } }
+                let isOneSite = singleSiteCache.value(of: records) { $0.allSatisfy { $0.site == self.nodeInfo.site } }
                 try? await self.replica.idleBackoff.wait(.milliseconds(500), wakingOn: isOneSite ? .jobs : nil)
             }
         }
@@ -147,12 +147,12 @@ package final class GossipService: Service, GossipStreams {
     }
 
     /// Joins the pools that the current list of nodes requires.
-    private func follow(_ pools: GossipPools) async {
+    private func reconcilePools(_ pools: GossipPools) async {
         let cluster = await replica.state
         let records = cluster.members
         // Wait until this node is in the node list. When nodes share an address, the order in which they joined decides
         // their endpoints in the pool.
-        guard crossSite == nil || cluster.node(facts.node) != nil else { return }
+        guard crossSite == nil || cluster.node(nodeInfo.node) != nil else { return }
         // This runs twice a second, so the result is cached unless a name could not be resolved.
         let known = state.withLock { $0.cachedNodes }.flatMap {
             $0.records == records && $0.isComplete ? $0.nodes : nil
@@ -164,12 +164,12 @@ package final class GossipService: Service, GossipStreams {
                 // A lost node still belongs to its pool, but is not used as a seed.
                 nodes.append(GossipNode(plan: plan, endpoint: record.state.isLive ? await endpoint(of: record) : nil))
             }
-            await crossSite?.follow(entries(records))
+            await crossSite?.updateMembers(entries(records))
             let liveCount = records.count { $0.state.isLive }
             let isComplete = nodes.count { $0.endpoint != nil } == liveCount
             state.withLock { $0.cachedNodes = (records, nodes, isComplete) }
         }
-        do { try await pools.follow(nodes) } catch {
+        do { try await pools.reconcile(nodes) } catch {
             logger.warning("gossip.failed", metadata: ["error": "\(error)"])
         }
     }
@@ -178,7 +178,7 @@ package final class GossipService: Service, GossipStreams {
         var entries: [CrossSiteGossip.Entry] = []
         for record in records.sorted(by: { ($0.joined, $0.node) < ($1.joined, $1.node) }) where record.state != .left {
             // This node's record may still have the address from before a restart.
-            let own = record.node == facts.node ? state.withLock { $0.endpoint } : nil
+            let own = record.node == nodeInfo.node ? state.withLock { $0.endpoint } : nil
             let endpoint = own == nil ? await endpoint(of: record) : own
             entries.append(CrossSiteGossip.Entry(node: record.node, site: record.site, endpoint: endpoint))
         }
@@ -186,7 +186,7 @@ package final class GossipService: Service, GossipStreams {
     }
 
     /// Switches to this keyring, starting gossip if necessary; false if that failed and must be retried.
-    private func use(_ stored: StoredKeyring) async -> Bool {
+    private func applyKeyring(_ stored: StoredKeyring) async -> Bool {
         do {
             let keyring = try GossipKeyring.decode(stored.secret.bytes.span)
             if let pools {
@@ -203,7 +203,7 @@ package final class GossipService: Service, GossipStreams {
 
     private func open(_ keyring: GossipKeyring) async throws {
         guard let address = state.withLock({ $0.address }), let port = address.port,
-            let own = try await numeric(address, port: port)
+            let own = try await numericAddress(address, port: port)
         else { throw RPCFailure(.unavailable, "this agent's own address is not known yet") }
         let loop = group.next()
         let gossipPort = try await GossipPort.open(
@@ -214,11 +214,15 @@ package final class GossipService: Service, GossipStreams {
         )
         let now = now
         let newPools = GossipPools(
-            GossipPools.Base(
-                own: PoolPlan.Node(node: facts.node, site: facts.site, isGateway: facts.role == .gateway),
-                cluster: facts.cluster,
+            GossipPools.CommonSettings(
+                localNode: PoolPlan.Node(
+                    node: nodeInfo.node,
+                    site: nodeInfo.site,
+                    isGateway: nodeInfo.role == .gateway
+                ),
+                cluster: nodeInfo.cluster,
                 endpoint: gossipPort.endpoint,
-                begin: {
+                newSession: {
                     // Higher than the incarnations of earlier runs, unless the clock goes back.
                     let incarnation = MemberIncarnation(rawValue: UInt32(truncatingIfNeeded: Int64(now().seconds)))
                     return (incarnation, try .random(now: now()))
@@ -245,19 +249,19 @@ package final class GossipService: Service, GossipStreams {
 
     /// A node's numeric address; nil while its host name cannot be resolved.
     private func endpoint(of record: NodeRecord) async -> MemberEndpoint? {
-        if let known = state.withLock({ $0.resolved[record.address] }) { return known }
+        if let known = state.withLock({ $0.resolvedEndpoints[record.address] }) { return known }
         guard let address = try? PeerAddress(record.address), let port = address.port,
-            let endpoint = try? await numeric(address, port: port)
+            let endpoint = try? await numericAddress(address, port: port)
         else { return nil }
         state.withLock { state in
-            if state.resolved.count > 20_000 { state.resolved = [:] }
-            state.resolved[record.address] = MemberEndpoint(endpoint)
+            if state.resolvedEndpoints.count > 20_000 { state.resolvedEndpoints = [:] }
+            state.resolvedEndpoints[record.address] = MemberEndpoint(endpoint)
         }
         return MemberEndpoint(endpoint)
     }
 
     /// The numeric address of a name.
-    private func numeric(_ address: PeerAddress, port: Int) async throws -> DatagramAddress? {
+    private func numericAddress(_ address: PeerAddress, port: Int) async throws -> DatagramAddress? {
         if let numeric = DatagramAddress(numeric: address.host, port: UInt16(clamping: port)) { return numeric }
         let resolved = try SocketAddress.makeAddressResolvingHost(address.host, port: port)
         return resolved.ipAddress.flatMap { DatagramAddress(numeric: $0, port: UInt16(clamping: port)) }
@@ -275,7 +279,7 @@ package final class GossipService: Service, GossipStreams {
         var peer = node ?? (isCommon ? crossSite?.node(at: endpoint) : nil)
         if peer == nil {
             for record in await replica.state.members where await self.endpoint(of: record) == endpoint {
-                if isCommon || record.site == facts.site { peer = record.node }
+                if isCommon || record.site == nodeInfo.site { peer = record.node }
             }
         }
         guard let peer else { throw RPCFailure(.notFound, "no node of the cluster is at \(endpoint)") }

@@ -22,7 +22,7 @@ struct KeyringController: LeaderController {
     func steps(_ view: LeaderView) throws -> [LeaderStep] {
         // Without a keyring no gossip runs, and a single node needs no gossip.
         guard view.state.members.count > 1 || view.state.keyring != nil,
-            let keyring = try next(view.state.keyring, view.state.revocations, now: view.now, secret: view.secret)
+            let keyring = try next(view.state.keyring, view.state.revocations, now: view.now, secret: view.randomBytes)
         else { return [] }
         let version = (view.state.keyring?.version ?? 0) + 1
         let storedKeyring = StoredKeyring(version: version, secret: SecretBytes(keyring.encoded()), time: view.now)

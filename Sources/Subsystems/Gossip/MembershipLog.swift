@@ -16,7 +16,7 @@ struct MembershipLog {
     }
 
     /// Logs a dropped datagram.
-    mutating func refused(
+    mutating func logDropped(
         _ reason: String,
         from source: MemberEndpoint,
         remedy: String,
@@ -125,7 +125,7 @@ private struct RateLimitedLine {
     }
 }
 
-extension GossipRefusal {
+extension GossipDropReason {
     /// The likely cause and its fix, for the log.
     var remedy: String {
         switch self {

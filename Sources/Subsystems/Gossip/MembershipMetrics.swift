@@ -53,7 +53,7 @@ struct MembershipMetrics: Sendable {
     }
 
     /// Counts a datagram that was dropped.
-    func refused(_ reason: String) {
+    func countDropped(_ reason: String) {
         Counter(label: "godwit_gossip_refused_total", dimensions: [("reason", reason)], factory: registry).increment()
     }
 

@@ -13,7 +13,7 @@ struct MembershipSettings: Sendable {
     var incarnation: MemberIncarnation
     var configuration = MembershipConfiguration.lan
     var keyring: GossipKeyring
-    var session: GossipSeal.Session
+    var session: GossipCipher.Session
     /// The seed for the protocol's random choices.
     var seed: UInt64
     /// The most concurrent probes and exchanges over streams.
@@ -27,7 +27,7 @@ struct MembershipSettings: Sendable {
         endpoint: MemberEndpoint,
         incarnation: MemberIncarnation,
         keyring: GossipKeyring,
-        session: GossipSeal.Session,
+        session: GossipCipher.Session,
         seed: UInt64
     ) {
         self.cluster = cluster

@@ -45,7 +45,7 @@ actor MembershipShell {
     private let streamLimit: Int
 
     private var membership: SWIM.Membership
-    private let seal: GossipSeal
+    private let cipher: GossipCipher
     private var isOpen = false
     private var isClosed = false
     /// The one timer, and when it fires.
@@ -87,13 +87,13 @@ actor MembershipShell {
             node: settings.node,
             endpoint: settings.endpoint,
             incarnation: settings.incarnation,
-            configuration: settings.configuration.fitting(settings.pool),
+            configuration: settings.configuration.reservingTagSpace(settings.pool),
             pool: settings.pool,
             seed: settings.seed,
             now: Self.instant(eventLoop.now)
         )
         publishedStatistics = membership.statistics
-        seal = try GossipSeal(
+        cipher = try GossipCipher(
             cluster: settings.cluster,
             pool: settings.pool.rawValue,
             tag: settings.pool.tag,
@@ -204,7 +204,7 @@ actor MembershipShell {
     func member(_ node: NodeID) -> Member? { membership.member(node) }
 
     /// This node as others should see it.
-    var own: Member { membership.own }
+    var localMember: Member { membership.localMember }
 
     /// All known members, including those of other pools.
     var snapshot: PoolSnapshot { PoolSnapshot(membership) }
@@ -251,8 +251,8 @@ actor MembershipShell {
 
     /// Switches to new settings, such as WAN timings once a second site has joined.
     /// - Throws: `MembershipConfigurationError` for a value out of its range.
-    func adopt(_ configuration: MembershipConfiguration) throws {
-        try membership.adopt(configuration.fitting(pool), now: now)
+    func reconfigure(_ configuration: MembershipConfiguration) throws {
+        try membership.adopt(configuration.reservingTagSpace(pool), now: now)
         runEffects()
     }
 
@@ -283,14 +283,14 @@ actor MembershipShell {
     /// Encrypts and decrypts with these keys from now on.
     /// - Throws: `TLSError` if libcrypto runs out of memory; the old keys then stay in use.
     func setKeyring(_ keyring: GossipKeyring) throws {
-        let before = seal.keyring
+        let before = cipher.keyring
         guard keyring != before else { return }
-        try seal.replaceKeyring(keyring)
+        try cipher.replaceKeyring(keyring)
         logger.notice("gossip.keyring.changed", metadata: ["keyring": "\(keyring)", "before": "\(before)"])
     }
 
     /// The keys as they are now.
-    var keyring: GossipKeyring { seal.keyring }
+    var keyring: GossipKeyring { cipher.keyring }
 
     private func makeNumber() -> UInt64 {
         nextNumber += 1
@@ -305,7 +305,9 @@ actor MembershipShell {
         metrics.bytesIn.increment(by: Int64(sealed.count))
         let now = now
         let datagram: [UInt8]
-        do { datagram = try seal.open(sealed, now: now) } catch { return refuse(error.rawValue, source, error.remedy) }
+        do { datagram = try cipher.decrypt(sealed, now: now) } catch {
+            return refuse(error.rawValue, source, error.remedy)
+        }
         do { try membership.receive(datagram.span, from: source, now: now) } catch {
             return refuse("malformed", source, "\(error): compare the versions of the agents")
         }
@@ -314,8 +316,8 @@ actor MembershipShell {
 
     private func refuse(_ reason: String, _ source: MemberEndpoint, _ remedy: String) {
         refusals[reason, default: 0] += 1
-        metrics.refused(reason)
-        log.refused(reason, from: source, remedy: remedy, at: now)
+        metrics.countDropped(reason)
+        log.logDropped(reason, from: source, remedy: remedy, at: now)
     }
 
     private func tick() {
@@ -362,7 +364,7 @@ actor MembershipShell {
 
     private func send(_ datagram: [UInt8], to endpoint: MemberEndpoint) {
         do {
-            let sealed = try seal.seal(datagram)
+            let sealed = try cipher.encrypt(datagram)
             metrics.packetsOut.increment()
             metrics.bytesOut.increment(by: Int64(sealed.count))
             link.send(sealed, to: endpoint)
@@ -443,10 +445,10 @@ actor MembershipShell {
 
 extension MembershipConfiguration {
     /// The configuration with a datagram limit that leaves space for the pool's tag.
-    fileprivate func fitting(_ pool: PoolName) -> MembershipConfiguration {
+    fileprivate func reservingTagSpace(_ pool: PoolName) -> MembershipConfiguration {
         guard pool != .common else { return self }
         var configuration = self
-        configuration.datagramByteLimit = max(768, datagramByteLimit - GossipSeal.poolTagByteCount)
+        configuration.datagramByteLimit = max(768, datagramByteLimit - GossipCipher.poolTagByteCount)
         return configuration
     }
 }

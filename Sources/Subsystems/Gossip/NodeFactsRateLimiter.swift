@@ -49,7 +49,9 @@ struct NodeFactsRateLimiter: Sendable {
 
 extension NodeFactsSummary {
     /// Whether anything other than the load differs.
-    func differsExceptInLoad(from published: NodeFactsSummary) -> Bool { short != published.short }
+    func differsExceptInLoad(from published: NodeFactsSummary) -> Bool {
+        crossSiteSummary != published.crossSiteSummary
+    }
 
     /// The largest change of any load, as a fraction of the capacity.
     ///

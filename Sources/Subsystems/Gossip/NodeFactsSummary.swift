@@ -147,7 +147,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
     }
 
     /// The facts without the load, for other sites, so that traffic between sites does not grow with load changes.
-    var short: NodeFactsSummary {
+    var crossSiteSummary: NodeFactsSummary {
         var facts = self
         facts.load = Load()
         facts.load.capacity = load.capacity
@@ -162,7 +162,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
     /// Shortens encoded facts for other sites; empty if they are malformed.
     static func shortened(_ bytes: [UInt8]) -> [UInt8] {
         guard !bytes.isEmpty, let facts = try? decode(bytes.span) else { return [] }
-        return facts.short.encoded()
+        return facts.crossSiteSummary.encoded()
     }
 
     /// Decodes facts, skipping unknown tags and any bytes that a newer agent has appended to a field.

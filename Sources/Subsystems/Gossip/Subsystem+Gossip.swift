@@ -20,8 +20,8 @@ extension Method<WireGossipExchange, WireGossipExchange> {
     /// Exchanges the full gossip state with a node (push-pull).
     static let gossipExchange = Self(
         .gossipExchange,
-        place: .here,
-        right: .node,
+        routing: .local,
+        permission: .node,
         lane: .cluster,
         lineage: .field(\.lineage),
         timeout: { _ in .seconds(5) }

@@ -139,7 +139,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         var failureCount = 0
         subscription.wake()
         for await _ in subscription.changes {
-            _ = subscription.take()
+            _ = subscription.takeChangedJobs()
             let state = await replica.state
             // The proxy sees the responses, so a service whose data is restricted to certain sites is served only by
             // ingress nodes at those sites.

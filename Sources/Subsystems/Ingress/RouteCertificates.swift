@@ -16,7 +16,7 @@ actor RouteCertificates {
         var source: Source
         var pem: String?
         /// When to fetch the certificate next; nil means at once.
-        var due: Timestamp?
+        var nextFetch: Timestamp?
         var failures = 0
         var problem: String?
     }
@@ -67,10 +67,10 @@ actor RouteCertificates {
         defer { timer?.cancel() }
         for await _ in wakeups.stream {
             timer?.cancel()
-            let due = entries.filter { $0.value.due.map { $0 <= now() } ?? true }
+            let due = entries.filter { $0.value.nextFetch.map { $0 <= now() } ?? true }
             for (host, entry) in due where !Task.isCancelled { await refresh(host, from: entry.source) }
             if !due.isEmpty { changed() }
-            guard let next = entries.values.compactMap(\.due).min() else { continue }
+            guard let next = entries.values.compactMap(\.nextFetch).min() else { continue }
             // Wake at least hourly, in case the wall clock is changed.
             let pause = min(next - now(), .seconds(3600))
             timer = Task(name: "ingress.renewal") { [wakeups] in
@@ -84,7 +84,7 @@ actor RouteCertificates {
         do {
             let (pem, notAfter) = try await fetch(source.service, host)
             guard entries[host]?.source == source else { return }
-            var entry = Entry(source: source, pem: pem, due: now() + max((notAfter - now()) / 2, .seconds(60)))
+            var entry = Entry(source: source, pem: pem, nextFetch: now() + max((notAfter - now()) / 2, .seconds(60)))
             if notAfter < now() {
                 entry.problem = "The certificate of \(host) expired at \(notAfter); replace its secret."
             }
@@ -92,7 +92,7 @@ actor RouteCertificates {
         } catch {
             guard var entry = entries[host], entry.source == source else { return }
             entry.failures += 1
-            entry.due = now() + Self.backoff.delay(attempt: entry.failures)
+            entry.nextFetch = now() + Self.backoff.delay(attempt: entry.failures)
             if entry.failures > 3 { entry.problem = "The certificate of \(host) cannot be fetched: \(error)" }
             entries[host] = entry
         }

@@ -12,17 +12,17 @@ struct DeadlineReviewController: LeaderController {
     let name = "deadline.review"
     let period = Duration.seconds(1)
     /// The lock under which submissions are admitted.
-    private let submissions: AsyncMutex
+    private let admissionLock: AsyncMutex
     private var estimates: EstimatePlan?
     private var review = DeadlineReview()
     /// The state in which the last pass admitted a deadline; nil if it admitted none.
     @BoxedOptional private var admissionState: ClusterState?
 
-    init(submissions: AsyncMutex) { self.submissions = submissions }
+    init(admissionLock: AsyncMutex) { self.admissionLock = admissionLock }
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         var state = view.state
-        estimates = state.count(of: .bareDeadlines) > 0 ? estimates ?? EstimatePlan() : nil
+        estimates = state.count(of: .deadlinesWithoutWork) > 0 ? estimates ?? EstimatePlan() : nil
         var commands = estimates?.commands(state, suspects: view.unresponsiveNodes, now: view.now) ?? []
         for command in commands { _ = state.apply(command) }
         commands += review.commands(state, suspects: view.unresponsiveNodes, now: view.now)
@@ -42,7 +42,7 @@ struct DeadlineReviewController: LeaderController {
 
     func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome] {
         guard let admissionState else { return try await replica.propose(commands, in: term) }
-        return try await submissions.run { () async throws -> [Outcome] in
+        return try await admissionLock.run { () async throws -> [Outcome] in
             // A submission may have been guaranteed the same capacity meanwhile. A later pass then decides again.
             let state = await replica.state
             let isOutdated = state.changedJobs(since: admissionState).contains { id in

@@ -4,12 +4,12 @@ import JobModel
 // The events that a node adds to a job's history.
 extension JobEvent {
     /// `externalLoad` is a message about the load of other programs, with a leading space, or empty.
-    static func endedLate(by delay: Duration, used: Duration, declared: Duration, outside: String) -> Self {
+    static func endedLate(by delay: Duration, used: Duration, declared: Duration, externalLoad: String) -> Self {
         Self(
             .warned,
             code: "endedLate",
             "The job ended \(delay.text) after its deadline: it used \(used.inSeconds.text(decimals: 0)) s of CPU time, and "
-                + "\(declared.inSeconds.text(decimals: 0)) s were declared.\(outside)"
+                + "\(declared.inSeconds.text(decimals: 0)) s were declared.\(externalLoad)"
         )
     }
 
@@ -17,7 +17,7 @@ extension JobEvent {
         Self(.transferred, code: "outputStored", "Its output is stored in \(place).")
     }
 
-    static func filesPutBack(_ sentence: String) -> Self { Self(.transferred, code: "filesPutBack", sentence) }
+    static func filesRolledBack(_ sentence: String) -> Self { Self(.transferred, code: "filesPutBack", sentence) }
 
     /// The event's reason maps each destination to the file's path and size, for as many files as fit into 32 KiB.
     static func outputStaged(_ report: StagingReport) -> Self {
@@ -38,7 +38,7 @@ extension JobEvent {
     }
 
     static func processesKilled(_ shortage: OOMKills) -> Self {
-        Self(.warned, code: "processesKilled", node: shortage.node, shortage.sentence)
+        Self(.warned, code: "processesKilled", node: shortage.node, shortage.message)
     }
 
     static func thawed(on node: NodeID, after duration: Duration?) -> Self {
@@ -66,14 +66,14 @@ extension JobEvent {
     }
 
     /// `postCopyMemory` is the memory that is not loaded yet; `blocker` says why post-copy was not possible.
-    static func resumed(after duration: Duration, awaited: ByteCount?, blocker: String?) -> Self {
+    static func resumed(after duration: Duration, postCopyMemory: ByteCount?, blocker: String?) -> Self {
         let memory =
-            awaited.map { "; \($0) of its memory are still being loaded" }
+            postCopyMemory.map { "; \($0) of its memory are still being loaded" }
             ?? ", with all of its memory in place\(blocker.map { ", since \($0)" } ?? "")"
         return Self(.restored, code: "resumed", "It ran again after \(duration.text)\(memory).")
     }
 
-    static func memoryArrived(_ amount: ByteCount, after duration: Duration) -> Self {
+    static func postCopyCompleted(_ amount: ByteCount, after duration: Duration) -> Self {
         Self(
             .restored,
             code: "memoryArrived",
@@ -82,7 +82,7 @@ extension JobEvent {
     }
 
     /// `source` names a checkpoint or a node.
-    static func memoryLost(from source: String, _ problem: String) -> Self {
+    static func postCopyFailed(from source: String, _ problem: String) -> Self {
         Self(
             .warned,
             code: "memoryLost",
@@ -110,7 +110,7 @@ extension JobEvent {
 
 extension Command {
     /// Adds an event to a job's history.
-    static func note(_ event: JobEvent, of job: JobID, at time: Timestamp) -> Command {
+    static func recordEvent(_ event: JobEvent, of job: JobID, at time: Timestamp) -> Command {
         .job(.note([event.decision(for: job, at: time)]))
     }
 }

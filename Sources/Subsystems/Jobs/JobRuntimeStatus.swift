@@ -8,17 +8,17 @@ package struct JobRuntimeStatus: Sendable, Equatable {
     /// The guaranteed vCPUs; newer than the value in the job's record.
     package var allocation: VCPUCount = .zero
     /// The CPU time that the job should have had by now to meet its objective.
-    package var desired: Duration?
+    package var targetCPUTime: Duration?
     package var predictedEnd: Timestamp?
     /// vCPUs in use over the last samples.
     package var usage: VCPUCount = .zero
     package var memory: ByteCount = .zero
     package var memoryPeak: ByteCount = .zero
-    package var throttled: Duration = .zero
+    package var throttledTime: Duration = .zero
     /// The fraction of the last ten seconds in which some task waited for CPU (PSI); nil if the kernel lacks it.
     package var cpuPressure: Double?
     /// The total CPU time; newer than the ledger in the job's record.
-    package var consumed: Duration?
+    package var consumedCPUTime: Duration?
     /// The speed-up model of an iteration: its serial seconds, and the CPU seconds that run in parallel.
     package var speed: (fixedSeconds: Double, divisibleSeconds: Double, iterations: Int)?
     package var gpus: [WireDeviceUse] = []
@@ -33,11 +33,11 @@ package struct JobRuntimeStatus: Sendable, Equatable {
         let end = bounded(summary.predictedEndUnixSeconds)
         condition = summary.condition
         allocation = VCPUCount(bounded(summary.allocationVcpus))
-        self.desired = desired > 0 ? .seconds(desired) : nil
+        self.targetCPUTime = desired > 0 ? .seconds(desired) : nil
         predictedEnd = end > 0 ? Timestamp(seconds: end) : nil
         usage = VCPUCount(bounded(summary.usageVcpus))
         memory = ByteCount(rawValue: Int64(clamping: summary.memoryBytes))
-        consumed = .seconds(bounded(summary.consumedCpuSeconds))
+        consumedCPUTime = .seconds(bounded(summary.consumedCpuSeconds))
         gpus = summary.gpuUse.prefix(4096).map { reported in
             var use = reported
             use.utilization = reported.utilization >= 0 ? min(reported.utilization, 1) : -1
@@ -47,8 +47,9 @@ package struct JobRuntimeStatus: Sendable, Equatable {
     }
 
     package static func == (left: JobRuntimeStatus, right: JobRuntimeStatus) -> Bool {
-        left.condition == right.condition && left.desired == right.desired && left.predictedEnd == right.predictedEnd
-            && left.usage == right.usage && left.memory == right.memory && left.consumed == right.consumed
+        left.condition == right.condition && left.targetCPUTime == right.targetCPUTime
+            && left.predictedEnd == right.predictedEnd
+            && left.usage == right.usage && left.memory == right.memory && left.consumedCPUTime == right.consumedCPUTime
             && left.gpus == right.gpus
     }
 }

@@ -14,25 +14,25 @@ extension NodeController {
     private static let adoptionConcurrency = 16
 
     /// Adopts the containers that the state assigns to this node, kills the others, and reports missing ones.
-    package func open() async throws {
+    package func adoptContainers() async throws {
         let found = try await quarantineCrashingJobs(among: host.adopt())
         // Check that the checkpoint store is mounted before listing it. In the opposite order, a disk mounted between
         // the two calls would appear to have lost its checkpoints.
-        let storeProblem = await images.mountProblem()
-        let stored = try await images.catalog()
+        let storeProblem = await checkpointStore.mountProblem()
+        let stored = try await checkpointStore.catalog()
         await adoptBlocks(among: found)
         let state = await newestState
         // Claim all resources before any exit is reported, because an exit lets queued jobs begin.
         let (own, strays, missingJobs) = claimResources(of: found, state)
         let limit = Self.adoptionConcurrency
-        try await strays.concurrentMap(limit: limit) { await self.removeStray($0, state.job($0.key.job)) }
+        try await strays.concurrentMap(limit: limit) { await self.removeOrphan($0, state.job($0.key.job)) }
         try await own.concurrentMap(limit: limit) { own in
             await CurrentJob.$id.withValue(own.record.id) {
                 await self.runner(for: own.record.id).adopt(own.container, own.record, stored: stored)
             }
         }
         try await missingJobs.concurrentMap(limit: limit) {
-            await self.runner(for: $0.id).reportGone($0, stored: stored)
+            await self.runner(for: $0.id).reportMissingContainer($0, stored: stored)
         }
         if let storeProblem {
             logger.error("checkpoints.absent", metadata: ["reason": "\(storeProblem)"])
@@ -40,7 +40,7 @@ extension NodeController {
             await compareCatalog(await newestState, stored: stored)
         }
         await reconcile(relevantJobs(await newestState).map(\.id))
-        for key in host.migration?.heldDumpsWithLocks() ?? [] {
+        for key in host.migration?.retainedDumpsWithLocks() ?? [] {
             runner(for: key.job).keptDump = key
             await reconcile([key.job])
         }
@@ -59,7 +59,7 @@ extension NodeController {
         for container in found {
             let key = container.key
             let record = state.job(container.key.job)
-            if let number = container.heldMigration, container.state == .running {
+            if let number = container.interruptedMigration, container.state == .running {
                 // The container was migrating away. Only the Raft log can tell which node owns the job now, because the
                 // local state may predate the hand-over.
                 runner(for: key.job).watch(
@@ -68,7 +68,7 @@ extension NodeController {
                     cpuLimit: record?.cpuLimit,
                     memoryLimit: record?.memoryLimit
                 )
-                runner(for: key.job).migrator.outgoing.hold(key, migration: number, record)
+                runner(for: key.job).migrator.outgoing.resumeInterrupted(key, migration: number, record)
             } else if let record, belongsHere(container, record) {
                 own.append((container, record))
             } else {
@@ -99,7 +99,7 @@ extension NodeController {
         return container.mayHaveRun || record.migrationTask(on: node) != .receive(incarnation)
     }
 
-    func removeStray(_ container: FoundContainer, _ record: JobRecord?) async {
+    func removeOrphan(_ container: FoundContainer, _ record: JobRecord?) async {
         let key = container.key
         // A container that is reused for array tasks is listed once for each task that it ran. Most of those tasks were
         // reported long ago, so ended containers are logged only at debug level.

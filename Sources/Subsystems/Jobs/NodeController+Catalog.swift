@@ -12,7 +12,7 @@ extension NodeController {
     /// Deletes the files of retired checkpoints, which are those that the catalog has marked for deletion.
     ///
     /// A failed deletion is retried periodically and after each state change.
-    func collectRetired(_ state: ClusterState) async {
+    func deleteRetiredCheckpoints(_ state: ClusterState) async {
         guard !isStopping else { return }
         let retiring = state.retiringCheckpoints
         removalsFailed.formIntersection(retiring.map(JobGeneration.init))
@@ -20,7 +20,7 @@ extension NodeController {
             guard let entry = state.job(job)?.checkpoint(generation), entry.holders.contains(node) else { continue }
             let metadata: Logger.Metadata = ["job": "\(job)", "generation": "\(generation)"]
             do {
-                try await images.remove(job: job, generation: generation)
+                try await checkpointStore.remove(job: job, generation: generation)
                 try await replica.propose(
                     entry.copies == nil
                         ? .checkpoint(.checkpointRetired(job: job, generation: generation))
@@ -48,7 +48,7 @@ extension NodeController {
                 metadata: ["job": "\(checkpoint.job)", "generation": "\(checkpoint.generation)"]
             )
             await bestEffort("remove a deleted checkpoint", of: checkpoint.job) {
-                try await images.remove(job: checkpoint.job, generation: checkpoint.generation)
+                try await checkpointStore.remove(job: checkpoint.job, generation: checkpoint.generation)
             }
         }
         for record in state.jobs(in: .checkpointed) {

@@ -24,7 +24,7 @@ extension NodeController {
             positions.append(batch.count)
             batch.append(command)
             if case .job(.submit(let submission)) = command { submitted[submission.id] = submission.specification }
-            guard case .job(.assign(let job, node, _, let time, _)) = command, mayBegin, !isStopping,
+            guard case .job(.assign(let job, node, _, let time, _)) = command, mayStartContainers, !isStopping,
                 runners[job]?.operation == nil, runners[job]?.container == nil
             else { continue }
             let record = state.job(job) ?? state.implicitTask(job)
@@ -69,7 +69,7 @@ extension NodeController {
     ///
     /// An unchanged reason is not reported again, because each report triggers another pass.
     func beginIfFits(_ record: JobRecord, _ state: ClusterState) {
-        guard mayBegin, !record.isOnHold, record.assignedNode == node else { return }
+        guard mayStartContainers, !record.isOnHold, record.assignedNode == node else { return }
         let moment = now()
         if let notBefore = record.notBefore, moment < notBefore { return }
         if let blocker = blocker(toBeginning: record, state) {
@@ -83,7 +83,7 @@ extension NodeController {
         claim(record)
         let runner = runner(for: record.id)
         let lease = leaseCommands(after: record, state)
-        runner.operate(.report) { [self] in
+        runner.runOperation(.report) { [self] in
             let outcomes = await runner.report([beginCommand(record.id, record.specification, at: moment)] + lease)
             guard outcomes.first?.refusal != nil else { return }
             // Another command has changed the job first, which the local state will soon show.
@@ -94,9 +94,9 @@ extension NodeController {
 
     /// Records why a job waits, unless its record already says so.
     func report(_ record: JobRecord, waitsFor wait: (reason: Reason, message: String)) {
-        guard !record.reports(wait.reason, message: wait.message) else { return }
+        guard !record.hasWaitReason(wait.reason, message: wait.message) else { return }
         let runner = runner(for: record.id)
-        runner.operate(.report) { [self] in
+        runner.runOperation(.report) { [self] in
             await runner.report([.job(.waiting(job: record.id, reason: wait.message, time: now(), cause: wait.reason))])
         }
     }

@@ -12,7 +12,7 @@ extension NodeController {
     /// Kills and holds the jobs on which earlier agents crashed repeatedly; returns the other containers.
     func quarantineCrashingJobs(among found: [FoundContainer]) async throws -> [FoundContainer] {
         guard let crashes = settings.crashes, !crashes.isEmpty else { return found }
-        crashSearchEnd = steady() + Self.crashSearchTime
+        crashSearchEnd = monotonicNow() + Self.crashSearchTime
         var others = found
         for job in crashes.repeatedJobs {
             logger.error("agent.crashed", metadata: ["job": "\(job)"])
@@ -22,7 +22,7 @@ extension NodeController {
                 continue
             }
             // Kill the containers first, because the quarantine releases the job's volumes and address.
-            for container in found where container.key.job == job { await removeStray(container, state.job(job)) }
+            for container in found where container.key.job == job { await removeOrphan(container, state.job(job)) }
             others.removeAll { $0.key.job == job }
             await writer.report([command])
         }
@@ -33,7 +33,7 @@ extension NodeController {
 
     /// After a crash, runs the CPU policy for each job separately, so that the next crash can be attributed to one job.
     func runPolicyPerJob(on views: [JobView], at moment: Timestamp) {
-        guard let end = crashSearchEnd, steady() < end else { return }
+        guard let end = crashSearchEnd, monotonicNow() < end else { return }
         for view in views {
             var policy = qos
             _ = CurrentJob.$id.withValue(view.id) {

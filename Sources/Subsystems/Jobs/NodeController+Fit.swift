@@ -27,7 +27,7 @@ extension NodeController {
         unsizedJob.container.requiresCPUs = nil
         unsizedJob.gang = nil
         let eligibleNodes = state.nodes.filter {
-            $0.state.isLive && UnschedulableReason.constraint(of: unsizedJob, on: $0) == nil
+            $0.state.isLive && UnschedulableReason.violatedConstraint(of: unsizedJob, on: $0) == nil
                 && !UnschedulableReason.isRefused(job, by: $0)
         }
         let requestedCPUs = job.resources.cpus
@@ -48,7 +48,7 @@ extension NodeController {
             guard record.state == .running, record.node == node, state.node(node)?.gpuDevices != nil,
                 let runner = runners[record.id], runner.operation == nil, let indexes = runner.claim?.devices
             else { continue }
-            runner.operate(.report) { [self] in
+            runner.runOperation(.report) { [self] in
                 await runner.report([.job(.reportGPUs(job: record.id, indexes: indexes, time: now()))])
             }
         }

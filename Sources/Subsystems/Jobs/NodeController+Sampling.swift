@@ -19,7 +19,7 @@ extension NodeController {
         sample()
         metrics.samplingPass.record(duration: began.duration(to: .now))
         let state = await newestState
-        for runner in runners.values { runner.reportMemoryKills(state) }
+        for runner in runners.values { runner.reportOOMKills(state) }
         deleteRemovedVolumes(state)
         let records = relevantJobs(state)
         recheckMounts(among: records, state)
@@ -30,8 +30,8 @@ extension NodeController {
         }
         var changes: [AllocationChange] = []
         if isDue(lastControlPass, every: settings.controlPeriod) {
-            lastControlPass = steady()
-            changes = decide(state, among: records)
+            lastControlPass = monotonicNow()
+            changes = runCPUPolicy(state, among: records)
         } else {
             for record in records { runners[record.id]?.measure(record) }
         }
@@ -58,9 +58,9 @@ extension NodeController {
         for runner in runners.values {
             guard let key = runner.container?.key, runner.container?.exit == nil, let sample = host.sample(key)
             else { continue }
-            runner.container?.take(sample)
+            runner.container?.addSample(sample)
         }
-        let used = use.vcpus.rawValue
+        let used = totalUsage.vcpus.rawValue
         measureExternalLoad(used)
         let idle = max(0, settings.capacity.rawValue - used)
         let spare = max(0, idle - externalLoad.rawValue)
@@ -75,16 +75,16 @@ extension NodeController {
 
     /// Whether a period has passed, with a tolerance of half a tick for jitter.
     private func isDue(_ last: ContinuousClock.Instant?, every period: Duration) -> Bool {
-        last.map { $0.duration(to: steady()) >= period - settings.period / 2 } ?? true
+        last.map { $0.duration(to: monotonicNow()) >= period - settings.period / 2 } ?? true
     }
 
     /// The wall clock, adjusted so that it never goes back for the CPU policy.
     ///
     /// After the clock is set back, this time runs at half speed until the clock has caught up. The policy's periodic
     /// work thus continues, and deadlines are met early rather than late.
-    private func policyMoment() -> Timestamp {
+    private func nextPolicyTime() -> Timestamp {
         let moment = now()
-        let instant = steady()
+        let instant = monotonicNow()
         let result =
             if let last = policyTime, moment <= last.moment {
                 max(moment, last.moment + last.at.duration(to: instant) / 2)
@@ -98,9 +98,9 @@ extension NodeController {
     /// Measures the CPU usage of programs outside the containers.
     private func measureExternalLoad(_ used: Double) {
         guard let times = settings.processorTimes() else { return }
-        let moment = steady()
-        defer { processors = (times, moment) }
-        guard let last = processors, last.at < moment else { return }
+        let moment = monotonicNow()
+        defer { lastProcessorTimes = (times, moment) }
+        guard let last = lastProcessorTimes, last.at < moment else { return }
         let busy = (times.busy - last.times.busy).inSeconds / last.at.duration(to: moment).inSeconds
         externalLoad = VCPUCount(max(0, busy - used))
     }
@@ -125,8 +125,8 @@ extension NodeController {
         }
         view.started = record.firstStarted
         let runner = runners[record.id]
-        view.width = runner?.width
-        view.consumed = runner?.consumed(record) ?? record.ledger.total
+        view.width = runner?.usableVCPUs
+        view.consumed = runner?.consumedCPUTime(record) ?? record.ledger.total
         if record.specification.objective != nil {
             view.progress = runner?.progress(record)
             view.runTime = record.runTime(at: now())
@@ -146,7 +146,7 @@ extension NodeController {
             return view
         }
         view.isRunning =
-            !status.isFrozen && !status.isPaused && status.leaseExpired == nil
+            !status.isFrozen && !status.isPaused && status.leaseExpiredAt == nil
             && (record.state == .running || record.state == .checkpointing)
         // The usage of a job that is frozen until it gets more memory says nothing about its speed.
         view.recentUsage = record.memoryShortage == nil ? status.usage : nil
@@ -173,22 +173,22 @@ extension NodeController {
     private static let waitingLimit = 256
 
     /// The jobs among which the CPU policy divides this node.
-    private func jobsHere(among records: [JobRecord]) -> [JobRecord] {
+    private func localJobs(among records: [JobRecord]) -> [JobRecord] {
         records.filter { record in
             // A schedule or array is left out, because its objective applies to its child jobs.
             guard record.role.runsOnNode, record.state != .suspended, record.state != .queued || !record.isGated else {
                 return false
             }
-            return record.state.mayHaveContainer ? record.node == node : isHere(record)
+            return record.state.mayHaveContainer ? record.node == node : isLocal(record)
         }
     }
 
     /// Runs the CPU policy, writes its allocations to the cgroups, and returns the changes to record.
-    private func decide(_ state: ClusterState, among candidates: [JobRecord]? = nil) -> [AllocationChange] {
+    private func runCPUPolicy(_ state: ClusterState, among candidates: [JobRecord]? = nil) -> [AllocationChange] {
         let began = ContinuousClock.now
-        let records = jobsHere(among: candidates ?? relevantJobs(state))
+        let records = localJobs(among: candidates ?? relevantJobs(state))
         let views = records.map { record in CurrentJob.$id.withValue(record.id) { policyView(record, in: state) } }
-        let moment = policyMoment()
+        let moment = nextPolicyTime()
         runPolicyPerJob(on: views, at: moment)
         let allocations = CurrentJob.$id.withValue(nil) {
             qos.decide(jobs: views, capacity: settings.capacity, outside: externalLoad, now: moment)
@@ -204,7 +204,7 @@ extension NodeController {
             let isReportedHere = isReporter(of: record)
             let decisions = allocation.decisions.filter { isReportedHere || $0.kind == .deadlineMissed }
             for decision in decisions {
-                policySaved = nil
+                policySavedAt = nil
                 logger.info(
                     "job.decision",
                     metadata: ["job": "\(record.specification.name)", "reason": "\(decision.sentence)"]
@@ -222,7 +222,7 @@ extension NodeController {
 
     /// Allocates the CPUs now, since a container is about to run or has just ended.
     func allocateCPUs() async {
-        let changes = decide(await newestState)
+        let changes = runCPUPolicy(await newestState)
         writer.add(changes, at: now())
         if !changes.isEmpty { writer.flush() }
     }
@@ -231,22 +231,22 @@ extension NodeController {
     func applyGuarantees(of jobs: [JobID], _ state: ClusterState) {
         let instances = jobs.flatMap { state.service($0)?.instances ?? [] }.filter { runners[$0.id]?.container != nil }
         guard instances.contains(where: { qos.guarantee(of: $0.id) != state.guarantee(of: $0) }) else { return }
-        writer.add(decide(state), at: now())
+        writer.add(runCPUPolicy(state), at: now())
     }
 
     /// Allocates the CPUs without writing the changes to the Raft log at once, which saves a write per job start.
-    func allocateCPUsForStart() async { writer.add(decide(await newestState), at: now()) }
+    func allocateCPUsForStart() async { writer.add(runCPUPolicy(await newestState), at: now()) }
 
     // MARK: History
 
     private var isHistoryDue: Bool {
-        lastHistoryWrite.map { $0.duration(to: steady()) >= settings.historyPeriod } ?? true
+        lastHistoryWrite.map { $0.duration(to: monotonicNow()) >= settings.historyPeriod } ?? true
     }
 
     /// Adds a sample to each running job's history, if one is due.
     private func recordHistory(_ records: [JobRecord], at moment: Timestamp) {
         guard isDue(lastHistoryPoint, every: settings.recordPeriod) else { return }
-        lastHistoryPoint = steady()
+        lastHistoryPoint = monotonicNow()
         // An ended container already has its last sample, however long its removal takes.
         for record in records where runners[record.id]?.isRunning == true {
             runners[record.id]?.recordSample(at: moment)
@@ -259,15 +259,15 @@ extension NodeController {
         writer.add(changes, at: moment)
         writer.add(records.compactMap { runners[$0.id]?.ledgerReading($0, isDue: isDue) }, at: moment)
         if isDue {
-            lastHistoryWrite = steady()
+            lastHistoryWrite = monotonicNow()
             savePolicyIfDue()
         }
         if isDue || writer.hasBacklog { writer.flush() }
     }
 
     private func savePolicyIfDue() {
-        if let policySaved, policySaved.duration(to: steady()) < CPUPolicyStore.period { return }
-        policySaved = steady()
+        if let policySavedAt, policySavedAt.duration(to: monotonicNow()) < CPUPolicyStore.period { return }
+        policySavedAt = monotonicNow()
         settings.cpuPolicyStore.save(qos)
     }
 
@@ -275,7 +275,7 @@ extension NodeController {
     func writeHistory(at moment: Timestamp) async {
         let state = await newestState
         lastHistoryWrite = nil
-        policySaved = nil
+        policySavedAt = nil
         write([], for: relevantJobs(state), at: moment)
         await writer.drain()
     }
@@ -297,7 +297,7 @@ extension NodeController {
                 state.activeJobs(on: record.node).filter {
                     $0.state != .suspended && ($0.state.mayHaveContainer ? $0.node : $0.assignedNode) == record.node
                 }
-            } ?? jobsHere(among: relevantJobs(state))
+            } ?? localJobs(among: relevantJobs(state))
         let answer = qos.admit(
             candidate,
             among: (others + competingJobs.filter { competitor in !others.contains { $0.id == competitor.id } }).map {
@@ -321,15 +321,15 @@ extension NodeController {
     package var unwrittenSamples: [JobSample] { writer.unwrittenSamples }
 
     /// vCPUs and memory that the containers of this node use.
-    package var use: (vcpus: VCPUCount, memory: ByteCount) {
+    package var totalUsage: (vcpus: VCPUCount, memory: ByteCount) {
         containers.reduce(into: (.zero, .zero)) { sum, status in
             sum.vcpus += status.usage ?? .zero
-            sum.memory = sum.memory + (status.recent.last?.memory ?? .zero)
+            sum.memory = sum.memory + (status.recentSamples.last?.memory ?? .zero)
         }
     }
 
     /// The number of running containers, and their guaranteed vCPUs.
-    package var running: (count: Int, allocated: VCPUCount) {
+    package var runningTotals: (count: Int, allocated: VCPUCount) {
         containers.reduce(into: (0, .zero)) { sum, status in
             guard status.exit == nil else { return }
             sum.count += 1
@@ -350,7 +350,7 @@ extension NodeController {
         }
         let state = await newestState
         let began = ContinuousClock.now
-        let changes = decide(state)
+        let changes = runCPUPolicy(state)
         if let record = state.job(job) { runners[job]?.applyLimits(record) }
         let duration = began.duration(to: .now)
         let status = runners[job]?.container

@@ -21,7 +21,9 @@ extension NodeController {
             let state = await newestState
             let waiting = containers.filter { !attemptedJobs.contains($0.key.job) && isWorthSaving($0, state) }
             // Start with the smallest jobs, to save as many as possible within the time limit.
-            for status in waiting.sorted(by: { $0.recent.last?.memory ?? .zero < $1.recent.last?.memory ?? .zero }) {
+            for status in waiting.sorted(by: {
+                $0.recentSamples.last?.memory ?? .zero < $1.recentSamples.last?.memory ?? .zero
+            }) {
                 guard let runner = runners[status.key.job], runner.operation == nil,
                     let record = state.job(status.key.job), record.state == .running
                 else { continue }

@@ -24,11 +24,11 @@ package import Waiting
     let replica: Replica
     /// Runs this node's containers.
     package let host: any ContainerHost
-    let images: any CheckpointStore
+    let checkpointStore: any CheckpointStore
     /// Fetches checkpoints from other nodes.
     let copies: any CopySource
     /// Decrypts a job's environment, and returns its complete specification.
-    let unsealed: @Sendable (JobRecord) async throws -> JobSpecification
+    let decryptedSpecification: @Sendable (JobRecord) async throws -> JobSpecification
     /// Derives the secret that the members of a gang share during one attempt.
     let gangSecret: @Sendable (JobRecord) async throws -> [UInt8]
     /// Fetches the jobs that migrate to this node.
@@ -47,9 +47,9 @@ package import Waiting
     /// The wall clock, for records and messages; it can be set back.
     let now: @Sendable () -> Timestamp
     /// The monotonic clock, for periods.
-    let steady: @Sendable () -> ContinuousClock.Instant
+    let monotonicNow: @Sendable () -> ContinuousClock.Instant
     /// Serialises submissions that need admission, from the capacity check until the result is durable.
-    package nonisolated let submissions = AsyncMutex()
+    package nonisolated let admissionLock = AsyncMutex()
     let restores = RestoreQueue()
 
     /// Estimates when queued jobs will start.
@@ -72,11 +72,11 @@ package import Waiting
     /// When the CPU policy's state was last saved.
     ///
     /// Each decision resets this to nil to force a save, so that a restarted agent does not repeat the decision.
-    var policySaved: ContinuousClock.Instant?
+    var policySavedAt: ContinuousClock.Instant?
     var lastHistoryPoint: ContinuousClock.Instant?
     var lastControlPass: ContinuousClock.Instant?
     /// The last reading of the machine's CPU times.
-    var processors: (times: ProcessorTimes, at: ContinuousClock.Instant)?
+    var lastProcessorTimes: (times: ProcessorTimes, at: ContinuousClock.Instant)?
     /// The vCPUs that programs other than jobs used between the last two samples.
     var externalLoad = VCPUCount.zero
     /// The last time that was given to the CPU policy, and when that was on the monotonic clock.
@@ -87,7 +87,7 @@ package import Waiting
     /// Set when the machine shuts down, after which no container starts and each checkpoint stops its container.
     var isShuttingDown = false
     /// Whether containers may be started and restored now.
-    var mayBegin: Bool { fence.mayRun && !isShuttingDown }
+    var mayStartContainers: Bool { fence.mayRun && !isShuttingDown }
     /// The Raft log index of the last state that ``newestState`` returned.
     private var newestIndex: UInt64 = 0
 
@@ -118,30 +118,30 @@ package import Waiting
         node: NodeID,
         replica: Replica,
         host: any ContainerHost,
-        images: any CheckpointStore,
+        checkpointStore: any CheckpointStore,
         qos: QoSConfiguration,
         hub: ChangeHub,
         metrics: AgentMetrics,
         settings: NodeControllerSettings,
-        copies: any CopySource = NoCopies(),
-        unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
+        copies: any CopySource = NoCopySource(),
+        decryptedSpecification: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
         gangSecret: @escaping @Sendable (JobRecord) async throws -> [UInt8] = { _ in
             (0..<16).map { _ in .random(in: 0 ... .max) }
         },
-        link: any MigrationLink = NoMigrations(),
+        link: any MigrationLink = NoMigrationLink(),
         endpoint: MigrationEndpoint = MigrationEndpoint(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
         fence: any Fence = NoFence(),
         hooks: [any JobHook]? = nil,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
-        steady: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
+        monotonicNow: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
     ) {
         self.node = node
         self.replica = replica
         self.host = host
-        self.images = images
+        self.checkpointStore = checkpointStore
         self.copies = copies
-        self.unsealed = unsealed
+        self.decryptedSpecification = decryptedSpecification
         self.gangSecret = gangSecret
         self.link = link
         self.endpoint = endpoint
@@ -156,8 +156,8 @@ package import Waiting
         taskReporter = TaskReporter(node: node, writer: writer, now: now)
         self.logger = logger
         self.now = now
-        self.steady = steady
-        nextMountCheck = steady()
+        self.monotonicNow = monotonicNow
+        nextMountCheck = monotonicNow()
     }
 
     /// Reconciles jobs and samples their containers until the task is cancelled.
@@ -165,13 +165,15 @@ package import Waiting
         defer { subscription.end() }
         await withTaskGroup(of: Void.self) { group in
             group.addTask(name: "node.changes") {
-                for await _ in self.subscription.changes { await self.reconcile(self.subscription.take()) }
+                for await _ in self.subscription.changes { await self.reconcile(self.subscription.takeChangedJobs()) }
             }
             group.addTask(name: "node.tick") { await self.tickUntilCancelled() }
             group.addTask(name: "node.fence") { await self.fenceUntilCancelled() }
-            group.addTask(name: "node.mirrors") { await self.endStrayMirrors() }
+            group.addTask(name: "node.mirrors") { await self.cancelOrphanedMirrors() }
             group.addTask(name: "node.retired") {
-                for await _ in self.deletionRequests.stream { await self.collectRetired(await self.newestState) }
+                for await _ in self.deletionRequests.stream {
+                    await self.deleteRetiredCheckpoints(await self.newestState)
+                }
             }
             group.addTask(name: "node.retired.tick") { await self.collectUntilCancelled() }
             await group.waitForAll()
@@ -186,7 +188,7 @@ package import Waiting
             await endGPUSuspensions()
         }.value
         // Containers keep running, and the next agent reports their exits.
-        for runner in runners.values { runner.container?.watch?.cancel() }
+        for runner in runners.values { runner.container?.exitWatcher?.cancel() }
         taskReporter.stop()
         await writeHistory(at: now())
     }
@@ -285,7 +287,7 @@ package import Waiting
     }
 
     /// Whether the job's next step concerns this node.
-    func isHere(_ record: JobRecord) -> Bool {
+    func isLocal(_ record: JobRecord) -> Bool {
         switch record.task {
         case .none: runners[record.id]?.container != nil || record.node == node || record.node == nil
         case .wait: record.assignedNode == nil || record.assignedNode == node
@@ -304,7 +306,7 @@ package import Waiting
     package var storageProblem: String? {
         get async {
             if let problem = writer.problem ?? settings.diskProblem() { return problem }
-            return await images.mountProblem()
+            return await checkpointStore.mountProblem()
         }
     }
 }

@@ -22,7 +22,7 @@ package actor StartEstimator: Service {
     private var suspects: Set<NodeID> = []
     private var forecast = Forecast()
     private var forecastTime: ContinuousClock.Instant?
-    private var forecasting: Task<Void, Never>?
+    private var forecastTask: Task<Void, Never>?
     /// The estimates that were given at submission, for jobs that the forecast does not include yet.
     private var submissionEstimates: [JobID: Estimate] = [:]
     /// Limits the simulations run for submissions to 5 % of wall-clock time.
@@ -43,7 +43,7 @@ package actor StartEstimator: Service {
             defer { subscription.end() }
             for await _ in subscription.changes {
                 repeat {
-                    _ = subscription.take()
+                    _ = subscription.takeChangedJobs()
                     // This is frequent enough to learn the run times of tasks before they are archived.
                     try? await Task.sleep(for: .milliseconds(400))
                 } while await updateForecast()
@@ -81,7 +81,7 @@ package actor StartEstimator: Service {
         let began = ContinuousClock.now
         // Admission of a deadline depends on the estimate, so such a job is always simulated.
         let simulates = budgetUsedUntil < began + .seconds(2) || job.objective != nil
-        let result = scheduler.dryRun(of: job, by: user, limit: simulates ? Scheduler.submissionLimit : 0)
+        let result = scheduler.dryRun(of: job, by: user, limit: simulates ? Scheduler.submissionQueueLimit : 0)
         if simulates { budgetUsedUntil = max(budgetUsedUntil, began) + began.duration(to: .now) * 20 }
         return result
     }
@@ -123,7 +123,7 @@ package actor StartEstimator: Service {
     }
 
     /// Completes a forecast for a cluster; for a deadline this may simulate autoscaling and arrays.
-    package func completed(
+    package func completedForecast(
         _ forecast: SubmissionForecast,
         for job: JobSpecification,
         by user: UserID
@@ -133,7 +133,7 @@ package actor StartEstimator: Service {
         let now = now()
         @Sendable func complete() -> SubmissionForecast {
             var forecast = forecast
-            forecast.complete(for: job, by: user, in: state, suspects: suspects, now: now)
+            forecast.reviseVerdict(for: job, by: user, in: state, suspects: suspects, now: now)
             return forecast
         }
         return job.objective == nil ? complete() : await Self.inBackground(complete)
@@ -169,7 +169,7 @@ package actor StartEstimator: Service {
     }
 
     /// Records the estimate that a submitter was given, so that a later delay can be reported.
-    package func note(_ estimate: Estimate, for job: JobID) {
+    package func recordEstimate(_ estimate: Estimate, for job: JobID) {
         if submissionEstimates.count < 100_000 { submissionEstimates[job] = estimate }
     }
 
@@ -177,13 +177,13 @@ package actor StartEstimator: Service {
     package func estimates(of jobs: [JobID]) async -> [Estimate?] {
         await syncScheduler()
         let isShort = scheduler.waitingCount <= Self.shortQueueLimit
-        if isShort { await forecasting?.value }
+        if isShort { await forecastTask?.value }
         await refresh(after: isShort ? .zero : Self.ageLimit)
         return jobs.map { forecast[$0] ?? submissionEstimates[$0] }
     }
 
     /// Why jobs or arrays in the queue wait, as of the last estimates.
-    package func reasons(for jobs: [JobID]) -> [WaitReason?] { scheduler.reasons(for: jobs) }
+    package func reasons(for jobs: [JobID]) -> [WaitReason?] { scheduler.waitReasons(for: jobs) }
 
     private func syncScheduler() async {
         let state = await replica.state
@@ -192,8 +192,8 @@ package actor StartEstimator: Service {
 
     private func refresh(after age: Duration) async {
         if let forecastTime, forecastTime.duration(to: .now) < age { return }
-        forecasting =
-            forecasting
+        forecastTask =
+            forecastTask
             ?? Task(name: "queue.forecast") {
                 // Treat suspect nodes as healthy, because they recover or are declared lost within seconds.
                 suspects = []
@@ -209,9 +209,9 @@ package actor StartEstimator: Service {
                 }
                 for job in starts.keys { submissionEstimates[job] = nil }
                 forecastTime = began
-                forecasting = nil
+                forecastTask = nil
             }
-        await forecasting?.value
+        await forecastTask?.value
     }
 
     /// Runs a long computation outside the cooperative thread pool.

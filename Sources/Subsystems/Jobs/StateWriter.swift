@@ -114,15 +114,15 @@ import Replication
             // Refused entries are dropped, because they would be refused again and block the backlog.
             if !(error is Refusal) { backlog = entries + backlog }
             samples = points + samples
-            failed(error)
+            recordFailure(error)
             isFlushWanted = false
         }
         write = nil
-        for report in exchange(&reports, with: []) { report.continuation.resume(returning: take(report.job)) }
+        for report in exchange(&reports, with: []) { report.continuation.resume(returning: takeBacklog(report.job)) }
         if isFlushWanted { flush() }
     }
 
-    private func take(_ job: JobID) -> [Command] {
+    private func takeBacklog(_ job: JobID) -> [Command] {
         defer { backlog.removeAll { $0.job == job } }
         return Self.commands(backlog.filter { $0.job == job })
     }
@@ -153,7 +153,7 @@ import Replication
         var earlier: [Command] = []
         if let job {
             let mustWait = write?.jobs.contains(job) == true
-            earlier = mustWait ? await withCheckedContinuation { reports.append((job, $0)) } : take(job)
+            earlier = mustWait ? await withCheckedContinuation { reports.append((job, $0)) } : takeBacklog(job)
         }
         var backoff = retry
         while true {
@@ -162,12 +162,12 @@ import Replication
                 let outcomes = try await batcher.propose(earlier + commands)
                 problem = nil
                 return Array(outcomes.dropFirst(earlier.count))
-            } catch { failed(error, ["retry": "\(wait.text)"]) }
+            } catch { recordFailure(error, ["retry": "\(wait.text)"]) }
             do { try await Task.sleep(for: wait) } catch { return [] }
         }
     }
 
-    private func failed(_ error: any Error, _ metadata: Logger.Metadata = [:]) {
+    private func recordFailure(_ error: any Error, _ metadata: Logger.Metadata = [:]) {
         // Replication errors such as a lost quorum are not disk problems, and are reported elsewhere.
         problem = error is ReplicationError ? nil : "State cannot be written: \(error)"
         logger.error("state.write.failed", metadata: metadata.merging(["error": "\(error)"]) { $1 })

@@ -8,7 +8,7 @@ extension Subsystem {
             "jobs",
             controllers: [
                 PlacementController(controller: controller), ReservationController(), GangStartController(),
-                DeadlineReviewController(submissions: controller.submissions),
+                DeadlineReviewController(admissionLock: controller.admissionLock),
             ],
             services: [ControllerService(controller: controller), controller.estimator]
         )

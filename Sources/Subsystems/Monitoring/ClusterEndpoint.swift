@@ -18,14 +18,20 @@ package struct ClusterEndpoint: Sendable {
     /// The timeout for a node's metrics, shorter than Prometheus's default so that Prometheus logs Godwit's error.
     private static let nodeTimeout = Duration.seconds(5)
 
-    private let own: OwnNode
+    private let nodeInfo: LocalNodeInfo
     private let replica: Replica
     private let registry: MetricsRegistry
     private let routes: RouteTable
     private let link: any PeerLink
 
-    package init(on own: OwnNode, replica: Replica, registry: MetricsRegistry, routes: RouteTable, link: any PeerLink) {
-        self.own = own
+    package init(
+        on own: LocalNodeInfo,
+        replica: Replica,
+        registry: MetricsRegistry,
+        routes: RouteTable,
+        link: any PeerLink
+    ) {
+        self.nodeInfo = own
         self.replica = replica
         self.registry = registry
         self.routes = routes
@@ -34,10 +40,10 @@ package struct ClusterEndpoint: Sendable {
 
     /// Answers one request.
     package func respond(to request: HTTPListener.Request) async -> HTTPListener.Response {
-        guard let user = request.client, case .user(own.cluster, _, _) = user else {
+        guard let user = request.client, case .user(nodeInfo.cluster, _, _) = user else {
             return .init(
                 .forbidden,
-                "This port needs the certificate of a user of cluster \(own.cluster): "
+                "This port needs the certificate of a user of cluster \(nodeInfo.cluster): "
                     + "godwit ca issue --user prometheus --role read\n"
             )
         }
@@ -74,7 +80,7 @@ package struct ClusterEndpoint: Sendable {
     private func services(for user: PeerIdentity, leader name: String) async throws -> [WireService] {
         let localServices = try await routes.answer(.serviceList, WireServiceListRequest(), for: user).services
         let leader = NodeID(rawValue: name)
-        guard !localServices.isEmpty, !name.isEmpty, leader != own.node else { return localServices }
+        guard !localServices.isEmpty, !name.isEmpty, leader != nodeInfo.node else { return localServices }
         let leaderServices = try? await link.call(.serviceList, .init(), on: leader, timeout: .seconds(2)).services
         guard let leaderServices, await replica.state.visibility(for: user.viewer).isRestricted else {
             return leaderServices ?? localServices
@@ -84,7 +90,7 @@ package struct ClusterEndpoint: Sendable {
     }
 
     private func metrics(of node: NodeID, for viewer: Visibility) async throws -> HTTPListener.Response {
-        if node == own.node { return .metrics(registry.render(), for: viewer) }
+        if node == nodeInfo.node { return .metrics(registry.render(), for: viewer) }
         guard let record = await replica.state.node(node), record.state != .left else {
             return .init(.notFound, "The cluster has no such node; /targets lists its nodes.\n")
         }
@@ -106,7 +112,7 @@ package struct ClusterEndpoint: Sendable {
             return .init(.badRequest, "The request needs a Host header with this agent's address.\n")
         }
         let state = await replica.state
-        let cluster = own.cluster.rawValue
+        let cluster = nodeInfo.cluster.rawValue
         var groups = [TargetGroup(targets: [host], labels: ["cluster": cluster, "instance": cluster])]
         for record in state.members where record.state != .left && !state.isExpectedOffline(record.node) {
             let name = record.node.rawValue
@@ -130,5 +136,5 @@ extension Subsystem {
 
 extension Method<WireNodeMetricsRequest, WireNodeMetricsReply> {
     /// Asks an agent for its own metrics.
-    static let nodeMetrics = Self(.nodeMetrics, place: .here, right: .node, on: .node)
+    static let nodeMetrics = Self(.nodeMetrics, routing: .local, permission: .node, on: .node)
 }

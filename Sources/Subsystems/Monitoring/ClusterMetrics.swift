@@ -36,7 +36,7 @@ struct ClusterMetrics {
 
     private func addHealth(_ status: WireStatusReply) {
         let problems = status.problemDetails.map(Problem.init)
-        set("cluster_health", Health(of: problems).level, [], "0: healthy, 1: degraded, 2: critical.")
+        set("cluster_health", Health(of: problems).nagiosExitCode, [], "0: healthy, 1: degraded, 2: critical.")
         var counts: [[String]: Int] = [:]
         for problem in problems {
             for node in problem.nodes.isEmpty ? [""] : problem.nodes.map(\.rawValue) {

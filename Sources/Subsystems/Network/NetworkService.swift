@@ -19,20 +19,20 @@ package actor NetworkService: Service {
     let context: NetworkContext
     private let hub: ChangeHub
     private let underlay: @Sendable () throws -> IPAddress?
-    private let guards: [any NetworkPart]
-    private let parts: [any NetworkPart]
+    private let firewalls: [any NetworkReconciler]
+    private let reconcilers: [any NetworkReconciler]
 
     private var site: SiteInterfaces
     private var failover: GatewayFailover?
     private var planInputs: (table: NetworkTable, nodes: [NodeRecord], leased: [PlacedAddress])?
     private var jobAddresses: [JobID: PlacedAddress] = [:]
     private var plan: NetworkPlan?
-    private var applied: (plan: NetworkPlan, at: ContinuousClock.Instant)?
+    private var lastApplied: (plan: NetworkPlan, at: ContinuousClock.Instant)?
     private var hasLeftovers: Bool
     private var address: IPAddress?
-    private var reporting: Task<Void, Never>?
+    private var reportTask: Task<Void, Never>?
     /// Why this node's network report could not be written to the replicated state.
-    private(set) var unreported: String?
+    private(set) var reportProblem: String?
 
     /// The firewalls are applied before any interface is created, and the other reconcilers afterwards.
     ///
@@ -40,14 +40,14 @@ package actor NetworkService: Service {
     package init(
         _ context: NetworkContext,
         hub: ChangeHub,
-        guards: [any NetworkPart],
-        parts: [any NetworkPart],
+        firewalls: [any NetworkReconciler],
+        reconcilers: [any NetworkReconciler],
         underlay: @escaping @Sendable () throws -> IPAddress?
     ) {
         self.context = context
         self.hub = hub
-        self.guards = guards
-        self.parts = parts
+        self.firewalls = firewalls
+        self.reconcilers = reconcilers
         self.underlay = underlay
         site = SiteInterfaces(context.kernel)
         hasLeftovers = context.forwarding.hasSaved
@@ -56,8 +56,8 @@ package actor NetworkService: Service {
     /// Creates the bridge before the node's jobs are resumed, since they need it after a reboot.
     package func prepare() async {
         let state = await context.replica.state
-        if state.network.settings != nil, let plan = state.networkPlan(of: context.own.node) {
-            _ = await make(plan, state)
+        if state.network.settings != nil, let plan = state.networkPlan(of: context.nodeInfo.node) {
+            _ = await applyPlan(plan, state)
         }
     }
 
@@ -65,7 +65,7 @@ package actor NetworkService: Service {
         let subscription = hub.subscribe(toAll: true)
         defer { subscription.end() }
         await cancelWhenGracefulShutdown { await self.follow(subscription) }
-        reporting?.cancel()
+        reportTask?.cancel()
         await failover?.handOver()
     }
 
@@ -75,7 +75,7 @@ package actor NetworkService: Service {
         subscription.wake()
         for await _ in subscription.changes {
             timer?.cancel()
-            let isEnabled = await reconcile(changed: subscription.take())
+            let isEnabled = await reconcile(changed: subscription.takeChangedJobs())
             // While the network is disabled, a busy cluster causes at most ten passes a second.
             if !isEnabled { try? await Task.sleep(for: .milliseconds(100)) }
             guard isEnabled || hasLeftovers else { continue }
@@ -89,19 +89,19 @@ package actor NetworkService: Service {
     /// Runs one pass, and returns whether the network is enabled.
     private func reconcile(changed: [JobID]) async -> Bool {
         let state = await context.replica.state
-        guard state.network.settings != nil, state.node(context.own.node)?.state != .left else {
+        guard state.network.settings != nil, state.node(context.nodeInfo.node)?.state != .left else {
             await remove()
             return false
         }
         replan(state, changed: changed)
-        plan?.guests = state.networkPolicy.guests
+        plan?.vpnClients = state.networkPolicy.guests
         var isReady = false
         var problems = [String]()
         if let plan {
-            problems = await make(plan, state)
+            problems = await applyPlan(plan, state)
             if failover != nil {
                 isReady = problems.isEmpty && site.isSubnetFree
-                problems += await follow(parts, plan, state) + site.problems + (failover?.problems ?? [])
+                problems += await runReconcilers(reconcilers, plan, state) + site.problems + (failover?.problems ?? [])
             }
         }
         report(isReady: isReady, problems: problems, state)
@@ -113,8 +113,8 @@ package actor NetworkService: Service {
         let leased = state.addressLeases.map(\.placedAddress)
         if planInputs?.table != state.network || planInputs?.nodes != state.members || planInputs?.leased != leased {
             planInputs = (state.network, state.members, leased)
-            plan = state.networkPlan(of: context.own.node)
-            let placed = state.jobs(in: .addressed).compactMap(\.placedAddress)
+            plan = state.networkPlan(of: context.nodeInfo.node)
+            let placed = state.jobs(in: .withOwnAddress).compactMap(\.placedAddress)
             jobAddresses = Dictionary(uniqueKeysWithValues: placed.map { ($0.job, $0) })
         } else if changed.contains(where: { jobAddresses[$0] != state.job($0)?.placedAddress }) {
             for job in changed { jobAddresses[job] = state.job(job)?.placedAddress }
@@ -122,60 +122,64 @@ package actor NetworkService: Service {
         }
     }
 
-    private func follow(_ parts: [any NetworkPart], _ plan: NetworkPlan, _ state: ClusterState) async -> [String] {
+    private func runReconcilers(
+        _ parts: [any NetworkReconciler],
+        _ plan: NetworkPlan,
+        _ state: ClusterState
+    ) async -> [String] {
         var problems: [String] = []
         for part in parts {
-            do { try await part.follow(plan, state) } catch { problems.append("\(error)") }
+            do { try await part.reconcile(plan, state) } catch { problems.append("\(error)") }
         }
         return problems
     }
 
     /// Applies the firewalls and the site's interfaces, and returns the problems that keep containers from joining.
-    private func make(_ plan: NetworkPlan, _ state: ClusterState) async -> [String] {
+    private func applyPlan(_ plan: NetworkPlan, _ state: ClusterState) async -> [String] {
         var problems: [String] = []
         do {
-            if applied?.plan.own.address != plan.own.address {
+            if lastApplied?.plan.localMember.address != plan.localMember.address {
                 try site.requireNoConflicts(for: plan)
                 try context.forwarding.saveOriginal()
                 hasLeftovers = true
             }
-            problems = await follow(guards, plan, state)
+            problems = await runReconcilers(firewalls, plan, state)
             // Never create interfaces without a firewall. Existing ones stay protected by the previous rules.
             if problems.isEmpty || failover != nil { try configureSite(plan) }
         } catch {
-            applied = nil
+            lastApplied = nil
             problems.append("\(error)")
         }
         return problems.map { $0 + " Until then its containers get no address; `godwit forward` works." }
     }
 
     private func configureSite(_ plan: NetworkPlan) throws {
-        var known = applied.flatMap { $0.at.duration(to: .now) < Self.resyncPeriod ? $0.plan : nil }
+        var known = lastApplied.flatMap { $0.at.duration(to: .now) < Self.resyncPeriod ? $0.plan : nil }
         guard known != plan else { return }
         known?.containers = plan.containers
         if known != plan {
-            try site.make(plan)
+            try site.configure(plan)
             try context.forwarding.enable()
-            applied = (plan, .now)
+            lastApplied = (plan, .now)
         }
         // Update the failover before setting routes. A former gateway may still hold the site's floating address, and
         // the kernel refuses a route whose next hop is a local address.
-        if let failover, failover.address == plan.own.address {
-            failover.follow(plan, floatingInterfaces: site.floatingInterfaces)
+        if let failover, failover.address == plan.localMember.address {
+            failover.update(plan, floatingInterfaces: site.floatingInterfaces)
         } else {
-            failover?.end()
+            failover?.stop()
             failover = try GatewayFailover(context, plan, floatingInterfaces: site.floatingInterfaces)
         }
-        try site.route(plan)
-        applied?.plan = plan
+        try site.applyRoutes(plan)
+        lastApplied?.plan = plan
     }
 
     /// Proposes a changed report in the background, because passes must not wait for a leader.
     private func report(isReady: Bool, problems: [String], _ state: ClusterState) {
-        guard reporting == nil, !Task.isCancelled else { return }
-        do { address = try underlay() } catch { unreported = "\(error). Set cluster.advertise." }
+        guard reportTask == nil, !Task.isCancelled else { return }
+        do { address = try underlay() } catch { reportProblem = "\(error). Set cluster.advertise." }
         guard let address else { return }
-        var report = NetworkReport(node: context.own.node, site: context.own.site, underlay: address)
+        var report = NetworkReport(node: context.nodeInfo.node, site: context.nodeInfo.site, underlay: address)
         let limits = NetworkReport.limits
         report.isReady = isReady
         if state.has(.publicAddresses) {
@@ -183,16 +187,16 @@ package actor NetworkService: Service {
         }
         report.problems = problems.prefix(limits.count).map { String($0.unicodeScalars.prefix(limits.length)) }
         let known = state.network.attachment(of: report.node)?.report
-        guard report != known else { return unreported = nil }
+        guard report != known else { return reportProblem = nil }
         for problem in report.problems where known?.problems.contains(problem) != true {
             context.logger.warning("network.problem", metadata: ["reason": "\(problem)"])
         }
-        reporting = Task(name: "network.report") {
+        reportTask = Task(name: "network.report") {
             let outcome = try? await context.replica.propose(.network(.reportNetwork(report)))
-            unreported = outcome == nil ? report.problems.first : outcome?.refusal?.message
+            reportProblem = outcome == nil ? report.problems.first : outcome?.refusal?.message
             // Pause between reports, so that a flapping problem does not fill the Raft log.
             if outcome?.acceptance == nil || known != nil { try? await Task.sleep(for: .seconds(1)) }
-            reporting = nil
+            reportTask = nil
             hub.publish([])
         }
     }
@@ -201,10 +205,10 @@ package actor NetworkService: Service {
     package func remove() async {
         planInputs = nil
         plan = nil
-        applied = nil
-        unreported = nil
+        lastApplied = nil
+        reportProblem = nil
         guard hasLeftovers else { return }
-        failover?.end()
+        failover?.stop()
         failover = nil
         // Use a separate task, so that the agent's shutdown on leaving the cluster cannot cancel the removal halfway.
         await Task(name: "network.remove") { await removeLeftovers() }.value
@@ -212,13 +216,13 @@ package actor NetworkService: Service {
 
     private func removeLeftovers() async {
         do {
-            for part in parts.reversed() { await part.remove() }
+            for part in reconcilers.reversed() { await part.remove() }
             try context.kernel.removeAll()
             try context.forwarding.restore()
-            for part in guards { await part.remove() }
+            for part in firewalls { await part.remove() }
             try context.forwarding.deleteSaved()
             hasLeftovers = false
             context.logger.notice("network.removed")
-        } catch { unreported = "\(error)" }
+        } catch { reportProblem = "\(error)" }
     }
 }

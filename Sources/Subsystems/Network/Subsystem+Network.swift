@@ -18,7 +18,7 @@ extension Subsystem {
             Route(.networkSet, context.set),
         ]
         return Subsystem("network", routes: routes, services: [service]) {
-            let own = await service.unreported.map { "The network of node \(context.own.node): \($0)" }
+            let own = await service.reportProblem.map { "The network of node \(context.nodeInfo.node): \($0)" }
             let lines = await context.replica.state.networkProblems + [own].compactMap(\.self)
             return lines.map { Problem(Reason(.networkProblem), message: $0) }
         }
@@ -45,7 +45,7 @@ extension NetworkContext {
         if let refusal = try await replica.propose(.network(command)).refusal { throw RPCFailure(refusal) }
         // Wait for the nodes' reports, so that the reply shows the result and a job can be submitted at once.
         try await replica.wait(within: .seconds(5), every: .milliseconds(50)) { state in
-            let nodes = state.members.filter { $0.state == .active }.map(\.node) + [own.node]
+            let nodes = state.members.filter { $0.state == .active }.map(\.node) + [nodeInfo.node]
             let haveAllReported = nodes.allSatisfy {
                 state.network.attachment(of: $0).map { $0.report.isReady || !$0.report.problems.isEmpty } ?? false
             }

@@ -30,8 +30,8 @@ package actor NotificationService: Service {
 
     private let replica: Replica
     private let notifier: Notifier
-    private let pauses: [Duration]
-    private let unsealed: @Sendable (JobRecord) async throws -> JobSpecification
+    private let retryDelays: [Duration]
+    private let decryptedSpecification: @Sendable (JobRecord) async throws -> JobSpecification
     private let now: @Sendable () -> Timestamp
     private var stages: [JobNotification: Stage] = [:]
     /// The owner of each notification in flight.
@@ -41,14 +41,14 @@ package actor NotificationService: Service {
     package init(
         replica: Replica,
         notifier: Notifier,
-        pauses: [Duration] = [2, 10, 60, 300, 900, 3600].map { .seconds($0) },
-        unsealed: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
+        retryDelays: [Duration] = [2, 10, 60, 300, 900, 3600].map { .seconds($0) },
+        decryptedSpecification: @escaping @Sendable (JobRecord) async throws -> JobSpecification = { $0.specification },
         now: @escaping @Sendable () -> Timestamp
     ) {
-        self.unsealed = unsealed
+        self.decryptedSpecification = decryptedSpecification
         self.replica = replica
         self.notifier = notifier
-        self.pauses = pauses
+        self.retryDelays = retryDelays
         self.now = now
     }
 
@@ -56,7 +56,7 @@ package actor NotificationService: Service {
         await cancelWhenGracefulShutdown { [self] in
             await withDiscardingTaskGroup { group in
                 while !Task.isCancelled {
-                    for (job, notification, attempts) in await due() {
+                    for (job, notification, attempts) in await takeDueNotifications() {
                         group.addTask(name: "notification.send") {
                             await self.send(notification, of: job, after: attempts)
                         }
@@ -70,7 +70,7 @@ package actor NotificationService: Service {
     }
 
     /// Returns the notifications that are due, and marks them as in flight.
-    private func due() async -> [(job: JobRecord, notification: JobNotification, attempts: Int)] {
+    private func takeDueNotifications() async -> [(job: JobRecord, notification: JobNotification, attempts: Int)] {
         guard await replica.state.count(of: .withPendingNotifications) > 0 || !stages.isEmpty else { return [] }
         // Record outcomes even after losing leadership, or the new leader would send the notifications again. Errors
         // are ignored, because `send` has logged the first one and each pass retries.
@@ -99,7 +99,9 @@ package actor NotificationService: Service {
         guard notification.channel == .url, job.hasEncryptedFields else {
             return await notifier.deliver(notification, of: job)
         }
-        do { return await notifier.deliver(notification, of: job, to: try await unsealed(job).notify) } catch {
+        do {
+            return await notifier.deliver(notification, of: job, to: try await decryptedSpecification(job).notify)
+        } catch {
             return .failed("its URL cannot be decrypted: \(error)")
         }
     }
@@ -112,10 +114,10 @@ package actor NotificationService: Service {
         guard outcome == .sent || !Task.isCancelled else { return }
         let event: JobEvent
         switch outcome {
-        case .failed(let reason) where attempts < pauses.count:
-            stages[notification] = .waiting(attempts: attempts + 1, until: .now + pauses[attempts])
+        case .failed(let reason) where attempts < retryDelays.count:
+            stages[notification] = .waiting(attempts: attempts + 1, until: .now + retryDelays[attempts])
             guard attempts == 0 else { return }
-            let warning = JobEvent.notificationFailed(notification, reason, retries: pauses.count).decision(
+            let warning = JobEvent.notificationFailed(notification, reason, retries: retryDelays.count).decision(
                 for: job.id,
                 at: now()
             )
@@ -127,7 +129,7 @@ package actor NotificationService: Service {
         case .failed(let reason), .refused(let reason): event = .notificationFailed(notification, reason, retries: 0)
         }
         let command = Command.flow(
-            .finishNotification(notification, isSent: outcome == .sent, sentence: event.sentence, time: now())
+            .finishNotification(notification, isSent: outcome == .sent, sentence: event.message, time: now())
         )
         await bestEffort("record a notification", of: job.id) { try await replica.propose(command) }
         stages[notification] = .finished(command)

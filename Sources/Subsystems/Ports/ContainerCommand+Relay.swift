@@ -16,11 +16,11 @@ extension TerminalSize {
 
 extension ContainerCommand {
     /// Relays the command's input and output, and then its exit code; the command is killed if the caller goes away.
-    func carry(
+    func relayStreams(
         _ incoming: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
         _ replies: Replies<WirePortConnectReply>
     ) async throws {
-        defer { end() }
+        defer { terminate() }
         try await withThrowingTaskGroup(of: Bool.self) { tasks in
             tasks.addTask(name: "command.input") {
                 for try await piece in incoming {
@@ -48,7 +48,7 @@ extension ContainerCommand {
                     try await replies.send(reply)
                     return true
                 } onCancel: {
-                    end()
+                    terminate()
                 }
             }
             defer { tasks.cancelAll() }
@@ -66,7 +66,7 @@ extension ContainerCommand {
                 try await replies.send(.with { $0[keyPath: field] = Data(bytes) })
             }
         } catch {
-            end()
+            terminate()
             throw error
         }
     }

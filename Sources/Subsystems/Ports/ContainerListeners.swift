@@ -44,9 +44,9 @@ package struct ContainerListeners: Service {
         self.serve = serve
     }
 
-    package func run() async throws { await cancelWhenGracefulShutdown { await follow() } }
+    package func run() async throws { await cancelWhenGracefulShutdown { await reconcileUntilCancelled() } }
 
-    private func follow() async {
+    private func reconcileUntilCancelled() async {
         let subscription = hub.subscribe()
         // A nil value marks a container in which listening has failed.
         var listeners: [Key: (any Channel)?] = [:]
@@ -56,14 +56,14 @@ package struct ContainerListeners: Service {
         }
         subscription.wake()
         for await _ in subscription.changes {
-            _ = subscription.take()
-            let wanted = await wanted()
+            _ = subscription.takeChangedJobs()
+            let wanted = await desiredListeners()
             for key in listeners.keys where !wanted.contains(key) {
                 try? await listeners.removeValue(forKey: key)??.close()
             }
             for key in wanted.subtracting(listeners.keys) {
                 guard let process = containers.processes(key.job).first else { continue }
-                listeners.updateValue(await listen(key, beside: process), forKey: key)
+                listeners.updateValue(await listen(key, inNamespaceOf: process), forKey: key)
             }
             // Try again soon, because a restarted agent may not have adopted the container yet.
             if listeners.count < wanted.count { subscription.wake() }
@@ -71,7 +71,7 @@ package struct ContainerListeners: Service {
         }
     }
 
-    private func wanted() async -> Set<Key> {
+    private func desiredListeners() async -> Set<Key> {
         var keys: Set<Key> = []
         await replica.state.visit(.on(node)) { job in
             if let port = job.agentPort, job.node == node, job.state.mayHaveContainer, job.incarnationStarted != nil {
@@ -82,7 +82,7 @@ package struct ContainerListeners: Service {
         return keys
     }
 
-    private func listen(_ key: Key, beside process: Int32) async -> (any Channel)? {
+    private func listen(_ key: Key, inNamespaceOf process: Int32) async -> (any Channel)? {
         let namespace = "/proc/\(process)/ns/net"
         guard FileSystem.linkTarget(namespace) != FileSystem.linkTarget("/proc/self/ns/net") else { return nil }
         do {

@@ -7,7 +7,7 @@ import Transport
 struct PassTable: Sendable {
     static let lifetime = Duration.seconds(3600)
     /// The most connections that one pass allows.
-    static let numberLimit: UInt32 = 4096
+    static let connectionsPerPass: UInt32 = 4096
     /// The per-user limit on passes and on concurrent connections.
     ///
     /// At the limit, a new pass replaces the oldest.
@@ -18,8 +18,8 @@ struct PassTable: Sendable {
     private struct Pass {
         let id: UInt64
         let target: PortTarget
-        let end: ContinuousClock.Instant
-        var used: Set<UInt32> = []
+        let expiry: ContinuousClock.Instant
+        var usedNumbers: Set<UInt32> = []
     }
 
     /// Each user's passes, oldest first.
@@ -27,9 +27,9 @@ struct PassTable: Sendable {
     private var connectionCounts: [String: Int] = [:]
 
     mutating func add(_ id: UInt64, to target: PortTarget, for user: String, now: ContinuousClock.Instant) {
-        passes = passes.filter { $0.value.last?.end ?? now > now }
+        passes = passes.filter { $0.value.last?.expiry ?? now > now }
         let kept = passes[user, default: []].suffix(Self.userLimit - 1)
-        passes[user] = kept + [Pass(id: id, target: target, end: now + Self.lifetime)]
+        passes[user] = kept + [Pass(id: id, target: target, expiry: now + Self.lifetime)]
     }
 
     /// Marks a connection number as used, and counts the connection as open until ``endConnection(of:)``.
@@ -39,12 +39,13 @@ struct PassTable: Sendable {
         for user: String,
         now: ContinuousClock.Instant
     ) throws -> PortTarget {
-        guard number < Self.numberLimit, let index = passes[user]?.firstIndex(where: { $0.id == id && now < $0.end }),
+        guard number < Self.connectionsPerPass,
+            let index = passes[user]?.firstIndex(where: { $0.id == id && now < $0.expiry }),
             let target = passes[user]?[index].target
         else { throw RPCFailure(.notFound, "\(user) has no such pass here, or it is used up; open the port again") }
         // Each connection would run the command again, but the audit log has recorded only one run.
         if case .command = target, number > 0 { throw RPCFailure(.invalid, "an exec pass allows only one connection") }
-        guard passes[user]?[index].used.insert(number).inserted == true else {
+        guard passes[user]?[index].usedNumbers.insert(number).inserted == true else {
             throw RPCFailure(
                 .conflict,
                 "this connection number was already used; connect again"

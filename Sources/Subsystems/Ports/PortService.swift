@@ -53,12 +53,18 @@ final class PortService: Sendable {
         _ = try PortTarget(passRequest)
         if let job {
             let auditMessage = "Asked to forward to port \(request.port) of job '\(job.specification.name)'."
-            return try await allow(passRequest, on: hostNode(of: job, call), AuditSubject(job), auditMessage, call)
+            return try await grantAccess(
+                passRequest,
+                on: hostNode(of: job, call),
+                AuditSubject(job),
+                auditMessage,
+                call
+            )
         }
         let from = request.node.isEmpty ? userRequest.origin.agent : NodeID(rawValue: request.node)
         guard from == node || state.node(from) != nil else { throw RPCFailure.noNode(from.rawValue, state) }
         let auditMessage = "Asked to forward to \(request.address):\(request.port) from node \(from)."
-        return try await allow(passRequest, on: from, .address(from: from), auditMessage, call)
+        return try await grantAccess(passRequest, on: from, .address(from: from), auditMessage, call)
     }
 
     func exec(_ request: WireJobExecRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
@@ -77,12 +83,12 @@ final class PortService: Sendable {
             $0.command = request.isOwn ? [] : request.command
             $0.isOwn = request.isOwn
         }
-        return try await allow(passRequest, on: hostNode, AuditSubject(job), auditMessage, call)
+        return try await grantAccess(passRequest, on: hostNode, AuditSubject(job), auditMessage, call)
     }
 
     private func currentUserRequest() throws -> UserRequest {
         guard let userRequest = AuditedOperation.currentRequest else {
-            throw RPCFailure(.unavailable, "the cluster was just upgraded; try again", wasNotBegun: true)
+            throw RPCFailure(.unavailable, "the cluster was just upgraded; try again", isSafeToRetry: true)
         }
         return userRequest
     }
@@ -114,7 +120,7 @@ final class PortService: Sendable {
     }
 
     /// Checks a request, writes it to the audit log, and asks the connecting node to issue a pass.
-    private func allow(
+    private func grantAccess(
         _ request: WirePortPassRequest,
         on from: NodeID,
         _ subject: AuditSubject,
@@ -135,8 +141,8 @@ final class PortService: Sendable {
 
     // MARK: On the node that connects
 
-    func pass(_ request: WirePortPassRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
-        guard await replica.votes(try call.request.callingNode()) else {
+    func handlePassRequest(_ request: WirePortPassRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
+        guard await replica.isVoter(try call.request.callingNode()) else {
             throw RPCFailure(
                 .forbidden,
                 "\(call.peer) is not a voter known to node \(node), and only the leader authorizes passes; use `godwit forward`"
@@ -174,7 +180,9 @@ final class PortService: Sendable {
         try await authorize(target, replies.call)
         do {
             try await withThrowingTaskGroup(of: Void.self) { tasks in
-                tasks.addTask(name: "port.carry") { try await self.carry(to: target, request, incoming, replies) }
+                tasks.addTask(name: "port.carry") {
+                    try await self.relayConnection(to: target, request, incoming, replies)
+                }
                 tasks.addTask(name: "port.judge") {
                     while true {
                         try await Task.sleep(for: .seconds(1))
@@ -199,7 +207,7 @@ final class PortService: Sendable {
         }
     }
 
-    private func carry(
+    private func relayConnection(
         to target: PortTarget,
         _ request: WirePortConnectRequest,
         _ incoming: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
@@ -216,7 +224,7 @@ final class PortService: Sendable {
             guard let command = try containers.run(arguments, id, TerminalSize(request)) else {
                 throw RPCFailure(.conflict, "the job has no container at the moment; try again when it runs")
             }
-            return try await command.carry(incoming, replies)
+            return try await command.relayStreams(incoming, replies)
         case .job(let id, let port):
             let connected = try await JobPort.connect(to: port, of: containers.processes(id))
             socket = try await ClientBootstrap(group: group)

@@ -60,7 +60,8 @@ enum PortTarget: Sendable, Equatable {
             if state.job(id)?.node == node { return nil }
             return RPCFailure(.notFound, "the job is not on node \(node) any more; connect again")
         case .address(let address, let port):
-            if isForAdmin || state.access.openAddresses.contains(where: { $0.covers(address, port: port, from: node) })
+            if isForAdmin
+                || state.access.allowedAddresses.contains(where: { $0.covers(address, port: port, from: node) })
             {
                 return nil
             }

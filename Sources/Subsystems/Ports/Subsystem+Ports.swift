@@ -37,8 +37,9 @@ extension Subsystem {
         return Subsystem(
             "ports",
             routes: [
-                Route(.portOpen, service.open), Route(.jobExec, service.exec), Route(.portPass, service.pass),
-                Route(exchanging: .portConnect, service.connect),
+                Route(.portOpen, service.open), Route(.jobExec, service.exec),
+                Route(.portPass, service.handlePassRequest),
+                Route(bidirectional: .portConnect, service.connect),
             ]
         )
     }
@@ -46,5 +47,11 @@ extension Subsystem {
 
 extension Method<WirePortPassRequest, WirePortOpenReply> {
     /// Asks a node to issue a pass (a short-lived access ticket) for a connection that the leader has authorised.
-    static let portPass = Self(.portPass, place: .here, right: .node, on: .content, timeout: { _ in .seconds(15) })
+    static let portPass = Self(
+        .portPass,
+        routing: .local,
+        permission: .node,
+        on: .wrappedContent,
+        timeout: { _ in .seconds(15) }
+    )
 }

@@ -28,7 +28,7 @@ struct AuditHandler: Sendable {
         }
         let store = await replica.recordStore()
         let (entries, next) = try await store.search(query)
-        reply.events = entries.filter { state.shows($0, to: visible) }.map { entry in
+        reply.events = entries.filter { state.isVisible($0, to: visible) }.map { entry in
             var event = WireClusterEvent(entry)
             event.kind = entry.kind.rawValue
             return event
@@ -52,7 +52,7 @@ struct AuditHandler: Sendable {
     private static func query(_ request: WireAuditSearchRequest) throws -> AuditQuery {
         var query = AuditQuery()
         query.by = request.user.isEmpty ? nil : request.user
-        query.object = request.object
+        query.searchText = request.object
         query.kinds = request.kinds
         query.isOldestFirst = request.oldestFirst
         guard request.object.utf8.count <= 1024, request.object.isEmpty || query.hasSearchTerms else {

@@ -15,38 +15,39 @@ struct AuditRateLimiter {
 
     private struct Key: Hashable {
         let user: UserID
-        let kind: RequestNote.Kind
+        let kind: AuditedRequest.Kind
     }
 
     private struct Window {
-        let began: Timestamp
+        let startedAt: Timestamp
         var seen: Set<String> = []
-        var omitted = 0
+        var omittedCount = 0
     }
 
     private var windows: [Key: Window] = [:]
     /// The notes to be stored, oldest first.
     ///
     /// The caller removes them once they are stored.
-    var pending: [RequestNote] = []
+    var pending: [AuditedRequest] = []
 
     /// Whether there are no queued notes and no omitted requests left to report.
-    var isIdle: Bool { pending.isEmpty && windows.values.allSatisfy { $0.omitted == 0 } }
+    var isIdle: Bool { pending.isEmpty && windows.values.allSatisfy { $0.omittedCount == 0 } }
 
-    mutating func add(_ original: RequestNote) {
+    mutating func add(_ original: AuditedRequest) {
         var note = original
         note.what = escapingControls(String(decoding: note.what.utf8.prefix(1000), as: UTF8.self))
-        if note.what.utf8.count > RequestNote.messageByteLimit {
-            note.what = String(decoding: note.what.utf8.prefix(RequestNote.messageByteLimit - 6), as: UTF8.self) + "..."
+        if note.what.utf8.count > AuditedRequest.messageByteLimit {
+            note.what =
+                String(decoding: note.what.utf8.prefix(AuditedRequest.messageByteLimit - 6), as: UTF8.self) + "..."
         }
         let key = Key(user: note.user, kind: note.kind)
         closeIfOver(key, at: note.time)
-        var window = windows.removeValue(forKey: key) ?? Window(began: note.time)
+        var window = windows.removeValue(forKey: key) ?? Window(startedAt: note.time)
         defer { windows[key] = window }
         let request = "\(note.address) \(note.what)"
         guard !window.seen.contains(request) else { return }
         let limit = note.kind == .dataRead ? Self.readLimit : Self.refusalLimit
-        guard window.seen.count < limit, pending.count < Self.queueLimit else { return window.omitted += 1 }
+        guard window.seen.count < limit, pending.count < Self.queueLimit else { return window.omittedCount += 1 }
         window.seen.insert(request)
         pending.append(note)
     }
@@ -57,13 +58,14 @@ struct AuditRateLimiter {
     }
 
     private mutating func closeIfOver(_ key: Key, at time: Timestamp) {
-        guard let window = windows[key], time - window.began >= Self.period, pending.count < Self.queueLimit else {
+        guard let window = windows[key], time - window.startedAt >= Self.period, pending.count < Self.queueLimit else {
             return
         }
         windows[key] = nil
-        guard window.omitted > 0 else { return }
+        guard window.omittedCount > 0 else { return }
         let noun = key.kind == .dataRead ? "reads of other users' data" : "refused requests"
-        let what = "Further \(noun) since \(window.began.secondsText), which are not listed: \(window.omitted)."
-        pending.append(RequestNote(key.kind, user: key.user, address: "", what: what, time: time))
+        let what =
+            "Further \(noun) since \(window.startedAt.secondsText), which are not listed: \(window.omittedCount)."
+        pending.append(AuditedRequest(key.kind, user: key.user, address: "", what: what, time: time))
     }
 }

@@ -43,12 +43,12 @@ actor RecordService: Service {
 
     func run() async throws {
         await repeatUntilShutdown(every: .seconds(2), unless: replica.idleBackoff) {
-            await self.pass()
+            await self.runPass()
             return .cluster
         }
     }
 
-    func answer(_ request: WireRecordFetchRequest) async throws -> WireRecordFetchReply {
+    func handleFetch(_ request: WireRecordFetchRequest) async throws -> WireRecordFetchReply {
         guard let series = RecordSeries(rawValue: request.series), request.first < request.beyond else {
             throw RPCFailure(.invalid, "name the series audit, usage or provenance, and a range of numbers")
         }
@@ -56,7 +56,7 @@ actor RecordService: Service {
         return try .with { $0.page = Data(try page?.packed() ?? []) }
     }
 
-    private func pass() async {
+    private func runPass() async {
         do {
             try await expire()
             try await fillGaps()

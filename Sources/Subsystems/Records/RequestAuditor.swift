@@ -29,7 +29,8 @@ package final class RequestAuditor: CallAuditing, Service {
         self.now = now
     }
 
-    package func audit(_ request: RPCRequest, _ method: MethodFacts, _ body: () async throws -> Void) async throws {
+    package func audit(_ request: RPCRequest, _ method: MethodDescriptor, _ body: () async throws -> Void) async throws
+    {
         var unresolved: String?
         if let (data, reference) = Self.data(readBy: request) {
             let viewer = request.peer.viewer
@@ -72,15 +73,15 @@ package final class RequestAuditor: CallAuditing, Service {
     ///
     /// Some "not found" errors count, because hidden jobs get the same error as missing ones, and the audit log must
     /// not reveal the difference.
-    private static func deniesAccess(_ failure: RPCFailure, _ method: MethodFacts) -> Bool {
+    private static func deniesAccess(_ failure: RPCFailure, _ method: MethodDescriptor) -> Bool {
         guard failure.code == .notFound else { return failure.code == .forbidden }
-        if failure.reason.code == .datasetDenied || method.scope == .output { return true }
-        return method.scope == .ownJob && (method.effect != .read || method.flow == .replies)
+        if failure.reason.code == .datasetDenied || method.scope == .jobOutput { return true }
+        return method.scope == .ownJob && (method.effect != .read || method.streaming == .serverStream)
     }
 
-    private func add(_ kind: RequestNote.Kind, _ what: String, _ request: RPCRequest) {
+    private func add(_ kind: AuditedRequest.Kind, _ what: String, _ request: RPCRequest) {
         let user = UserID(rawValue: request.peer.commonName)
-        let note = RequestNote(kind, user: user, address: request.address, what: what, time: now())
+        let note = AuditedRequest(kind, user: user, address: request.address, what: what, time: now())
         limiter.withLock { $0.add(note) }
         wakeups.continuation.yield()
     }
@@ -105,7 +106,7 @@ package final class RequestAuditor: CallAuditing, Service {
     private func store() async {
         let batch = limiter.withLock { limiter in
             limiter.closePeriods(at: now())
-            return Array(limiter.pending.prefix(RequestNote.batchLimit))
+            return Array(limiter.pending.prefix(AuditedRequest.batchLimit))
         }
         guard !batch.isEmpty else { return }
         do {
@@ -120,10 +121,10 @@ package final class RequestAuditor: CallAuditing, Service {
     /// The commands that store a batch in the current state format.
     ///
     /// Auditing a request must not upgrade the format, because older agents could then no longer join.
-    private func commands(for batch: [RequestNote]) async -> [Command] {
+    private func commands(for batch: [AuditedRequest]) async -> [Command] {
         guard await !replica.state.has(.requestAudit) else { return [.user(.recordRequests(batch, node: node))] }
         // In the older format, a non-voter may write audit entries only under its own name.
-        let votes = await replica.votes(node)
+        let votes = await replica.isVoter(node)
         return batch.map { note in
             let author = votes ? note.user.rawValue : "node:\(node)"
             let what = votes ? note.what : "User \(note.user): \(note.what)"
@@ -131,7 +132,7 @@ package final class RequestAuditor: CallAuditing, Service {
         }
     }
 
-    private func logUnstored(_ note: RequestNote) {
+    private func logUnstored(_ note: AuditedRequest) {
         logger.notice("audit.entry.unstored", metadata: ["user": "\(note.user)", "what": "\(note.what)"])
     }
 }

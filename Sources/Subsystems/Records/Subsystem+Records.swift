@@ -24,7 +24,7 @@ extension Subsystem {
                 Route(.auditSearch) { request, _ in try await audit.search(request) },
                 Route(.recordRetention, audit.setRetention),
                 Route(.usage) { request, _ in try await usage.report(request) },
-                Route(.recordFetch) { request, _ in try await service.answer(request) },
+                Route(.recordFetch) { request, _ in try await service.handleFetch(request) },
             ],
             services: [service, auditor],
             problems: {
@@ -38,7 +38,13 @@ extension Subsystem {
 
 extension Method<WireRecordFetchRequest, WireRecordFetchReply> {
     /// Fetches audit entries or usage records by number; any node may ask, since the Raft log has the same data.
-    static let recordFetch = Self(.recordFetch, place: .here, right: .node, lane: .copies, lineage: .field(\.lineage))
+    static let recordFetch = Self(
+        .recordFetch,
+        routing: .local,
+        permission: .node,
+        lane: .copies,
+        lineage: .field(\.lineage)
+    )
 }
 
 extension Reason.Code {

@@ -8,7 +8,7 @@ struct Inventory {
     /// How long a provider's list may omit a machine or lag behind a request.
     static let listingGracePeriod = Duration.seconds(120)
 
-    let found: [FoundMachine]
+    let listedMachines: [ProviderMachine]
 
     /// The change of a machine's state that the list shows, if any.
     ///
@@ -37,7 +37,7 @@ struct Inventory {
     {
         // Keep `emptied`, which says that the job output was fetched. The fetch happens only once, and without that
         // report the machine would never be stopped.
-        if case .emptied = known { return known }
+        if case .outputEvacuated = known { return known }
         return record.power == .on || record.power == .draining ? report : report ?? known
     }
 
@@ -46,12 +46,13 @@ struct Inventory {
 
     /// Whether a machine is running although it was stopped long ago; somebody may have started it by hand.
     func runsUnexpectedly(_ record: MachineRecord, now: Timestamp) -> Bool {
-        !record.power.isPaid && entry(of: record)?.condition == .running && now - record.since > Self.listingGracePeriod
+        !record.power.isBilled && entry(of: record)?.condition == .running
+            && now - record.since > Self.listingGracePeriod
     }
 
     /// The machines with this cluster's tag that have no record; `table` must be newer than the list.
     func orphans(in table: MachineTable) -> [MachineIdentity] {
-        found.filter { $0.condition != .stopping && !$0.identity.token.isEmpty }.map(\.identity).filter {
+        listedMachines.filter { $0.condition != .stopping && !$0.identity.token.isEmpty }.map(\.identity).filter {
             table[NodeID(rawValue: $0.name)]?.token != $0.token
         }
     }
@@ -64,8 +65,8 @@ struct Inventory {
         return end
     }
 
-    private func entry(of record: MachineRecord) -> FoundMachine? {
-        found.first {
+    private func entry(of record: MachineRecord) -> ProviderMachine? {
+        listedMachines.first {
             $0.identity.name == record.name.rawValue && ($0.identity.token == record.token || $0.identity.token.isEmpty)
         }
     }

@@ -26,7 +26,7 @@ struct OutputFetch: Sendable {
     /// goes to that voter instead.
     func collectOutput(_ record: MachineRecord) async throws -> NodeID {
         let state = await dependencies.replica.state
-        if let machine = state.node(record.name), machine.owner == nil, machine.site != dependencies.facts.site,
+        if let machine = state.node(record.name), machine.owner == nil, machine.site != dependencies.nodeInfo.site,
             Self.hasRestrictedData(at: machine.site, in: state)
         {
             let siteNodes = state.members.filter {
@@ -42,7 +42,7 @@ struct OutputFetch: Sendable {
             }
         }
         try await fetch(from: record)
-        return dependencies.facts.node
+        return dependencies.nodeInfo.node
     }
 
     private static func hasRestrictedData(at site: SiteID, in state: ClusterState) -> Bool {
@@ -53,7 +53,7 @@ struct OutputFetch: Sendable {
     func collect(_ request: WireOutputCollectRequest, _ call: RPCCall) async throws -> WireOutputCollectReply {
         try await dependencies.replica.requireVoter(call)
         guard let record = await dependencies.replica.state.machines[NodeID(rawValue: request.machine)] else {
-            throw RPCFailure(.notFound, "node \(dependencies.facts.node) knows no such machine")
+            throw RPCFailure(.notFound, "node \(dependencies.nodeInfo.node) knows no such machine")
         }
         try await fetch(from: record)
         return WireOutputCollectReply()
@@ -62,15 +62,18 @@ struct OutputFetch: Sendable {
     func fetch(from record: MachineRecord) async throws {
         guard let output = dependencies.output else { return }
         // Skip the logs that this node has fetched before, with a margin for clock skew.
-        let last = await dependencies.replica.state.machines.lastKeeper(of: record.name)
+        let last = await dependencies.replica.state.machines.lastOutputCopy(of: record.name)
         let since =
-            last.flatMap { $0.keeper == dependencies.facts.node ? $0.until - RequestStamp.tolerance : nil } ?? .epoch
+            last.flatMap { $0.keeper == dependencies.nodeInfo.node ? $0.until - RequestStamp.tolerance : nil } ?? .epoch
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
         let timeoutError = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
         try await withTimeout(Self.timeLimit, throwing: timeoutError) {
             var leftBehindReason: String?
             if await dependencies.replica.state.has(.keptOutputTransfer) {
-                leftBehindReason = try await output.kept.takeAll(from: record.name, through: dependencies.link) {
+                leftBehindReason = try await output.keptOutputs.transferAll(
+                    from: record.name,
+                    through: dependencies.link
+                ) {
                     try await check($0, on: record)
                     return await dependencies.spaceCheck(JobID(rawValue: $0.job))
                 }
@@ -92,7 +95,7 @@ struct OutputFetch: Sendable {
         into output: OutputFolders
     ) async throws {
         let limited = LimitedLogs()
-        try await output.keep(from: record.name) { take in
+        try await output.receiveLogs(from: record.name) { take in
             try await dependencies.link.stream(.outputFetch, request, from: record.name) { piece in
                 let key = ContainerKey(
                     job: JobID(rawValue: piece.job),
@@ -104,10 +107,10 @@ struct OutputFetch: Sendable {
                 limited.checks.withLock { [check] in $0[key.job] = check }
                 do { try await check?() } catch { return }
                 try take(piece)
-                if check != nil { limited.arrived.withLock { _ = $0.insert(key) } }
+                if check != nil { limited.receivedKeys.withLock { _ = $0.insert(key) } }
             }
         }
-        for key in limited.arrived.withLock({ $0.sorted() }) {
+        for key in limited.receivedKeys.withLock({ $0.sorted() }) {
             if let job = try await dependencies.replica.job(key.job) {
                 try await dependencies.chargeLogs(key, job.submitter)
             }
@@ -116,7 +119,7 @@ struct OutputFetch: Sendable {
 
     private final class LimitedLogs: Sendable {
         let checks = Mutex<[JobID: @Sendable () async throws -> Void]>([:])
-        let arrived = Mutex<Set<ContainerKey>>([])
+        let receivedKeys = Mutex<Set<ContainerKey>>([])
     }
 
     /// Whether a job's output is accepted from a machine.
@@ -138,7 +141,7 @@ struct OutputFetch: Sendable {
         else { throw RPCFailure(.forbidden, "it keeps output of a job that does not belong to its owner") }
     }
 
-    func answer(_ request: WireOutputFetchRequest, _ replies: Replies<WireOutputFetchReply>) async throws {
+    func handleFetch(_ request: WireOutputFetchRequest, _ replies: Replies<WireOutputFetchReply>) async throws {
         try await dependencies.replica.requireVoter(replies.call)
         let since = Timestamp(seconds: min(max(0, request.sinceUnixSeconds), 9e9))
         let caller = try await dependencies.replica.state.node(replies.call.request.callingNode())

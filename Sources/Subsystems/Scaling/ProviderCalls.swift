@@ -34,7 +34,7 @@ struct ProviderCalls: Sendable {
         request.className = settings.name
         fill(&request)
         let all = await dependencies.replica.state.agents(for: settings)
-        let agents = all.filter { $0 == dependencies.facts.node } + all.filter { $0 != dependencies.facts.node }
+        let agents = all.filter { $0 == dependencies.nodeInfo.node } + all.filter { $0 != dependencies.nodeInfo.node }
         guard !agents.isEmpty else { throw ProviderError(.uncertain, "no agent with the provider is available") }
         let agent = agents[attempt % agents.count]
         let reply: WireProviderReply
@@ -42,10 +42,10 @@ struct ProviderCalls: Sendable {
             // For a pilot (an agent run as a batch job), the boot limit bounds the wait in the batch queue, so it is
             // not used as this call's timeout.
             let boots = (action == .start || action == .wake) && settings.timeLimit == nil
-            let limit = boots ? settings.effectiveBootLimit : settings.shutdownLimit
+            let limit = boots ? settings.effectiveBootTimeout : settings.shutdownLimit
             reply =
-                agent == dependencies.facts.node
-                ? try await carryOut(request)
+                agent == dependencies.nodeInfo.node
+                ? try await perform(request)
                 : try await dependencies.link.call(
                     .providerCall,
                     request,
@@ -68,22 +68,22 @@ struct ProviderCalls: Sendable {
 
     // MARK: On an agent with the provider
 
-    func answer(_ request: WireProviderRequest, _ call: RPCCall) async throws -> WireProviderReply {
+    func handleCall(_ request: WireProviderRequest, _ call: RPCCall) async throws -> WireProviderReply {
         try await dependencies.replica.requireVoter(call)
-        return try await carryOut(request)
+        return try await perform(request)
     }
 
     /// Calls the provider with the class settings from this agent's own replica, never from the request.
-    private func carryOut(_ request: WireProviderRequest) async throws -> WireProviderReply {
+    private func perform(_ request: WireProviderRequest) async throws -> WireProviderReply {
         guard let provider = dependencies.providers[request.provider], let action = Action(rawValue: request.action)
         else {
             throw RPCFailure(.unimplemented, "it has no provider \(request.provider) that can \(request.action)")
         }
         let name = NodeID(rawValue: request.machine)
-        let state = try await dependencies.replica.state(on: dependencies.facts.node) { state in
+        let state = try await dependencies.replica.state(on: dependencies.nodeInfo.node) { state in
             guard let settings = state.machines.settings(request.className) else { return false }
             let isWanted = state.machines[name].map { $0.power == .booting && $0.token == request.token } ?? false
-            return settings.provider == request.provider && settings.via.contains(dependencies.facts.node)
+            return settings.provider == request.provider && settings.via.contains(dependencies.nodeInfo.node)
                 && (isWanted || action != .start && action != .wake)
         }
         let machineIdentity = MachineIdentity(
@@ -96,11 +96,11 @@ struct ProviderCalls: Sendable {
         do throws(ProviderError) {
             switch action {
             case .start, .wake:
-                var launch = Launch(settings, seeds: request.seeds)
+                var launch = LaunchParameters(settings, seeds: request.seeds)
                 launch.identity = request.identity
-                launch.isWaking = action == .wake
+                launch.isResuming = action == .wake
                 // User-owned machines reach the cluster through this agent.
-                if launch.isOwned, settings.join.isEmpty { launch.seeds = dependencies.addresses() }
+                if launch.isUserOwned, settings.join.isEmpty { launch.seeds = dependencies.addresses() }
                 try await provider.start(machineIdentity, launch)
             case .suspend: try await provider.suspend(machineIdentity)
             case .destroy: try await provider.destroy(machineIdentity)
@@ -130,7 +130,7 @@ struct ProviderCalls: Sendable {
     }
 }
 
-extension Launch {
+extension LaunchParameters {
     init(_ settings: ClassSettings, seeds: [String]) {
         self.init(
             className: settings.name,
@@ -141,11 +141,11 @@ extension Launch {
         )
         gpus = settings.gpus
         timeLimit = settings.timeLimit
-        isOwned = settings.owner != nil
+        isUserOwned = settings.owner != nil
     }
 }
 
-extension FoundMachine {
+extension ProviderMachine {
     fileprivate var wire: WireProviderReply.Found {
         var found = WireProviderReply.Found.with {
             $0.name = identity.name

@@ -41,23 +41,23 @@ actor ProviderOperationService: Service {
     }
 
     private let dependencies: ScalingDependencies
-    private let shared: ScalingState
+    private let scalingState: ScalingState
     private let calls: ProviderCalls
     private var term: Term?
     /// The operations that an earlier leader may have requested already.
-    private var inheritedSteps: Set<MachineStep> = []
-    private var operations: [NodeID: (step: MachineStep, isFetch: Bool, task: Task<Void, Never>)] = [:]
+    private var inheritedSteps: Set<MachinePhaseID> = []
+    private var operations: [NodeID: (step: MachinePhaseID, isFetch: Bool, task: Task<Void, Never>)] = [:]
     /// The operations that their providers have accepted.
-    private var acceptedSteps: Set<MachineStep> = []
+    private var acceptedSteps: Set<MachinePhaseID> = []
     private var listings: [Source: Listing] = [:]
     /// When each expected machine first went missing from its provider's listings.
-    private var missingSince: [MachineStep: Timestamp] = [:]
+    private var missingSince: [MachinePhaseID: Timestamp] = [:]
     /// When a machine was last booting or stopping; a delayed request may still create an orphan after that.
     private var lastChange = ContinuousClock.now
 
-    init(_ dependencies: ScalingDependencies, shared: ScalingState) {
+    init(_ dependencies: ScalingDependencies, scalingState: ScalingState) {
         self.dependencies = dependencies
-        self.shared = shared
+        self.scalingState = scalingState
         calls = ProviderCalls(dependencies)
     }
 
@@ -84,7 +84,7 @@ actor ProviderOperationService: Service {
         }
         if currentTerm != term {
             guard await dependencies.replica.isUpToDate() else { return true }
-            inheritedSteps = Set(await dependencies.replica.state.machines.all.map(MachineStep.init))
+            inheritedSteps = Set(await dependencies.replica.state.machines.all.map(MachinePhaseID.init))
             term = currentTerm
             operations = [:]
             acceptedSteps = []
@@ -92,10 +92,10 @@ actor ProviderOperationService: Service {
             lastChange = .now
         }
         let state = await dependencies.replica.state
-        let steps = Set(state.machines.all.map(MachineStep.init))
+        let steps = Set(state.machines.all.map(MachinePhaseID.init))
         acceptedSteps.formIntersection(steps)
         missingSince = missingSince.filter { steps.contains($0.key) }
-        let suspectNodes = shared.with(currentTerm) { termState in
+        let suspectNodes = scalingState.with(currentTerm) { termState in
             termState.reports = termState.reports.filter { steps.contains($0.key) }
             return termState.observation.suspects
         }
@@ -107,7 +107,7 @@ actor ProviderOperationService: Service {
             // Poll often for pilots (agents run as batch jobs), because listings announce their preemption. The
             // provider rate-limits its own queries to the batch system.
             if isChanging
-                || record.power.isPaid && (settings.timeLimit != nil || suspectNodes?.contains(record.name) == true)
+                || record.power.isBilled && (settings.timeLimit != nil || suspectNodes?.contains(record.name) == true)
             {
                 urgentSources.insert(Source(settings))
             }
@@ -129,7 +129,7 @@ actor ProviderOperationService: Service {
     // MARK: Operations
 
     private func begin(_ record: MachineRecord, _ settings: ClassSettings, in term: Term) {
-        let step = MachineStep(record)
+        let step = MachinePhaseID(record)
         let earlier = operations[record.name]
         guard earlier?.step != step else { return }
         // A running start may still be setting the machine up, so only a stop cancels it.
@@ -141,14 +141,20 @@ actor ProviderOperationService: Service {
             let shutdownDeadline = ContinuousClock.now + settings.shutdownLimit
             while !Task.isCancelled, await isCurrent(step, in: term) {
                 do {
-                    let report = try await carryOut(record, settings, attempt: attempt, identity: &identity, in: term)
-                    shared.with(term) { $0.reports[step] = report ?? $0.reports[step] }
+                    let report = try await attemptOperation(
+                        record,
+                        settings,
+                        attempt: attempt,
+                        identity: &identity,
+                        in: term
+                    )
+                    scalingState.with(term) { $0.reports[step] = report ?? $0.reports[step] }
                     break
                 } catch {
                     // After repeated failures to fetch the logs, abandon them rather than pay for the machine
                     // indefinitely.
                     if record.power == .draining, attempt >= 3, .now > shutdownDeadline, await !holdsResults(record) {
-                        shared.with(term) { $0.reports[step] = .emptied(keeper: nil) }
+                        scalingState.with(term) { $0.reports[step] = .outputEvacuated(keeper: nil) }
                         break
                     }
                     let what = record.power == .booting ? "started" : record.power == .stopping ? "stopped" : "emptied"
@@ -174,15 +180,15 @@ actor ProviderOperationService: Service {
         await dependencies.replica.state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
     }
 
-    private func isCurrent(_ step: MachineStep, in term: Term) async -> Bool {
+    private func isCurrent(_ step: MachinePhaseID, in term: Term) async -> Bool {
         guard await dependencies.replica.leadingTerm == term else { return false }
-        return await dependencies.replica.state.machines[step.name].map(MachineStep.init) == step
+        return await dependencies.replica.state.machines[step.name].map(MachinePhaseID.init) == step
     }
 
     /// Makes one attempt to start, drain or stop a machine.
     ///
     /// Returns nil if the result will come from the provider's list or from the machine itself.
-    private func carryOut(
+    private func attemptOperation(
         _ record: MachineRecord,
         _ old: ClassSettings,
         attempt: Int,
@@ -190,15 +196,15 @@ actor ProviderOperationService: Service {
         in term: Term
     ) async throws -> MachineReport? {
         let state = await dependencies.replica.state
-        let step = MachineStep(record)
+        let step = MachinePhaseID(record)
         let settings = state.machines.settings(old.name) ?? old
         if record.power == .draining {
-            return .emptied(keeper: try await OutputFetch(dependencies).collectOutput(record))
+            return .outputEvacuated(keeper: try await OutputFetch(dependencies).collectOutput(record))
         }
         let action: ProviderCalls.Action =
             record.power == .booting ? (record.suspends ? .wake : .start) : (record.suspends ? .suspend : .destroy)
         if action == .start, settings.nodes.isEmpty, identity == nil {
-            identity = try await dependencies.certifier.newcomer(record, of: settings)
+            identity = try await dependencies.certifier.bootstrapIdentity(record, of: settings)
         }
         do {
             let reply = try await calls.call(action, for: settings, attempt: attempt) { [identity] in
@@ -223,7 +229,7 @@ actor ProviderOperationService: Service {
 
     private func setProblem(_ sentence: String?, about subject: String, of settings: ClassSettings, in term: Term) {
         let key = "\(subject) \(settings.owner?.rawValue ?? "")"
-        let old = shared.with(term) { termState in
+        let old = scalingState.with(term) { termState in
             defer { termState.problems[key] = sentence.map { (settings.name, $0) } }
             return termState.problems[key]?.text ?? ""
         }
@@ -278,11 +284,11 @@ actor ProviderOperationService: Service {
         else {
             return nil
         }
-        let inventory = Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) })
+        let inventory = Inventory(listedMachines: reply.machines.map { ProviderMachine($0, of: before.owner) })
         let now = dependencies.now()
         let sourceMachines = before.all.filter { before.settings($0.className).map(Source.init) == Source(settings) }
         for record in sourceMachines {
-            let step = MachineStep(record)
+            let step = MachinePhaseID(record)
             missingSince[step] = inventory.lacks(record) ? missingSince[step] ?? now : nil
             let absence = now - (missingSince[step] ?? now)
             let report = inventory.report(
@@ -290,7 +296,7 @@ actor ProviderOperationService: Service {
                 wasAccepted: acceptedBeforeListing.contains(step),
                 absence: absence
             )
-            shared.with(term) { $0.reports[step] = Inventory.merge(report, into: $0.reports[step], of: record) }
+            scalingState.with(term) { $0.reports[step] = Inventory.merge(report, into: $0.reports[step], of: record) }
         }
         var problem = sourceMachines.first { inventory.runsUnexpectedly($0, now: now) }.map {
             "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "

@@ -11,15 +11,15 @@ struct ReclaimService: Service {
     private static let period = Duration.seconds(5)
 
     let dependencies: ScalingDependencies
-    let notice: @Sendable () async throws -> Bool
+    let hasReclaimNotice: @Sendable () async throws -> Bool
 
     func run() async throws { await repeatUntilShutdown(every: Self.period) { await reconcile() } }
 
     private func reconcile() async {
-        let node = dependencies.facts.node
+        let node = dependencies.nodeInfo.node
         guard let record = await dependencies.replica.state.machines[node], record.reclaimed == nil else { return }
         do {
-            guard try await notice() else { return }
+            guard try await hasReclaimNotice() else { return }
             try await dependencies.replica.propose(.machine(.reclaim(node, time: dependencies.now())))
             dependencies.logger.warning("machine.reclaimed")
         } catch {

@@ -12,7 +12,7 @@ import Transport
 /// Answers `godwit scale`.
 struct ScaleService: Sendable {
     let dependencies: ScalingDependencies
-    let shared: ScalingState
+    let scalingState: ScalingState
 
     func show(_ request: WireScaleShowRequest, _ call: RPCCall) async throws -> WireScaleReply {
         let state = await dependencies.replica.state
@@ -33,9 +33,9 @@ struct ScaleService: Sendable {
         guard !request.imageOf.isEmpty else { return reply }
         try call.require(.admin)
         let settings = try state.machines.requireClass(request.imageOf)
-        var launch = Launch(settings, seeds: state.seeds(for: settings))
+        var launch = LaunchParameters(settings, seeds: state.seeds(for: settings))
         launch.identity = "# Here the leader puts the certificate with which this machine asks for its own."
-        reply.image = CloudInit.text(name: settings.machine(0).rawValue, launch)
+        reply.image = CloudInit.text(name: settings.machineName(0).rawValue, launch)
         return reply
     }
 
@@ -46,7 +46,7 @@ struct ScaleService: Sendable {
         try authorize(call, for: name, in: state)
         if request.remove { return try await change(.removeClass(name, by: user, time: dependencies.now()), call) }
         let old = state.machines.settings(name)
-        var new = try (old ?? ClassSettings(name: name, site: dependencies.facts.site)).changed(by: request)
+        var new = try (old ?? ClassSettings(name: name, site: dependencies.nodeInfo.site)).updated(by: request)
         if old == nil, let owner = NodeID(rawValue: name).owner, state.access.ownerRule(for: owner) != nil {
             new.owner = owner
         }
@@ -54,7 +54,7 @@ struct ScaleService: Sendable {
         // reports.
         if call.peer.right != .admin, new.price > 0 { new.currency = ClassSettings.coreHours }
         try requireOwnerLimits(for: new, in: state)
-        if request.settings.via.isEmpty, new.provider != old?.provider, isLabel(new.provider) {
+        if request.settings.via.isEmpty, new.provider != old?.provider, isDNSLabel(new.provider) {
             new.via = try agents(with: new, state)
         }
         for agent in new.via where old?.via.contains(agent) != true || new.provider != old?.provider {
@@ -69,7 +69,13 @@ struct ScaleService: Sendable {
         if new.owner != nil, let site = new.via.first.flatMap(state.node)?.site { new.site = site }
         let randomSuffix = hexDigits(try SecureRandom.bytes(8))
         return try await change(
-            .setClass(new, cluster: dependencies.facts.cluster, draw: randomSuffix, by: user, time: dependencies.now()),
+            .setClass(
+                new,
+                cluster: dependencies.nodeInfo.cluster,
+                draw: randomSuffix,
+                by: user,
+                time: dependencies.now()
+            ),
             call
         )
     }
@@ -105,7 +111,7 @@ struct ScaleService: Sendable {
             ?? "Write /etc/godwit/providers/\(file) on a permanent node, and restart its agent."
     }
 
-    func act(_ request: WireScaleActRequest, _ call: RPCCall) async throws -> WireScaleReply {
+    func performAction(_ request: WireScaleActRequest, _ call: RPCCall) async throws -> WireScaleReply {
         guard let verb = ScaleVerb(rawValue: request.verb) else {
             throw RPCFailure(.invalid, "the action must be start, stop, pause or resume")
         }
@@ -161,15 +167,17 @@ struct ScaleService: Sendable {
             // An exhausted budget is reported below.
             if let line = shortfalls[name], budgets.allSatisfy({ $0.2 ?? 0 < $0.1 ?? .infinity }) { lines.append(line) }
             for case (let period, let budget?, let amount?) in budgets where amount >= 0.8 * budget {
-                let excess = amount > 1.01 * budget ? " It is exceeded by \(settings.money(amount - budget))." : ""
+                let excess =
+                    amount > 1.01 * budget ? " It is exceeded by \(settings.formatMoney(amount - budget))." : ""
                 lines.append(
-                    "Class \(name) has spent \(amount < budget ? "most" : "all") of its \(settings.money(budget)) for the \(period), "
+                    "Class \(name) has spent \(amount < budget ? "most" : "all") of its "
+                        + "\(settings.formatMoney(budget)) for the \(period), "
                         + "and runs only its minimum once that is spent.\(excess) Raise the budget with `godwit scale set \(name)`."
                 )
             }
         }
         guard let term = await dependencies.replica.leadingTerm else { return lines }
-        let problems = (shared.with(term) { $0.problems } ?? [:]).sorted { $0.key < $1.key }.map(\.value)
+        let problems = (scalingState.with(term) { $0.problems } ?? [:]).sorted { $0.key < $1.key }.map(\.value)
         return lines
             + problems.filter { state.machines.settings($0.className).map(isShown) == true }.prefix(20).map(\.text)
     }
@@ -177,11 +185,11 @@ struct ScaleService: Sendable {
     /// A dry run of the autoscaler, which ignores `scale pause`.
     private func plan(_ state: ClusterState) async throws -> [String] {
         guard let term = await dependencies.replica.leadingTerm,
-            case (var plan, var observation)? = shared.with(term, { ($0.plan, $0.observation) })
+            case (var plan, var observation)? = scalingState.with(term, { ($0.plan, $0.observation) })
         else {
             throw RPCFailure(
                 .unavailable,
-                "only the leader has a plan, and node \(dependencies.facts.node) knows no leader; try again"
+                "only the leader has a plan, and node \(dependencies.nodeInfo.node) knows no leader; try again"
             )
         }
         observation.ignoresPauses = true

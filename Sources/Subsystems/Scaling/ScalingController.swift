@@ -14,7 +14,7 @@ final class ScalingState: Sendable {
         var plan = ScalingPlan()
         /// The controller's observations from its last pass.
         var observation = MachineObservation()
-        var reports: [MachineStep: MachineReport] = [:]
+        var reports: [MachinePhaseID: MachineReport] = [:]
         /// The ongoing failures, keyed by machine or provider.
         var problems: [String: (className: String, text: String)] = [:]
     }
@@ -35,13 +35,13 @@ final class ScalingState: Sendable {
 /// Proposes the starts and stops of machines that `ScalingPlan` decides on.
 struct ScalingController: LeaderController {
     let name = "scale"
-    let shared: ScalingState
+    let scalingState: ScalingState
     /// The earliest time of the next pass.
     ///
     /// Passes may take only a tenth of the time, because all other controllers wait while one runs.
     private var nextPass: ContinuousClock.Instant?
 
-    init(shared: ScalingState) { self.shared = shared }
+    init(scalingState: ScalingState) { self.scalingState = scalingState }
 
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
         let state = view.state
@@ -55,13 +55,15 @@ struct ScalingController: LeaderController {
                 observation.voters.insert(record.node)
             }
             guard view.liveness.hasRequestedLease(record.node) else { continue }
-            observation.silences[record.node] = view.liveness.silence(of: record.node, at: view.monotonicNow)
+            observation.heartbeatAges[record.node] = view.liveness.silence(of: record.node, at: view.monotonicNow)
         }
-        let commands = try shared.with(view.group.term) { termState in
+        let commands = try scalingState.with(view.group.term) { termState in
             observation.reports = termState.reports
             termState.observation = observation
-            return try termState.plan.reconcile(at: state, observation, now: view.now) { hexDigits(try view.secret(8)) }
-                .commands
+            return try termState.plan.reconcile(at: state, observation, now: view.now) {
+                hexDigits(try view.randomBytes(8))
+            }
+            .commands
         }
         return (commands ?? []).map { command in
             guard case .machine(.decideMachines(let decision)) = command, !decision.sentences.isEmpty else {

@@ -12,7 +12,7 @@ import ServiceLifecycle
 
 /// What autoscaling needs from the rest of the agent.
 package struct ScalingDependencies: Sendable {
-    let facts: OwnNode
+    let nodeInfo: LocalNodeInfo
     let replica: Replica
     let link: any PeerLink
     let certifier: Certifier
@@ -30,14 +30,14 @@ package struct ScalingDependencies: Sendable {
     package var chargeLogs: @Sendable (ContainerKey, UserID) async throws -> Void = { _, _ in }
 
     package init(
-        facts: OwnNode,
+        nodeInfo: LocalNodeInfo,
         replica: Replica,
         link: any PeerLink,
         certifier: Certifier,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        self.facts = facts
+        self.nodeInfo = nodeInfo
         self.replica = replica
         self.link = link
         self.logger = logger
@@ -56,18 +56,19 @@ extension Subsystem {
     ) -> Subsystem {
         let shared = ScalingState()
         let calls = ProviderCalls(dependencies)
-        let control = ScaleService(dependencies: dependencies, shared: shared)
-        let operations = ProviderOperationService(dependencies, shared: shared)
+        let control = ScaleService(dependencies: dependencies, scalingState: shared)
+        let operations = ProviderOperationService(dependencies, scalingState: shared)
         return Subsystem(
             "scaling",
             routes: [
-                Route(.scaleShow, control.show), Route(.scaleSet, control.set), Route(.scaleAct, control.act),
-                Route(.providerCall, calls.answer),
-                Route(streaming: .outputFetch, OutputFetch(dependencies).answer),
+                Route(.scaleShow, control.show), Route(.scaleSet, control.set), Route(.scaleAct, control.performAction),
+                Route(.providerCall, calls.handleCall),
+                Route(streaming: .outputFetch, OutputFetch(dependencies).handleFetch),
                 Route(.outputCollect, OutputFetch(dependencies).collect),
             ],
-            controllers: [ScalingController(shared: shared)],
-            services: [operations] + (notice.map { [ReclaimService(dependencies: dependencies, notice: $0)] } ?? [])
+            controllers: [ScalingController(scalingState: shared)],
+            services: [operations]
+                + (notice.map { [ReclaimService(dependencies: dependencies, hasReclaimNotice: $0)] } ?? [])
         ) {
             // Problems of user-owned classes do not affect the cluster's health.
             await control.problems { $0.owner == nil }.map { Problem(Reason(.autoscalingProblem), message: $0) }

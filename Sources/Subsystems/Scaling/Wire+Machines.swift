@@ -13,7 +13,7 @@ extension ClassSettings {
     static let coreHours = "core-h"
 
     /// Applies the fields that a request sets; the state machine validates their ranges.
-    func changed(by request: WireScaleSetRequest) throws -> ClassSettings {
+    func updated(by request: WireScaleSetRequest) throws -> ClassSettings {
         var new = self
         let wire = request.settings
         // Clamp numbers so that their conversion cannot trap; 9e9 s is near the limit of 64-bit nanoseconds.
@@ -126,7 +126,7 @@ extension ClassSettings {
         wire.suspends = suspends
         wire.isPaused = isPaused
         wire.bootSeconds = boot.inSeconds
-        wire.bootLimitSeconds = effectiveBootLimit.inSeconds
+        wire.bootLimitSeconds = effectiveBootTimeout.inSeconds
         wire.shutdownLimitSeconds = shutdownLimit.inSeconds
         wire.pauseSeconds = pause.inSeconds
         wire.price = price

@@ -9,12 +9,16 @@ struct DecryptedKey: Sendable {
     let secret: SecretBytes
 
     /// The context string that binds a share (a copy of the key encrypted for one node) to the key's number.
-    static func purpose(_ number: UInt64) -> String { "godwit key \(number)" }
+    static func encryptionContext(_ number: UInt64) -> String { "godwit key \(number)" }
 
     /// The secret, encrypted for each of these public keys.
     func shares(for recipients: Set<String>) throws -> [KeyShare] {
         try recipients.sorted().map { recipient in
-            let box = try SealingKey.seal(secret.bytes, for: [UInt8](base64: recipient), purpose: Self.purpose(number))
+            let box = try EncryptionKeyPair.encrypt(
+                secret.bytes,
+                for: [UInt8](base64: recipient),
+                purpose: Self.encryptionContext(number)
+            )
             return KeyShare(recipient: recipient, box: box.base64)
         }
     }
@@ -25,16 +29,20 @@ struct DecryptedKey: Sendable {
     }
 
     /// Encrypts values and binds them to a job's ID.
-    func seal(_ values: [String], of job: JobID, hasSensitiveFields: Bool = false) throws -> SealedEnvironment {
+    func encrypt(_ values: [String], of job: JobID, hasSensitiveFields: Bool = false) throws -> SealedEnvironment {
         let text = Array(values.map { Array($0.utf8) }.joined(separator: [Self.separator]))
-        let box = try SealedMessage.seal(text, under: secret.bytes, purpose: "godwit environment \(job)")
+        let box = try SymmetricEncryption.encrypt(text, under: secret.bytes, purpose: "godwit environment \(job)")
         return SealedEnvironment(key: number, box: box.base64, hasSensitiveFields: hasSensitiveFields)
     }
 
-    func values(in sealed: SealedEnvironment, of job: JobID) -> [String]? {
-        SealedMessage.open([UInt8](base64: sealed.box), under: secret.bytes, purpose: "godwit environment \(job)")?
-            .split(separator: Self.separator, omittingEmptySubsequences: false)
-            .map { String(decoding: $0, as: UTF8.self) }
+    func decryptValues(in sealed: SealedEnvironment, of job: JobID) -> [String]? {
+        SymmetricEncryption.decrypt(
+            [UInt8](base64: sealed.box),
+            under: secret.bytes,
+            purpose: "godwit environment \(job)"
+        )?
+        .split(separator: Self.separator, omittingEmptySubsequences: false)
+        .map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// The separator between values, a byte that never occurs in UTF-8.

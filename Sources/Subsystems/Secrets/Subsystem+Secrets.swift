@@ -10,28 +10,28 @@ import Transport
 extension Subsystem {
     /// Stores secrets, environments and checkpoint keys so that only voters can decrypt them, and serves them to nodes.
     package static func secrets(
-        _ keeper: SecretKeeper,
+        _ keeper: SecretManager,
         store: any StateStoring,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
-        let service = SealingService(keeper: keeper, store: store, logger: logger)
+        let service = SealingService(secretManager: keeper, store: store, logger: logger)
         return Subsystem(
             "secrets",
             routes: [
                 Route(.sealingKey) { request, call in
-                    try await keeper.take(request, from: call.request.callingNode())
+                    try await keeper.registerKey(request, from: call.request.callingNode())
                     return WireSealingKeyReply()
                 },
-                Route(.jobEnvironment) { try await keeper.answer($0, of: $1.request.callingNode()) },
-                Route(.checkpointKey) { try await keeper.answer($0, of: $1.request.callingNode()) },
-                Route(.jobSecrets) { try await keeper.answer($0, of: $1.request.callingNode()) },
+                Route(.jobEnvironment) { try await keeper.jobEnvironmentReply($0, of: $1.request.callingNode()) },
+                Route(.checkpointKey) { try await keeper.checkpointKeyReply($0, of: $1.request.callingNode()) },
+                Route(.jobSecrets) { try await keeper.jobSecretsReply($0, of: $1.request.callingNode()) },
                 Route(.secretSet) { try await keeper.set($0, $1, at: now()) },
                 Route(.secretRemove) { try await keeper.remove($0, $1, at: now()) },
                 Route(.secretList, keeper.list),
                 Route(streaming: .clusterBackup) { try await keeper.backUp($0, $1, at: now()) },
             ],
-            controllers: [SealingController(keys: keeper.keys)],
+            controllers: [EncryptionController(keys: keeper.keys)],
             services: [service],
             problems: { await service.problems().map { Problem(Reason(.secretsProblem), message: $0) } }
         )
@@ -44,8 +44,8 @@ extension Method<WireSealingKeyRequest, WireSealingKeyReply> {
     /// Sends the leader the caller's public key, for which the cluster's keys are encrypted.
     static let sealingKey = Self(
         .sealingKey,
-        place: .here,
-        right: .node,
+        routing: .local,
+        permission: .node,
         on: .caller,
         lane: .cluster,
         lineage: .field(\.lineage)
@@ -56,9 +56,9 @@ extension Method<WireJobEnvironmentRequest, WireJobEnvironmentReply> {
     /// The values of the environment of a job that the caller runs.
     static let jobEnvironment = Self(
         .jobEnvironment,
-        place: .here,
-        right: .node,
-        on: .heldJob,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
         lane: .cluster,
         lineage: .field(\.lineage)
     )
@@ -68,9 +68,9 @@ extension Method<WireCheckpointKeyRequest, WireCheckpointKeyReply> {
     /// A key of the checkpoints of a job that the caller runs.
     static let checkpointKey = Self(
         .checkpointKey,
-        place: .here,
-        right: .node,
-        on: .heldJob,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
         lane: .cluster,
         lineage: .field(\.lineage)
     )
@@ -80,9 +80,9 @@ extension Method<WireJobSecretsRequest, WireJobSecretsReply> {
     /// The user secrets of a job that the caller runs.
     static let jobSecrets = Self(
         .jobSecrets,
-        place: .here,
-        right: .node,
-        on: .heldJob,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
         lane: .cluster,
         lineage: .field(\.lineage)
     )

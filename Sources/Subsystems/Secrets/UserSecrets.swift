@@ -10,20 +10,21 @@ import TLS
 import Transport
 
 // Users' secrets. The leader stores them, and gives them only to the node of a job that names them.
-extension SecretKeeper {
+extension SecretManager {
     /// Returns the values of a job's secrets, and throws if one of `names` is missing.
     ///
     /// Secrets of the job that are not in `names` may have been deleted, which is not an error.
     package func secrets(_ names: [String], of record: JobRecord) async throws -> [String: [UInt8]] {
         let values = try await retrying(for: Self.defaultTimeout) { limit in
-            if let values = open(secretsOf: record, in: await replica.state), names.allSatisfy({ values[$0] != nil }) {
+            if let values = decrypt(secretsOf: record, in: await replica.state), names.allSatisfy({ values[$0] != nil })
+            {
                 return values
             }
-            if await replica.isUpToDate(), let values = open(secretsOf: record, in: await replica.state) {
+            if await replica.isUpToDate(), let values = decrypt(secretsOf: record, in: await replica.state) {
                 return values
             }
             let request = WireJobSecretsRequest.with { $0.job = record.id.rawValue }
-            let leader = try await leader(opening: replica.state.checkpointKeys.last?.number ?? 0)
+            let leader = try await leader(toDecrypt: replica.state.checkpointKeys.last?.number ?? 0)
             return try await link.call(.jobSecrets, request, on: leader, timeout: limit).values.mapValues(Array.init)
         }
         guard let missingName = names.first(where: { values[$0] == nil }) else { return values }
@@ -36,11 +37,11 @@ extension SecretKeeper {
         guard let secret = state.secrets.secret(name, of: owner) else {
             throw RPCFailure(.notFound, SecretTable.missingSecretMessage(for: name, owner: owner))
         }
-        guard let value = keys.value(of: secret, in: state) else { throw await failure(toOpen: secret.key) }
+        guard let value = keys.decryptValue(of: secret, in: state) else { throw await failure(toDecrypt: secret.key) }
         return value
     }
 
-    func answer(_ request: WireJobSecretsRequest, of caller: NodeID) async throws -> WireJobSecretsReply {
+    func jobSecretsReply(_ request: WireJobSecretsRequest, of caller: NodeID) async throws -> WireJobSecretsReply {
         let state = try await linearizableState()
         guard let record = state.job(JobID(rawValue: request.job)), record.needsSecretsAndFiles(on: caller) else {
             throw RPCFailure(
@@ -48,18 +49,18 @@ extension SecretKeeper {
                 "node \(caller) does not run this job, and only the node that does is given its secrets"
             )
         }
-        guard let values = open(secretsOf: record, in: state) else {
-            throw await failure(toOpen: state.checkpointKeys.last?.number ?? 0)
+        guard let values = decrypt(secretsOf: record, in: state) else {
+            throw await failure(toDecrypt: state.checkpointKeys.last?.number ?? 0)
         }
         return .with { $0.values = values.mapValues { Data($0) } }
     }
 
     /// Decrypts a job's secrets; nil if this node lacks a key.
-    private func open(secretsOf record: JobRecord, in state: ClusterState) -> [String: [UInt8]]? {
+    private func decrypt(secretsOf record: JobRecord, in state: ClusterState) -> [String: [UInt8]]? {
         var values: [String: [UInt8]] = [:]
         for name in record.specification.files.secretNames {
             guard let secret = state.secrets.secret(name, of: record.submitter) else { continue }
-            guard let value = keys.value(of: secret, in: state) else { return nil }
+            guard let value = keys.decryptValue(of: secret, in: state) else { return nil }
             values[name] = value
         }
         return values
@@ -69,7 +70,7 @@ extension SecretKeeper {
 
     func set(_ request: WireSecretSetRequest, _ call: RPCCall, at time: Timestamp) async throws -> WireSecretListReply {
         let owner = try Self.owner("", call)
-        guard SecretUse.isName(request.name) else {
+        guard SecretUse.isValidName(request.name) else {
             throw RPCFailure(
                 .invalid,
                 "a secret's name has up to 128 letters, digits and -_., and begins with a letter or digit"
@@ -79,10 +80,10 @@ extension SecretKeeper {
             throw RPCFailure(.invalid, "a secret may have at most 64 KiB; encrypt a larger file and store its key")
         }
         let state = await replica.state
-        guard state.sealsSecrets, let key = keys.open(state.checkpointKeys.last) else {
-            throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", wasNotBegun: true)
+        guard state.encryptsSecrets, let key = keys.decrypt(state.checkpointKeys.last) else {
+            throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", isSafeToRetry: true)
         }
-        let secret = try key.seal(Array(request.value), as: request.name, of: owner, at: time)
+        let secret = try key.encrypt(Array(request.value), as: request.name, of: owner, at: time)
         return try await change(.setSecret(secret), of: owner)
     }
 
@@ -168,37 +169,43 @@ extension JobRecord {
 }
 
 extension DecryptedKey {
-    func seal(_ value: [UInt8], as name: String, of owner: UserID, at time: Timestamp) throws -> StoredSecret {
-        let box = try SealedMessage.seal(value, under: secret.bytes, purpose: Self.purpose(name, owner))
+    func encrypt(_ value: [UInt8], as name: String, of owner: UserID, at time: Timestamp) throws -> StoredSecret {
+        let box = try SymmetricEncryption.encrypt(
+            value,
+            under: secret.bytes,
+            purpose: Self.encryptionContext(name, owner)
+        )
         return StoredSecret(owner: owner, name: name, key: number, box: box.base64, time: time)
     }
 
     /// Binds a ciphertext to the secret's name and owner.
-    fileprivate static func purpose(_ name: String, _ owner: UserID) -> String { "godwit secret \(owner) \(name)" }
+    fileprivate static func encryptionContext(_ name: String, _ owner: UserID) -> String {
+        "godwit secret \(owner) \(name)"
+    }
 }
 
-extension OwnKeys {
-    func value(of stored: StoredSecret, in state: ClusterState) -> [UInt8]? {
-        open(state.checkpointKey(stored.key)).flatMap {
-            SealedMessage.open(
+extension NodeKeyring {
+    func decryptValue(of stored: StoredSecret, in state: ClusterState) -> [UInt8]? {
+        decrypt(state.checkpointKey(stored.key)).flatMap {
+            SymmetricEncryption.decrypt(
                 [UInt8](base64: stored.box),
                 under: $0.secret.bytes,
-                purpose: DecryptedKey.purpose(stored.name, stored.owner)
+                purpose: DecryptedKey.encryptionContext(stored.name, stored.owner)
             )
         }
     }
 }
 
-extension SealingPlan {
+extension EncryptionPlan {
     /// Re-encrypts the next batch of secrets with the newest key, so that a former voter cannot decrypt them.
-    func secrets(_ state: ClusterState) throws -> [SecretCommand] {
+    func secretCommands(_ state: ClusterState) throws -> [SecretCommand] {
         guard let newest = state.checkpointKeys.last else { return [] }
         let older = state.secrets.all.filter { $0.key != newest.number }
-        guard !older.isEmpty, let key = keys.open(newest) else { return [] }
+        guard !older.isEmpty, let key = keys.decrypt(newest) else { return [] }
         var commands: [SecretCommand] = []
         for secret in older where commands.count < 50 {
-            guard let value = keys.value(of: secret, in: state) else { continue }
-            commands.append(.resealSecret(try key.seal(value, as: secret.name, of: secret.owner, at: secret.time)))
+            guard let value = keys.decryptValue(of: secret, in: state) else { continue }
+            commands.append(.resealSecret(try key.encrypt(value, as: secret.name, of: secret.owner, at: secret.time)))
         }
         return commands
     }

@@ -12,26 +12,26 @@ struct ReportSchedule {
     ///
     /// A report without proxy data leaves this flag unchanged, because the proxy may just have failed to answer.
     private var wasProxyBusy = false
-    private var sinceDelivery = Duration.zero
+    private var timeSinceDelivery = Duration.zero
 
     /// Whether to send this report.
     ///
     /// Call it exactly once per report.
     mutating func isDue(_ report: ServiceReport) -> Bool {
-        sinceDelivery += report.period
+        timeSinceDelivery += report.period
         if report.proxy != nil { wasProxyBusy = report.isBusy }
         // Report a busy work space at once, because its idle timeout may be shorter than the idle report interval.
         if report.usage.values.contains(where: { $0.isBusy == true }) { return true }
-        return report.isBusy || wasBusy || !report.usage.isEmpty && sinceDelivery >= Self.idlePeriods.report
+        return report.isBusy || wasBusy || !report.usage.isEmpty && timeSinceDelivery >= Self.idlePeriods.report
     }
 
-    mutating func note(_ report: ServiceReport, isDelivered: Bool) {
+    mutating func record(_ report: ServiceReport, isDelivered: Bool) {
         wasBusy = report.isBusy
-        if isDelivered { sinceDelivery = .zero }
+        if isDelivered { timeSinceDelivery = .zero }
     }
 
     /// The time until the next report, or nil to wait for an event.
-    func pause(after report: ServiceReport, hasInstances: Bool) -> Duration? {
+    func delay(after report: ServiceReport, hasInstances: Bool) -> Duration? {
         report.isBusy ? Self.busyPeriod : hasInstances || wasProxyBusy ? Self.idlePeriods.measure : nil
     }
 }

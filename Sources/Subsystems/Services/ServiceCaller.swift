@@ -110,7 +110,7 @@ package final class ServiceCaller: Sendable {
             group.addTask(name: "call.request") { try await body() }
             group.addTask(name: "call.instance") { [replica] in
                 for await _ in subscription.changes {
-                    _ = subscription.take()
+                    _ = subscription.takeChangedJobs()
                     if await replica.state.job(instance)?.state.mayHaveContainer != true { return nil }
                 }
                 throw CancellationError()

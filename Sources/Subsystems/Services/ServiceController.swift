@@ -20,7 +20,7 @@ struct ServiceController: LeaderController {
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         let services = Set(view.state.services.map(\.record.id))
-        let load = loads.with(view.group.term) { load in
+        let load = loads.withLoad(view.group.term) { load in
             load.prune(keeping: services, now: view.now)
             return load
         }

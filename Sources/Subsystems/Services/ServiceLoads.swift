@@ -23,27 +23,28 @@ package final class ServiceLoads: Sendable {
     /// Records a node's report; throws unless this node is the leader.
     package func receive(_ report: ServiceReport, from node: NodeID) async throws {
         guard let term = await replica.leadingTerm else {
-            throw RPCFailure(.unavailable, "only the leader accepts service reports", wasNotBegun: true)
+            throw RPCFailure(.unavailable, "only the leader accepts service reports", isSafeToRetry: true)
         }
-        if with(term, { $0.receive(report, from: node, now: now()) }) == true { leadership.requestPass() }
+        if withLoad(term, { $0.receive(report, from: node, now: now()) }) == true { leadership.requestPass() }
     }
 
     /// Resets the idle timer of a service, if this node is the leader.
-    package func noteActivity(of service: JobID) async {
+    package func recordActivity(of service: JobID) async {
         guard let term = await replica.leadingTerm else { return }
-        with(term) { $0.noteActivity(of: service, now: now()) }
+        withLoad(term) { $0.noteActivity(of: service, now: now()) }
     }
 
     /// The current load of all services; nil unless this node is the leader.
     package var current: ServiceLoad? {
-        get async { await replica.leadingTerm.flatMap { with($0) { $0 } } }
+        get async { await replica.leadingTerm.flatMap { withLoad($0) { $0 } } }
     }
 
     /// Gives access to the load data collected in a Raft term, which starts empty; returns nil for a past term.
-    func with<Result: Sendable>(_ term: Term, _ body: (inout ServiceLoad) -> Result) -> Result? {
+    func withLoad<Result: Sendable>(_ term: Term, _ body: (inout ServiceLoad) -> Result) -> Result? {
         termLoad.withLock { termLoad in
             if let known = termLoad?.term, known > term { return nil }
-            var load = termLoad.take().flatMap { $0.term == term ? $0.load : nil } ?? ServiceLoad(since: now())
+            var load =
+                termLoad.take().flatMap { $0.term == term ? $0.load : nil } ?? ServiceLoad(collectingSince: now())
             defer { termLoad = (term, load) }
             return body(&load)
         }

@@ -71,7 +71,7 @@ package struct ServiceReporter: Service {
                 tasks.addTask(name: "services.report") { await report(on: passes, wake) }
                 tasks.addTask(name: "services.changes") {
                     for await _ in subscription.changes {
-                        let changed = subscription.take()
+                        let changed = subscription.takeChangedJobs()
                         let state = await loads.replica.state
                         if changed.contains(where: { state.job($0)?.instance != nil }) { wake.yield() }
                     }
@@ -101,9 +101,9 @@ package struct ServiceReporter: Service {
             report.usage = used ?? [:]
             report.period = moment - last
             last = moment
-            if schedule.isDue(report) { schedule.note(report, isDelivered: await send(report)) }
+            if schedule.isDue(report) { schedule.record(report, isDelivered: await send(report)) }
             let hasInstances = if used != nil { true } else if report.proxy != nil { await hasBackends } else { false }
-            if let pause = schedule.pause(after: report, hasInstances: hasInstances) {
+            if let pause = schedule.delay(after: report, hasInstances: hasInstances) {
                 timer = Task(name: "services.timer") {
                     try await Task.sleep(until: moment + pause)
                     wake.yield()
@@ -169,7 +169,7 @@ package struct ServiceReporter: Service {
             let state = await loads.replica.state
             report.usage = report.usage.filter { state.job($0.key)?.node == caller }
             if let traffic = report.proxy, state.node(caller)?.isIngress != true {
-                let called = state.calledServices
+                let called = state.warmFunctionServices
                 report.proxy = traffic.filter { called.contains($0.key) }
             }
             try await loads.receive(report, from: caller)
@@ -182,8 +182,8 @@ extension Method<WireServiceReportRequest, WireServiceReportReply> {
     /// Tells the leader the caller's traffic and CPU use.
     static let serviceReport = Self(
         .serviceReport,
-        place: .here,
-        right: .node,
+        routing: .local,
+        permission: .node,
         on: .caller,
         lane: .cluster,
         lineage: .field(\.lineage),

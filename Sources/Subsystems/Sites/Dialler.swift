@@ -9,7 +9,7 @@ import TLS
 struct DialFailure: Error, CustomStringConvertible {
     let description: String
     /// The address that a firewall seems to block; nil if the failure has another cause.
-    var blocked: PeerAddress?
+    var blockedAddress: PeerAddress?
 }
 
 /// Makes TCP connections, directly or through the site's HTTP proxy.
@@ -52,7 +52,7 @@ final class Dialler: Sendable {
             request += "Proxy-Authorization: Basic \(Data(secret.utf8).base64EncodedString())\r\n"
         }
         let channel = try await connect(to: proxy)
-        let answer = await ask(Array((request + "\r\n").utf8), on: channel, until: Array("\r\n\r\n".utf8))
+        let answer = await exchange(Array((request + "\r\n").utf8), on: channel, until: Array("\r\n\r\n".utf8))
         let line = answer.map { String(decoding: $0.prefix { $0 != UInt8(ascii: "\r") }, as: UTF8.self) }
         let code = line?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
         if (200..<300).contains(code) { return channel }
@@ -85,42 +85,42 @@ final class Dialler: Sendable {
                         "\(address.text()) refuses: nothing listens there, or a firewall rejects TCP port \(port)"
                 )
             }
-            throw DialFailure(description: "nothing answers at \(address.text())", blocked: address)
+            throw DialFailure(description: "nothing answers at \(address.text())", blockedAddress: address)
         }
     }
 
     /// Sends a request and reads the response up to `end`; on a timeout, closes the channel and returns nil.
-    func ask(_ query: [UInt8], on channel: any Channel, until end: [UInt8]) async -> [UInt8]? {
+    func exchange(_ query: [UInt8], on channel: any Channel, until end: [UInt8]) async -> [UInt8]? {
         let answer = eventLoop.makePromise(of: [UInt8]?.self)
         let limit = eventLoop.scheduleTask(in: TimeAmount(settings.dialTimeout)) { channel.close(promise: nil) }
         defer { limit.cancel() }
         channel.closeFuture.whenComplete { _ in answer.succeed(nil) }
         eventLoop.execute {
-            try? channel.pipeline.syncOperations.addHandler(AnswerReader(end: end, answer: answer))
+            try? channel.pipeline.syncOperations.addHandler(DialResponseReader(end: end, responsePromise: answer))
             channel.writeAndFlush(ByteBuffer(bytes: query), promise: nil)
         }
         return try? await answer.futureResult.get()
     }
 }
 
-private final class AnswerReader: ChannelInboundHandler, RemovableChannelHandler {
+private final class DialResponseReader: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
     private static let byteLimit = 16 << 10
     private let end: [UInt8]
-    private let answer: EventLoopPromise<[UInt8]?>
+    private let responsePromise: EventLoopPromise<[UInt8]?>
     private var bytes: [UInt8] = []
 
-    init(end: [UInt8], answer: EventLoopPromise<[UInt8]?>) {
+    init(end: [UInt8], responsePromise: EventLoopPromise<[UInt8]?>) {
         self.end = end
-        self.answer = answer
+        self.responsePromise = responsePromise
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         bytes += unwrapInboundIn(data).readableBytesView
         if bytes.firstRange(of: end) != nil {
             context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
-            answer.succeed(bytes)
+            responsePromise.succeed(bytes)
         } else if bytes.count > Self.byteLimit {
             context.close(promise: nil)
         }

@@ -10,20 +10,20 @@ enum Greeting {
     static let magic = Array("GWL1".utf8)
     static let ticketByteCount = 16
     /// The ticket that requests a link; any other ticket identifies a segment.
-    static let link = [UInt8](repeating: 0, count: ticketByteCount)
+    static let linkTicket = [UInt8](repeating: 0, count: ticketByteCount)
 }
 
 /// Runs before TLS on an agent's port, and diverts the connections that begin with a greeting to the relay.
 final class GreetingReader: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
-    private let take: (_ ticket: [UInt8], _ descriptor: CInt) -> Void
+    private let onGreeting: (_ ticket: [UInt8], _ descriptor: CInt) -> Void
     private var bytes: [UInt8] = []
 
-    /// `take` receives a duplicate of the socket's descriptor, and must close it.
+    /// `onGreeting` receives a duplicate of the socket's descriptor, and must close it.
     ///
     /// The socket is passed because a channel cannot move to the relay's event loop.
-    init(take: @escaping (_ ticket: [UInt8], _ descriptor: CInt) -> Void) { self.take = take }
+    init(onGreeting: @escaping (_ ticket: [UInt8], _ descriptor: CInt) -> Void) { self.onGreeting = onGreeting }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let view = unwrapInboundIn(data).readableBytesView
@@ -39,6 +39,6 @@ final class GreetingReader: ChannelInboundHandler, RemovableChannelHandler {
         let copy = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             fcntl($0, F_DUPFD_CLOEXEC, 0)
         }
-        if let copy, copy >= 0 { take(Array(bytes.suffix(Greeting.ticketByteCount)), copy) }
+        if let copy, copy >= 0 { onGreeting(Array(bytes.suffix(Greeting.ticketByteCount)), copy) }
     }
 }

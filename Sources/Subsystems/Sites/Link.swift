@@ -18,7 +18,7 @@ final class Link {
         /// The IP address that was reached, kept because one name may resolve to several gateways.
         ///
         /// Behind a proxy this is still the name.
-        let resolved: PeerAddress
+        let resolvedAddress: PeerAddress
         let isProxied: Bool
     }
 
@@ -30,7 +30,7 @@ final class Link {
     var health: LinkHealth
     var isLive = false
     /// The round-trip time that this node last advertised for the link.
-    var advertised = Duration.zero
+    var advertisedRoundTrip = Duration.zero
     /// The peer's last heartbeat, and when it arrived.
     var lastHeartbeat: (beat: WireLinkBeat, at: Duration)?
     /// The number of seconds by which the peer's wall clock is ahead.
@@ -69,7 +69,7 @@ final class LinkReader: ChannelInboundHandler {
     private static let messageByteLimit = 256 << 10
     private let handshake: EventLoopPromise<CertificateSummary>
     private let receive: (WireLinkMessage, CertificateSummary) -> Void
-    private let refused: (TLSError) -> Void
+    private let onTLSError: (TLSError) -> Void
     private let cluster: ClusterID
     private var certificate: CertificateSummary?
     private var buffer = ByteBuffer()
@@ -77,12 +77,12 @@ final class LinkReader: ChannelInboundHandler {
     init(
         cluster: ClusterID,
         handshake: EventLoopPromise<CertificateSummary>,
-        refused: @escaping (TLSError) -> Void,
+        onTLSError: @escaping (TLSError) -> Void,
         receive: @escaping (WireLinkMessage, CertificateSummary) -> Void
     ) {
         self.cluster = cluster
         self.handshake = handshake
-        self.refused = refused
+        self.onTLSError = onTLSError
         self.receive = receive
     }
 
@@ -115,7 +115,7 @@ final class LinkReader: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         handshake.fail(error)
         // After a TLS error, the TLS handler closes the channel itself, once the peer has had time to read the alert.
-        if let error = error as? TLSError, error.code != .truncated { return refused(error) }
+        if let error = error as? TLSError, error.code != .truncated { return onTLSError(error) }
         context.close(promise: nil)
     }
 }

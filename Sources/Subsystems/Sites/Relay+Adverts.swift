@@ -42,7 +42,7 @@ extension Relay {
             if link.unverifiedAdverts.count < 64 { link.unverifiedAdverts[advert.node] = signed }
             return
         }
-        guard node != own.node else {
+        guard node != localNode.node else {
             // This node sent the advert before a restart, when its clock was ahead. Sequence numbers come from the
             // clock, so continue above the old number to supersede that advert.
             sequence = max(sequence, min(advert.sequence, .max / 2))
@@ -51,7 +51,7 @@ extension Relay {
         map.applyAdvert(advert.roundTrips, of: overlayNode, sequence: advert.sequence)
         adverts[node] = (signed, advert, eventLoop.uptime)
         updateAttachment(of: node, signer: overlayNode)
-        for other in links.values where other !== link && (own.isGateway || !other.peer.isGateway) {
+        for other in links.values where other !== link && (localNode.isGateway || !other.peer.isGateway) {
             other.send(.advert(signed))
         }
         scheduleRouteUpdate(advertising: false)
@@ -60,26 +60,29 @@ extension Relay {
     private func advertise() {
         sequence = max(sequence + 1, UInt64(clamping: now().rawValue))
         var advert = WireAdvert.with {
-            $0.node = own.node.rawValue
+            $0.node = localNode.node.rawValue
             $0.sequence = sequence
         }
         advert.attachment = Data(ownAttachment)
-        let external = Set(dialledAs.values).subtracting(listening).map { $0.text() }.sorted()
-        advert.addresses = Array((listening.map { $0.text() } + external).prefix(Self.addressLimit))
+        let external = Set(externalAddresses.values).subtracting(listenAddresses).map { $0.text() }.sorted()
+        advert.addresses = Array((listenAddresses.map { $0.text() } + external).prefix(Self.addressLimit))
         for link in links.values where link.isLive {
-            link.advertised = link.health.roundTrip ?? .zero
+            link.advertisedRoundTrip = link.health.roundTrip ?? .zero
             var entry = WireSiteLink()
             entry.to = link.peer.node.rawValue
-            entry.roundTripSeconds = link.advertised.inSeconds
+            entry.roundTripSeconds = link.advertisedRoundTrip.inSeconds
             if let dialInfo = link.dialInfo {
                 entry.address = dialInfo.address.text()
                 entry.throughProxy = dialInfo.isProxied
             }
             advert.links.append(entry)
         }
-        map.applyAdvert(advert.roundTrips, of: own, sequence: sequence)
+        map.applyAdvert(advert.roundTrips, of: localNode, sequence: sequence)
         // A worker's links are listed in the adverts of its gateways.
-        guard own.isGateway || adverts[own.node] != nil || linked.contains(where: { $0.site != own.site }) else {
+        guard
+            localNode.isGateway || adverts[localNode.node] != nil
+                || linkedNodes.contains(where: { $0.site != localNode.site })
+        else {
             return
         }
         do {
@@ -88,7 +91,7 @@ extension Relay {
             let signature = try tls.server.sign(signingPrefix + signed.advert)
             signed.certificates = Data(signature.certificates)
             signed.signature = Data(signature.bytes)
-            adverts[own.node] = (signed, advert, eventLoop.uptime)
+            adverts[localNode.node] = (signed, advert, eventLoop.uptime)
             for link in links.values { link.send(.advert(signed)) }
         } catch { logger.error("link.advert.failed", metadata: ["error": "\(error)"]) }
     }
@@ -96,7 +99,7 @@ extension Relay {
     /// Refreshes this node's advert if needed, expires the adverts of departed nodes, and rechecks unverified adverts.
     func refreshAdverts() {
         for (node, known) in adverts where eventLoop.uptime - known.at > Self.advertPeriod {
-            if node == own.node {
+            if node == localNode.node {
                 if !links.isEmpty { scheduleRouteUpdate(advertising: true) }
             } else if map.members[node] == nil, routes[node] == nil {
                 adverts[node] = nil
@@ -109,7 +112,7 @@ extension Relay {
             let unverifiedAdverts = exchange(&link.unverifiedAdverts, with: [:])
             for signed in unverifiedAdverts.values { receive(signed, from: link) }
             guard link.isLive, let time = link.health.roundTrip else { continue }
-            if max(time - link.advertised, link.advertised - time) > max(.milliseconds(1), time / 8) {
+            if max(time - link.advertisedRoundTrip, link.advertisedRoundTrip - time) > max(.milliseconds(1), time / 8) {
                 scheduleRouteUpdate(advertising: true)
             }
         }
@@ -133,19 +136,19 @@ extension Relay {
     func updateRoutes() {
         if exchange(&isAdvertDue, with: false) { advertise() }
         let before = self.routes
-        let routes = map.routes(from: own)
+        let routes = map.routes(from: localNode)
         let overlayNodes = map.overlayNodes
         shared.withLock { $0.routes = routes }
-        plan = DialPlan(Set(overlayNodes + links.values.map(\.peer) + [own]).sorted { $0.node < $1.node })
+        plan = DialPlan(Set(overlayNodes + links.values.map(\.peer) + [localNode]).sorted { $0.node < $1.node })
         let reached = Set(routes.values.compactMap(\.overlayNodes.last?.site))
         let lost = Set(overlayNodes.map(\.site)).subtracting(reached)
-        lostSince = Dictionary(uniqueKeysWithValues: lost.map { ($0, lostSince[$0] ?? now()) })
+        unreachableSince = Dictionary(uniqueKeysWithValues: lost.map { ($0, unreachableSince[$0] ?? now()) })
         for segment in segments.values {
             // Close the streams on a broken route. Two kinds wait for the link to recover instead: open bulk transfers,
             // which would have to restart, and streams that have no other route.
             guard let route = segment.route, !map.isIntact(route), let last = route.overlayNodes.last else { continue }
             if !segment.isOpen || !segment.isBulk, routes[last.node] != nil {
-                end(segment, "a link on the route does not answer")
+                closeSegment(segment, "a link on the route does not answer")
             }
         }
         // Compare roles too: until its advert arrives, a new node counts as a worker of the site that it has dialled.
@@ -153,14 +156,14 @@ extension Relay {
         for target in attempts.keys where target.overlayNode.map({ found.contains($0.node) }) == true {
             attempts[target]?.count = 0
         }
-        for node in found where routes[node]?.overlayNodes.last?.site != own.site { running?.found(node) }
+        for node in found where routes[node]?.overlayNodes.last?.site != localNode.site { running?.found(node) }
     }
 }
 
 extension WireAdvert {
     /// The advertised round-trip times, without entries whose name or value is invalid.
     fileprivate var roundTrips: [NodeID: Duration] {
-        let valid = links.filter { isLabel($0.to) && (0...3600).contains($0.roundTripSeconds) }
+        let valid = links.filter { isDNSLabel($0.to) && (0...3600).contains($0.roundTripSeconds) }
         return Dictionary(valid.map { (NodeID(rawValue: $0.to), .seconds($0.roundTripSeconds)) }, uniquingKeysWith: min)
     }
 }

@@ -23,15 +23,15 @@ extension Relay {
         var task: Task<Void, Never>?
         /// The number of attempts since the last working link.
         var count = 0
-        var at = Duration.zero
+        var time = Duration.zero
         var failure: DialFailure?
         /// The node that last answered at the address.
-        var answered: OverlayNode?
+        var respondingNode: OverlayNode?
     }
 
     private static let dialLimit = 64
 
-    var linked: Set<OverlayNode> { Set(links.values.filter(\.isLive).map(\.peer)) }
+    var linkedNodes: Set<OverlayNode> { Set(links.values.filter(\.isLive).map(\.peer)) }
 
     func dial() {
         guard running != nil, owner != nil || plan.needsLinks || roster.isLeaderless else { return }
@@ -40,17 +40,18 @@ extension Relay {
         let due = targets().filter { target in
             guard let attempt = attempts[target] else { return true }
             let hasRoute =
-                (target.overlayNode ?? attempt.answered).map { routes[$0.node] != nil } ?? !roster.isLeaderless
+                (target.overlayNode ?? attempt.respondingNode).map { routes[$0.node] != nil } ?? !roster.isLeaderless
             return attempt.task == nil
-                && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasRoute: hasRoute && owner == nil)
+                && now - attempt.time
+                    >= DialPlan.backoff(afterFailures: attempt.count, hasRoute: hasRoute && owner == nil)
         }
         let freeSlots = Self.dialLimit - attempts.values.count { $0.task != nil }
-        for target in due.sorted(by: { attempts[$0]?.at ?? .zero < attempts[$1]?.at ?? .zero }).prefix(freeSlots) {
+        for target in due.sorted(by: { attempts[$0]?.time ?? .zero < attempts[$1]?.time ?? .zero }).prefix(freeSlots) {
             attempts[target, default: Attempt()].count += 1
             attempts[target]?.task = Task(name: "link.dial") {
                 do { try await dial(target) } catch { if running != nil { recordFailure(error, at: target) } }
                 attempts[target]?.task = nil
-                attempts[target]?.at = eventLoop.uptime
+                attempts[target]?.time = eventLoop.uptime
             }
         }
     }
@@ -63,19 +64,19 @@ extension Relay {
         }
         let routes = routes
         let linked = Set(recent.map(\.peer))
-        let wanted = plan.wanted(by: own, linked: linked) { routes[$0] != nil }
+        let wanted = plan.nodesToDial(from: localNode, linked: linked) { routes[$0] != nil }
         var targets: Set<Target> = []
         for overlayNode in wanted {
             let advertised = adverts[overlayNode.node]?.advert.addresses.compactMap { try? PeerAddress($0) } ?? []
             let recorded = memberAddresses[overlayNode.node].map { [$0] } ?? []
-            let addresses = overlayNode.site == own.site ? recorded + advertised.prefix(1) : recorded + advertised
+            let addresses = overlayNode.site == localNode.site ? recorded + advertised.prefix(1) : recorded + advertised
             targets.formUnion(addresses.map { Target(address: $0, overlayNode: overlayNode) })
         }
-        for seed in (settings.seeds + remembered).map({ Target(address: $0) }) {
-            if let overlayNode = attempts[seed]?.answered {
-                let mayKnowLeader = roster.isLeaderless && overlayNode != own && !linked.contains(overlayNode)
+        for seed in (settings.seeds + fallbackAddresses).map({ Target(address: $0) }) {
+            if let overlayNode = attempts[seed]?.respondingNode {
+                let mayKnowLeader = roster.isLeaderless && overlayNode != localNode && !linked.contains(overlayNode)
                 if mayKnowLeader || wanted.contains(overlayNode) { targets.insert(seed) }
-            } else if roster.isLeaderless || plan.dialsOtherSites(own) && !wanted.isEmpty {
+            } else if roster.isLeaderless || plan.dialsOtherSites(localNode) && !wanted.isEmpty {
                 targets.insert(seed)
             }
         }
@@ -86,7 +87,8 @@ extension Relay {
         let (channel, isProxied) = try await connect(target)
         let id = ObjectIdentifier(channel)
         guard admit(channel) else { return }
-        guard await dialler.ask(Greeting.magic + Greeting.link, on: channel, until: Greeting.magic) != nil else {
+        guard await dialler.exchange(Greeting.magic + Greeting.linkTicket, on: channel, until: Greeting.magic) != nil
+        else {
             throw DialFailure(
                 description:
                     "\(target.address.text()) accepts no link: it is overloaded, is not an agent, or must be upgraded"
@@ -96,19 +98,19 @@ extension Relay {
         defer { if links[id] == nil, uplinks[id] == nil { channel.close(promise: nil) } }
         let numeric = isProxied ? nil : channel.remoteAddress?.ipAddress.flatMap { try? PeerAddress($0) }
         let resolved = numeric?.with(port: target.address.port ?? PeerAddress.standardPort) ?? target.address
-        let dialInfo = Link.DialInfo(address: target.address, resolved: resolved, isProxied: isProxied)
+        let dialInfo = Link.DialInfo(address: target.address, resolvedAddress: resolved, isProxied: isProxied)
         guard let link = Link(channel, certificate, dialInfo: dialInfo) else { return }
         let peer = link.peer
         // Different sites may use the same private addresses, so a different node may have answered.
         if let expected = target.overlayNode?.node, expected != peer.node {
             throw DialFailure(description: "\(target.address.text()) is node \(peer.node) here, not \(expected)")
         }
-        guard certificate.identity.owner ?? owner == owner, owner == nil || peer.node != own.node else {
+        guard certificate.identity.owner ?? owner == owner, owner == nil || peer.node != localNode.node else {
             throw DialFailure(
                 description: "\(target.address.text()) is \(certificate.identity), which cannot relay for it"
             )
         }
-        attempts[target]?.answered = peer
+        attempts[target]?.respondingNode = peer
         guard owner == nil else {
             if dialledUplink == nil { add(link) }
             return
@@ -117,14 +119,15 @@ extension Relay {
             links.values.filter { $0.isLive || $0.health.roundTrip == nil && $0.dialInfo != nil }.map(\.peer)
         )
         guard !others.contains(peer),
-            peer.site == own.site || routes[peer.node] == nil || plan.wantsMoreLinks(own, linked: others)
+            peer.site == localNode.site || routes[peer.node] == nil || plan.wantsMoreLinks(localNode, linked: others)
         else { return }
         add(link)
     }
 
     /// Connects through the proxy if the target may be at another site, and falls back to a direct connection.
     private func connect(_ target: Target) async throws -> (any Channel, isProxied: Bool) {
-        let isProxied = settings.proxy != nil && (target.overlayNode ?? attempts[target]?.answered)?.site != own.site
+        let isProxied =
+            settings.proxy != nil && (target.overlayNode ?? attempts[target]?.respondingNode)?.site != localNode.site
         do { return (try await dialler.connect(to: target.address, throughProxy: isProxied), isProxied) } catch {
             guard isProxied, running != nil,
                 let channel = try? await dialler.connect(to: target.address, throughProxy: false)
@@ -149,7 +152,7 @@ extension Relay {
 
     func publishSeedProblems() {
         let failures =
-            linked.isEmpty && dialledUplink == nil
+            linkedNodes.isEmpty && dialledUplink == nil
             ? settings.seeds.compactMap { attempts[Target(address: $0)]?.failure } : []
         let lines = failures.prefix(3).map { "No link through `cluster.join`: \(advice($0, to: nil))" }
         let gatewayProblem = owner == nil ? missingGatewayProblem : nil
@@ -157,8 +160,8 @@ extension Relay {
     }
 
     /// Adds fallback addresses, for when neither the members in the state nor the seeds answer.
-    func remember(_ addresses: [PeerAddress]) {
-        remembered = (remembered + addresses.filter { !remembered.contains($0) }).suffix(16)
+    func addFallbackAddresses(_ addresses: [PeerAddress]) {
+        fallbackAddresses = (fallbackAddresses + addresses.filter { !fallbackAddresses.contains($0) }).suffix(16)
     }
 
     // MARK: Accepting connections
@@ -167,15 +170,15 @@ extension Relay {
     package nonisolated func greetingReader() -> any ChannelHandler {
         GreetingReader { ticket, descriptor in
             self.dialler.bootstrap.withConnectedSocket(descriptor).whenSuccess { channel in
-                self.assumeIsolated { $0.greeted(with: ticket, on: channel) }
+                self.assumeIsolated { $0.handleGreeting(with: ticket, on: channel) }
             }
         }
     }
 
-    private func greeted(with ticket: [UInt8], on channel: any Channel) {
+    private func handleGreeting(with ticket: [UInt8], on channel: any Channel) {
         if let segment = segments[ticket] { return attach(channel, to: segment) }
         guard admit(channel) else { return }
-        if ticket == Greeting.link {
+        if ticket == Greeting.linkTicket {
             channel.writeAndFlush(ByteBuffer(bytes: Greeting.magic), promise: nil)
             _ = startTLS(channel, as: tls.server, target: nil)
         } else if earlyConnections[ticket] == nil {
@@ -188,16 +191,16 @@ extension Relay {
     ///
     /// Returns false if the connection was closed at once.
     private func admit(_ channel: any Channel) -> Bool {
-        guard running != nil, unidentified.count < Self.limits.unidentified else {
+        guard running != nil, unidentifiedChannels.count < Self.limits.unidentified else {
             channel.close(promise: nil)
             return false
         }
         let id = ObjectIdentifier(channel)
-        unidentified[id] = channel
-        let limit = after(settings.timeout) { $0.unidentified[id]?.close(promise: nil) }
+        unidentifiedChannels[id] = channel
+        let limit = after(settings.timeout) { $0.unidentifiedChannels[id]?.close(promise: nil) }
         whenClosed(channel) { relay in
             limit.cancel()
-            relay.unidentified[id] = nil
+            relay.unidentifiedChannels[id] = nil
         }
         return true
     }
@@ -219,8 +222,8 @@ extension Relay {
                 self.owner == nil || certificate.identity.owner == self.owner,
                 let link = Link(channel, certificate, dialInfo: nil)
             else { return channel.close(promise: nil) }
-            if link.peer.site != self.own.site, !self.isUplink(link) {
-                self.dialledAs[link.peer.site] = try? PeerAddress(address)
+            if link.peer.site != self.localNode.site, !self.isUplink(link) {
+                self.externalAddresses[link.peer.site] = try? PeerAddress(address)
             }
             self.add(link)
         }

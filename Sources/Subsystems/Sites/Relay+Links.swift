@@ -19,11 +19,11 @@ extension Relay {
 
     func add(_ link: Link) {
         let others = isUplink(link) ? uplinks : links
-        guard running != nil, link.channel.isActive, link.peer.node != own.node, others.count < Self.limits.links,
+        guard running != nil, link.channel.isActive, link.peer.node != localNode.node, others.count < Self.limits.links,
             others.values.count(where: { $0.peer == link.peer }) < Self.linksPerPeer
         else { return link.close() }
         let id = ObjectIdentifier(link.channel)
-        unidentified[id] = nil
+        unidentifiedChannels[id] = nil
         if isUplink(link) { uplinks[id] = link } else { links[id] = link }
         whenClosed(link.channel) { $0.remove(id) }
         if let dialInfo = link.dialInfo { link.send(.hello(dialInfo.address.text())) }
@@ -31,7 +31,7 @@ extension Relay {
         for known in adverts.values where !isUplink(link) { link.send(.advert(known.signed)) }
         guard ticker == nil else { return }
         tickedAt = eventLoop.uptime
-        let period = TimeAmount(LinkHealth.period)
+        let period = TimeAmount(LinkHealth.heartbeatInterval)
         ticker = eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
             self.assumeIsolated { $0.tick() }
         }
@@ -41,7 +41,7 @@ extension Relay {
         guard let link = links.removeValue(forKey: id) ?? uplinks.removeValue(forKey: id) else { return }
         if links.isEmpty, uplinks.isEmpty { ticker.take()?.cancel() }
         for segment in link.tickets.compactMap({ segments[$0] }) {
-            end(segment, "the link to \(link.peer.node) has ended")
+            closeSegment(segment, "the link to \(link.peer.node) has ended")
         }
         if link.health.roundTrip != nil { linkChanged(link, "link.closed") }
     }
@@ -49,7 +49,7 @@ extension Relay {
     /// Returns the link over which to open new streams to a node; if there are two links, both ends choose the same.
     func link(to node: NodeID) -> Link? {
         let live = links.values.filter { $0.isLive && $0.peer.node == node && $0.channel.isActive }
-        return live.first { ($0.dialInfo != nil) == (own.node < node) } ?? live.first
+        return live.first { ($0.dialInfo != nil) == (localNode.node < node) } ?? live.first
     }
 
     func receive(_ message: WireLinkMessage, on link: Link) {
@@ -58,8 +58,8 @@ extension Relay {
         case .beat(let beat): receive(beat, on: link)
         case .advert where isUplink(link), .datagram where isUplink(link): link.close()
         case .advert(let signed): receive(signed, from: link)
-        case .open(let request): open(request, on: link)
-        case .opened(let answer): opened(answer, on: link)
+        case .open(let request): handleStreamRequest(request, on: link)
+        case .opened(let answer): handleStreamReply(answer, on: link)
         case .datagram(let datagram): forward(datagram, from: link)
         case .hello, nil: break
         }
@@ -71,8 +71,8 @@ extension Relay {
         beat.sent = UInt64(moment.nanoseconds)
         beat.timeUnixNanoseconds = now().rawValue
         if let last = link.lastHeartbeat { beat.echo = last.beat.sent &+ UInt64((moment - last.at).nanoseconds) }
-        if link.peer.isGateway, link.peer.site == own.site {
-            beat.busySites = paces.filter { $0.value.pace.measuredRate > Self.idleRate }.map(\.key.rawValue)
+        if link.peer.isGateway, link.peer.site == localNode.site {
+            beat.busySites = pacers.filter { $0.value.pacer.measuredRate > Self.idleRate }.map(\.key.rawValue)
         }
         link.send(.beat(beat))
     }
@@ -84,24 +84,26 @@ extension Relay {
         if isFirst { self.sendHeartbeat(on: link) }
         guard beat.echo != 0 else { return }
         let time = min(max(.zero, moment - .nanoseconds(beat.echo)), settings.timeout)
-        link.health.measured(time)
+        link.health.recordRoundTrip(time)
         if time < .seconds(1) {
             link.clockOffset = Double(beat.timeUnixNanoseconds) / 1e9 + time.inSeconds / 2 - now().seconds
         }
         guard !link.isLive else { return }
         link.isLive = true
-        for (target, attempt) in attempts where attempt.answered == link.peer {
+        for (target, attempt) in attempts where attempt.respondingNode == link.peer {
             attempts[target]?.count = 0
             attempts[target]?.failure = nil
         }
-        if let dialInfo = link.dialInfo, link.peer.site != own.site, owner == nil { remember([dialInfo.address]) }
+        if let dialInfo = link.dialInfo, link.peer.site != localNode.site, owner == nil {
+            addFallbackAddresses([dialInfo.address])
+        }
         publishSeedProblems()
         linkChanged(link, "link.opened")
     }
 
     private func linkChanged(_ link: Link, _ event: Logger.Message) {
         logger.log(
-            level: link.peer.site == own.site && !plan.needsLinks && owner == nil ? .debug : .info,
+            level: link.peer.site == localNode.site && !plan.needsLinks && owner == nil ? .debug : .info,
             event,
             metadata: ["node": "\(link.peer.node)", "site": "\(link.peer.site)"]
         )
@@ -112,7 +114,7 @@ extension Relay {
     private func tick() {
         let moment = eventLoop.uptime
         // Time during which this agent was stalled does not count as silence of its peers.
-        let stall = max(.zero, moment - tickedAt - LinkHealth.period)
+        let stall = max(.zero, moment - tickedAt - LinkHealth.heartbeatInterval)
         tickedAt = moment
         var queueing: [SiteID: Duration] = [:]
         var busyGateways: [String: Set<NodeID>] = [:]
@@ -126,39 +128,40 @@ extension Relay {
             if !link.health.isLive(at: moment, silenceLimit: settings.silenceLimit) {
                 link.isLive = false
                 linkChanged(link, "link.silent")
-            } else if link.peer.site == own.site {
+            } else if link.peer.site == localNode.site {
                 guard link.peer.isGateway else { continue }
                 for site in link.lastHeartbeat?.beat.busySites ?? [] {
                     busyGateways[site, default: []].insert(link.peer.node)
                 }
             } else if link.tickets.contains(where: { segments[$0]?.isBulk == true }) {
-                queueing[link.peer.site] = max(queueing[link.peer.site] ?? .zero, link.health.queueing)
+                queueing[link.peer.site] = max(queueing[link.peer.site] ?? .zero, link.health.queueingDelay)
             }
         }
-        for (site, shared) in paces {
-            shared.pace.limit = bytesPerSecond(to: site).map {
+        for (site, shared) in pacers {
+            shared.pacer.limit = bytesPerSecond(to: site).map {
                 $0 / Double(1 + (busyGateways[site.rawValue]?.count ?? 0))
             }
-            shared.pace.adjustRate(queueing: queueing[site] ?? .zero, now: moment)
+            shared.pacer.adjustRate(queueing: queueing[site] ?? .zero, now: moment)
         }
     }
 
     /// The bandwidth limit to a site, converted from Mbit/s.
-    func bytesPerSecond(to site: SiteID) -> Double? { limit(to: site).map { Double($0) * 125_000 } }
+    func bytesPerSecond(to site: SiteID) -> Double? { bandwidthLimit(to: site).map { Double($0) * 125_000 } }
 
     /// Closes links that are redundant or whose certificates are no longer valid, and forgets old dial attempts.
     func pruneLinks() {
-        let hasGateway = !own.isGateway && linked.contains { $0.isGateway && $0.site == own.site }
+        let hasGateway = !localNode.isGateway && linkedNodes.contains { $0.isGateway && $0.site == localNode.site }
         for link in allLinks {
             if link.certificate.notAfter < now() || tls.server.revocations.revokes(link.certificate) { link.close() }
             guard link.dialInfo != nil, link.isLive, !isUplink(link) else { continue }
             let isDuplicate = link.tickets.isEmpty && self.link(to: link.peer.node) !== link
-            let wasOnlySeed = !own.isGateway && (!link.peer.isGateway || hasGateway && link.peer.site != own.site)
+            let wasOnlySeed =
+                !localNode.isGateway && (!link.peer.isGateway || hasGateway && link.peer.site != localNode.site)
             if isDuplicate || !roster.isLeaderless && (wasOnlySeed || !plan.needsLinks) { link.close() }
         }
         attempts = attempts.filter { target, attempt in
-            attempt.task != nil || eventLoop.uptime - attempt.at < .seconds(60)
-                || target.overlayNode == nil && (settings.seeds + remembered).contains(target.address)
+            attempt.task != nil || eventLoop.uptime - attempt.time < .seconds(60)
+                || target.overlayNode == nil && (settings.seeds + fallbackAddresses).contains(target.address)
         }
     }
 }

@@ -19,28 +19,30 @@ extension Relay: PeerRoutes {
     package nonisolated func connect(
         to node: NodeID,
         isBulk: Bool,
-        attempt: @Sendable (PeerApproach) async throws -> RPCClient
+        attempt: @Sendable (ConnectionRoute) async throws -> RPCClient
     ) async throws -> RPCClient {
         if ownedLinks.neighbours.contains(node) {
             return try await attempt(.over(stream(toNeighbour: node), place: "node \(node)"))
         }
-        guard let route = routes[node], let site = route.overlayNodes.last?.site, site != own.site else {
+        guard let route = routes[node], let site = route.overlayNodes.last?.site, site != localNode.site else {
             return await trackDirect(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
         // Try a direct connection only for multi-hop routes. A one-hop route is just as short as a direct connection,
         // and its link's heartbeats detect failures sooner.
-        if route.overlayNodes.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk)
+        if route.overlayNodes.count > 2, settings.proxy == nil,
+            await mayConnectDirectly(to: node, at: site, isBulk: isBulk)
         {
             if let client = try? await attempt(.direct(within: route.roundTrip * 1.5 + .milliseconds(50))) {
                 return await trackDirect(client, isBulk: isBulk)
             }
             try Task.checkCancellation()
-            await note(node, isIndirect: true)
+            await recordReachability(node, isIndirect: true)
         }
         var avoided: Set<NodeID> = []
         var failure: any Error = RPCFailure(.unavailable, "no link leads to site \(site)")
         for _ in 0..<Self.routeLimit where !Task.isCancelled {
-            guard let route = await (avoided.isEmpty ? routes : map.routes(from: own, avoiding: avoided))[node] else {
+            guard let route = await (avoided.isEmpty ? routes : map.routes(from: localNode, avoiding: avoided))[node]
+            else {
                 break
             }
             do {
@@ -54,34 +56,34 @@ extension Relay: PeerRoutes {
             avoided.formUnion(route.nodes.dropFirst())
         }
         try Task.checkCancellation()
-        await note(node, isIndirect: false)
+        await recordReachability(node, isIndirect: false)
         throw failure
     }
 
-    private func mayGoDirectly(to node: NodeID, at site: SiteID, isBulk: Bool) -> Bool {
-        guard !indirect.contains(node), !isBulk || limit(to: site) == nil else { return false }
+    private func mayConnectDirectly(to node: NodeID, at site: SiteID, isBulk: Bool) -> Bool {
+        guard !indirectNodes.contains(node), !isBulk || bandwidthLimit(to: site) == nil else { return false }
         guard let address = memberAddresses[node] else { return true }
-        return !roster.overlayNodes.contains { $0.site == own.site && memberAddresses[$0.node] == address }
+        return !roster.overlayNodes.contains { $0.site == localNode.site && memberAddresses[$0.node] == address }
     }
 
-    private func note(_ node: NodeID, isIndirect: Bool) {
-        if isIndirect { indirect.insert(node) } else { indirect.remove(node) }
+    private func recordReachability(_ node: NodeID, isIndirect: Bool) {
+        if isIndirect { indirectNodes.insert(node) } else { indirectNodes.remove(node) }
     }
 
     /// Records a direct connection to another site, so that it can be closed if a bandwidth limit is set later.
     private func trackDirect(_ client: RPCClient, isBulk: Bool) -> RPCClient {
-        guard let peer = OverlayNode(client.peer), peer.site != own.site else { return client }
-        indirect.remove(peer.node)
+        guard let peer = OverlayNode(client.peer), peer.site != localNode.site else { return client }
+        indirectNodes.remove(peer.node)
         guard isBulk, !Task.isCancelled else { return client }
         let id = ObjectIdentifier(client)
-        unpaced[id] = (peer.site, client)
-        client.whenClosed { self.eventLoop.execute { self.assumeIsolated { $0.unpaced[id] = nil } } }
+        unpacedClients[id] = (peer.site, client)
+        client.whenClosed { self.eventLoop.execute { self.assumeIsolated { $0.unpacedClients[id] = nil } } }
         return client
     }
 
     package nonisolated func connect(
         at address: PeerAddress,
-        attempt: @Sendable (PeerApproach) async throws -> RPCClient
+        attempt: @Sendable (ConnectionRoute) async throws -> RPCClient
     ) async throws -> RPCClient {
         guard settings.proxy != nil else { return try await attempt(.direct(within: nil)) }
         do {
@@ -89,7 +91,7 @@ extension Relay: PeerRoutes {
         } catch let failure as DialFailure {
             // The address may belong to this site, which the proxy does not serve.
             if let client = try? await attempt(.direct(within: nil)) { return client }
-            throw RPCFailure(.unavailable, failure.description, wasNotBegun: true)
+            throw RPCFailure(.unavailable, failure.description, isSafeToRetry: true)
         }
     }
 

@@ -13,9 +13,9 @@ extension Relay {
     package nonisolated var seedProblems: [String] { shared.withLock { $0.seedProblems } }
 
     func advice(_ failure: DialFailure, to site: SiteID?) -> String {
-        guard let blocked = failure.blocked else { return "\(failure)." }
+        guard let blocked = failure.blockedAddress else { return "\(failure)." }
         return "\(failure). "
-            + Self.firewallAdvice(blocked, from: own.site, to: blocked == settings.proxy ? own.site : site)
+            + Self.firewallAdvice(blocked, from: localNode.site, to: blocked == settings.proxy ? localNode.site : site)
     }
 
     private static func firewallAdvice(_ address: PeerAddress, from: SiteID, to: SiteID?) -> String {
@@ -34,45 +34,51 @@ extension Relay {
 
     /// Why a worker that has reached only workers of another site may never hear from the leader.
     var missingGatewayProblem: String? {
-        guard !own.isGateway, !linked.contains(where: { $0.isGateway || $0.site == own.site }),
-            let seed = linked.min(by: { $0.node < $1.node })
+        guard !localNode.isGateway, !linkedNodes.contains(where: { $0.isGateway || $0.site == localNode.site }),
+            let seed = linkedNodes.min(by: { $0.node < $1.node })
         else { return nil }
         return "Node \(seed.node) in `cluster.join` is not a gateway, so the nodes of site \(seed.site) must reach "
-            + "this node directly. " + Self.natRemedy(for: own.site, joining: seed.site)
+            + "this node directly. " + Self.natRemedy(for: localNode.site, joining: seed.site)
     }
 
     /// Explains why this node has no link to a site; nil if it has one or has not tried.
     ///
     /// It prefers to name an address that has worked before.
     func unreachableReason(to site: SiteID, evenIfNeverLinked: Bool) -> String? {
-        guard !linked.contains(where: { $0.site == site && ($0.isGateway || own.isGateway) }) else { return nil }
+        guard !linkedNodes.contains(where: { $0.site == site && ($0.isGateway || localNode.isGateway) }) else {
+            return nil
+        }
         let failed = attempts.filter {
-            ($0.key.overlayNode ?? $0.value.answered)?.site == site && $0.value.failure != nil
+            ($0.key.overlayNode ?? $0.value.respondingNode)?.site == site && $0.value.failure != nil
         }
         .sorted { $0.key.address.text() < $1.key.address.text() }
-        let previouslyLinked = failed.first { $0.value.answered != nil || remembered.contains($0.key.address) }
-        if previouslyLinked == nil, let address = dialledAs[site] {
-            return "Site \(site) no longer dials node \(own.node). "
-                + Self.firewallAdvice(address, from: site, to: own.site)
+        let previouslyLinked = failed.first {
+            $0.value.respondingNode != nil || fallbackAddresses.contains($0.key.address)
+        }
+        if previouslyLinked == nil, let address = externalAddresses[site] {
+            return "Site \(site) no longer dials node \(localNode.node). "
+                + Self.firewallAdvice(address, from: site, to: localNode.site)
         }
         let chosen =
             previouslyLinked ?? (evenIfNeverLinked ? failed.first { !$0.key.address.isPrivate } ?? failed.first : nil)
         guard let (target, attempt) = chosen, let failure = attempt.failure else { return nil }
-        if previouslyLinked == nil, site != own.site, failure.blocked == target.address, target.address.isPrivate {
+        if previouslyLinked == nil, site != localNode.site, failure.blockedAddress == target.address,
+            target.address.isPrivate
+        {
             return "No link to site \(site): its private address \(target.address.text()) does not answer. "
-                + Self.natRemedy(for: site, joining: own.site)
+                + Self.natRemedy(for: site, joining: localNode.site)
                 + " If the sites are routed to each other, check the firewall between them."
         }
-        return "No link to \(site == own.site ? "a gateway of " : "")site \(site): \(advice(failure, to: site))"
+        return "No link to \(site == localNode.site ? "a gateway of " : "")site \(site): \(advice(failure, to: site))"
     }
 
     /// Explains why this node cannot reach these sites.
     func unreachableReasons(to sites: [SiteID]) -> [String] {
         guard !sites.isEmpty else { return [] }
-        let sitesToExplain = plan.dialsOtherSites(own) ? sites : [own.site]
+        let sitesToExplain = plan.dialsOtherSites(localNode) ? sites : [localNode.site]
         // Prefer sites to which a link once existed. Two sites that both only dial out never have a direct link, so no
         // firewall rule is missing between them.
-        let isAlone = !linked.contains { $0.site != own.site }
+        let isAlone = !linkedNodes.contains { $0.site != localNode.site }
         let previouslyLinked = sitesToExplain.compactMap { unreachableReason(to: $0, evenIfNeverLinked: false) }
         return previouslyLinked.isEmpty && isAlone
             ? sitesToExplain.compactMap { unreachableReason(to: $0, evenIfNeverLinked: true) } : previouslyLinked
@@ -87,10 +93,12 @@ extension Relay {
                 + "deadlines, certificates and signed requests depend on it. Set it, as with `timedatectl set-ntp true`."
         }
         if skewed.count > 1, skewed.count * 2 > offsets.count {
-            return [line(own.node, -skewed[0].value, "the others")]
+            return [line(localNode.node, -skewed[0].value, "the others")]
         }
-        guard own.isGateway else { return [] }
-        return skewed.map { line($0.key, $0.value, offsets.count > 1 ? "the others" : "that of node \(own.node)") }
+        guard localNode.isGateway else { return [] }
+        return skewed.map {
+            line($0.key, $0.value, offsets.count > 1 ? "the others" : "that of node \(localNode.node)")
+        }
     }
 }
 

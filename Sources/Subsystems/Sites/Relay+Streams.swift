@@ -31,7 +31,7 @@ final class Segment {
         confirmed = link.channel.eventLoop.makePromise()
     }
 
-    func opened() async throws -> any Channel {
+    func waitUntilOpen() async throws -> any Channel {
         let (channel, _) = try await connected.futureResult.and(confirmed.futureResult).get()
         isOpen = true
         return channel
@@ -56,7 +56,7 @@ extension Relay {
             isBulk: isBulk
         )
         segment.route = route
-        return try await segment.opened()
+        return try await segment.waitUntilOpen()
     }
 
     /// Opens a raw connection to the RPC server at the other end of an uplink, the link of a user-owned node.
@@ -65,12 +65,13 @@ extension Relay {
         let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max {
             $0.health.lastArrival < $1.health.lastArrival
         }
-        return try await extend([own.node.rawValue, node.rawValue], to: node, over: link, isBulk: false).opened()
+        return try await extend([localNode.node.rawValue, node.rawValue], to: node, over: link, isBulk: false)
+            .waitUntilOpen()
     }
 
     private func extend(_ route: [String], to next: NodeID, over link: Link?, isBulk: Bool) throws -> Segment {
-        guard let link else { throw RPCFailure(.unavailable, "\(own.node) has no link to \(next)") }
-        let segment = try begin(SecureRandom.bytes(Greeting.ticketByteCount), on: link, isBulk: isBulk)
+        guard let link else { throw RPCFailure(.unavailable, "\(localNode.node) has no link to \(next)") }
+        let segment = try addSegment(SecureRandom.bytes(Greeting.ticketByteCount), on: link, isBulk: isBulk)
         var request = WireLinkStream()
         request.ticket = Data(segment.ticket)
         request.way = route
@@ -82,33 +83,33 @@ extension Relay {
     /// Validates a route that arrived over a link, and returns its next node; nil if it ends here.
     ///
     /// A route names nodes and follows existing links, so nobody can make a gateway connect to an arbitrary address.
-    private func next(on route: [String], from link: Link) throws -> NodeID? {
-        guard route.count <= SourceRoute.nodeLimit, Set(route).count == route.count, route.allSatisfy(isLabel),
-            let position = route.firstIndex(of: own.node.rawValue), position > 0,
+    private func nextHop(on route: [String], from link: Link) throws -> NodeID? {
+        guard route.count <= SourceRoute.nodeLimit, Set(route).count == route.count, route.allSatisfy(isDNSLabel),
+            let position = route.firstIndex(of: localNode.node.rawValue), position > 0,
             route[position - 1] == link.peer.node.rawValue
-        else { throw RPCFailure(.invalid, "that is not a route from \(link.peer.node) through \(own.node)") }
+        else { throw RPCFailure(.invalid, "that is not a route from \(link.peer.node) through \(localNode.node)") }
         let isLast = position == route.count - 1
-        guard isLast || own.isGateway && !isUplink(link), position == 1 || link.peer.isGateway else {
+        guard isLast || localNode.isGateway && !isUplink(link), position == 1 || link.peer.isGateway else {
             throw RPCFailure(.forbidden, "only gateways relay")
         }
         return isLast ? nil : NodeID(rawValue: route[position + 1])
     }
 
     /// Handles a request for a stream: extends it to the next node, or hands it to the RPC server.
-    func open(_ request: WireLinkStream, on link: Link) {
+    func handleStreamRequest(_ request: WireLinkStream, on link: Link) {
         Task(name: "relay.open") {
             var newSegments: [Segment] = []
             do {
-                let next = try next(on: request.way, from: link)
-                newSegments.append(try begin(Array(request.ticket), on: link, isBulk: request.isBulk))
+                let next = try nextHop(on: request.way, from: link)
+                newSegments.append(try addSegment(Array(request.ticket), on: link, isBulk: request.isBulk))
                 newSegments[0].confirmed.succeed()
                 if let next {
                     newSegments.append(
                         try extend(request.way, to: next, over: self.link(to: next), isBulk: request.isBulk)
                     )
-                    try await Splice.join(newSegments[1].opened(), newSegments[0].opened())
+                    try await Splice.join(newSegments[1].waitUntilOpen(), newSegments[0].waitUntilOpen())
                 } else {
-                    let channel = try await newSegments[0].opened()
+                    let channel = try await newSegments[0].waitUntilOpen()
                     try await running?.server.accept(channel).get()
                 }
                 link.send(.opened(.with { $0.ticket = request.ticket }))
@@ -120,43 +121,46 @@ extension Relay {
                 // If the first segment were closed here, the peer could see the close before the refusal and lose the
                 // reason. So the peer or the timeout closes it.
                 newSegments.first?.isOpen = false
-                for segment in newSegments.dropFirst() { end(segment, "\(error)") }
+                for segment in newSegments.dropFirst() { closeSegment(segment, "\(error)") }
             }
         }
     }
 
     /// Handles the confirmation or refusal of a stream.
-    func opened(_ answer: WireLinkStream, on link: Link) {
+    func handleStreamReply(_ answer: WireLinkStream, on link: Link) {
         guard let segment = segments[Array(answer.ticket)], segment.link === link else { return }
         guard !answer.refusal.isEmpty else { return segment.confirmed.succeed() }
-        end(segment, String(quoted(answer.refusal).dropFirst().dropLast()))
+        closeSegment(segment, String(quoted(answer.refusal).dropFirst().dropLast()))
     }
 
     /// Registers a segment; the end that dialled the link dials the segment too, and the other end waits.
-    private func begin(_ ticket: [UInt8], on link: Link, isBulk: Bool) throws -> Segment {
-        guard ticket.count == Greeting.ticketByteCount, ticket != Greeting.link, segments[ticket] == nil else {
+    private func addSegment(_ ticket: [UInt8], on link: Link, isBulk: Bool) throws -> Segment {
+        guard ticket.count == Greeting.ticketByteCount, ticket != Greeting.linkTicket, segments[ticket] == nil else {
             throw RPCFailure(.invalid, "the ticket is malformed or in use")
         }
         guard running != nil, link.channel.isActive, link.tickets.count < Self.segmentLimits.link,
             segments.count < Self.segmentLimits.all / (isUplink(link) ? 2 : 1)
-        else { throw RPCFailure(.unavailable, "\(own.node) accepts no more streams with \(link.peer.node)") }
+        else { throw RPCFailure(.unavailable, "\(localNode.node) accepts no more streams with \(link.peer.node)") }
         let segment = Segment(ticket, on: link, isBulk: isBulk)
         segments[ticket] = segment
         link.tickets.insert(ticket)
         after(settings.timeout) { relay in
             guard let segment = relay.segments[ticket], !segment.isOpen else { return }
-            relay.end(segment, "\(segment.link.peer.node) did not open the stream in time")
+            relay.closeSegment(segment, "\(segment.link.peer.node) did not open the stream in time")
         }
         if let dialInfo = link.dialInfo {
             Task(name: "relay.dial") {
                 do {
-                    let channel = try await dialler.connect(to: dialInfo.resolved, throughProxy: dialInfo.isProxied)
+                    let channel = try await dialler.connect(
+                        to: dialInfo.resolvedAddress,
+                        throughProxy: dialInfo.isProxied
+                    )
                     channel.writeAndFlush(ByteBuffer(bytes: Greeting.magic + ticket), promise: nil)
                     attach(channel, to: segment)
-                } catch { end(segment, "\(error)") }
+                } catch { closeSegment(segment, "\(error)") }
             }
         } else if let channel = earlyConnections.removeValue(forKey: ticket) {
-            unidentified[ObjectIdentifier(channel)] = nil
+            unidentifiedChannels[ObjectIdentifier(channel)] = nil
             attach(channel, to: segment)
         }
         return segment
@@ -169,7 +173,7 @@ extension Relay {
         segment.channel = channel
         whenClosed(channel) { relay in
             if let segment = relay.segments[ticket] {
-                relay.end(segment, "\(segment.link.peer.node) closed the stream")
+                relay.closeSegment(segment, "\(segment.link.peer.node) closed the stream")
             }
         }
         // Enable TCP keepalive, because a NAT drops idle connections and the link's heartbeats use another connection.
@@ -180,20 +184,20 @@ extension Relay {
         if segment.isBulk {
             let reads = AdaptiveRecvByteBufferAllocator(minimum: 2048, initial: 16 << 10, maximum: 256 << 10)
             try? channel.syncOptions?.setOption(.recvAllocator, value: reads)
-            if site != own.site { try? channel.pipeline.syncOperations.addHandler(PacedWriter(pace(to: site))) }
+            if site != localNode.site { try? channel.pipeline.syncOperations.addHandler(PacedWriter(pacer(to: site))) }
         }
         segment.connected.succeed(channel)
     }
 
-    private func pace(to site: SiteID) -> SharedPacer {
-        if let known = paces[site] { return known }
+    private func pacer(to site: SiteID) -> SharedPacer {
+        if let known = pacers[site] { return known }
         let shared = SharedPacer()
-        shared.pace.limit = bytesPerSecond(to: site)
-        paces[site] = shared
+        shared.pacer.limit = bytesPerSecond(to: site)
+        pacers[site] = shared
         return shared
     }
 
-    func end(_ segment: Segment, _ reason: String) {
+    func closeSegment(_ segment: Segment, _ reason: String) {
         guard segments[segment.ticket] === segment else { return }
         segments[segment.ticket] = nil
         segment.link.tickets.remove(segment.ticket)
@@ -206,7 +210,7 @@ extension Relay {
     func forward(_ datagram: WireLinkDatagram, from link: Link) {
         guard datagram.sealed.count <= Self.datagramByteLimit else { return link.close() }
         do {
-            if let next = try next(on: datagram.way, from: link) {
+            if let next = try nextHop(on: datagram.way, from: link) {
                 self.link(to: next)?.send(.datagram(datagram))
             } else {
                 shared.withLock { $0.receive }?(Array(datagram.sealed), NodeID(rawValue: datagram.way[0]))

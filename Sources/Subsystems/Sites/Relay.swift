@@ -73,7 +73,7 @@ package actor Relay {
         var attachmentsChanged: (@Sendable () -> Void)?
     }
 
-    nonisolated let own: OverlayNode
+    nonisolated let localNode: OverlayNode
     /// The user who owns this node; nil for a member of the cluster.
     nonisolated let owner: UserID?
     nonisolated let dialler: Dialler
@@ -96,15 +96,15 @@ package actor Relay {
     var isAdvertDue = false
     var isRouteUpdateScheduled = false
     /// When each unreachable site lost its last route.
-    var lostSince: [SiteID: Timestamp] = [:]
+    var unreachableSince: [SiteID: Timestamp] = [:]
 
-    var listening: [PeerAddress] = []
+    var listenAddresses: [PeerAddress] = []
     /// The address at which each site has dialled this node; with port forwarding, this is not a local address.
-    var dialledAs: [SiteID: PeerAddress] = [:]
+    var externalAddresses: [SiteID: PeerAddress] = [:]
     /// Addresses at other sites that have accepted a link, the most recent last.
-    var remembered: [PeerAddress] = []
+    var fallbackAddresses: [PeerAddress] = []
     var attempts: [Target: Attempt] = [:]
-    var unidentified: [ObjectIdentifier: any Channel] = [:]
+    var unidentifiedChannels: [ObjectIdentifier: any Channel] = [:]
     var links: [ObjectIdentifier: Link] = [:]
     /// The links with a user-owned node at either end; they appear in no advert and no route.
     var uplinks: [ObjectIdentifier: Link] = [:]
@@ -115,11 +115,11 @@ package actor Relay {
     var segments: [[UInt8]: Segment] = [:]
     /// Connections that arrived before the request for their segment, by ticket.
     var earlyConnections: [[UInt8]: any Channel] = [:]
-    var paces: [SiteID: SharedPacer] = [:]
+    var pacers: [SiteID: SharedPacer] = [:]
     /// Nodes that did not answer a direct connection.
-    var indirect: Set<NodeID> = []
+    var indirectNodes: Set<NodeID> = []
     /// Direct bulk connections, which bypass pacing and are closed when a bandwidth limit is set.
-    var unpaced: [ObjectIdentifier: (site: SiteID, client: RPCClient)] = [:]
+    var unpacedClients: [ObjectIdentifier: (site: SiteID, client: RPCClient)] = [:]
 
     nonisolated var settings: RelaySettings { dialler.settings }
     nonisolated var routes: [NodeID: SourceRoute] { shared.withLock { $0.routes } }
@@ -133,7 +133,7 @@ package actor Relay {
         now: @escaping @Sendable () -> Timestamp
     ) {
         guard let own = OverlayNode(anyNode: tls.server.identity) else { preconditionFailure("only a node has links") }
-        self.own = own
+        self.localNode = own
         self.eventLoop = eventLoop
         self.tls = tls
         self.logger = logger
@@ -149,14 +149,14 @@ package actor Relay {
     /// Streams that end here go to `server`. `found` is called for each node that becomes reachable.
     package func start(_ server: RPCServer, at addresses: [PeerAddress], found: @escaping @Sendable (NodeID) -> Void) {
         running = (server, found)
-        listening = addresses
+        listenAddresses = addresses
     }
 
     /// Closes all links and streams permanently.
     package func close() async {
         running = nil
 
-        for segment in segments.values { end(segment, "this agent is stopping") }
+        for segment in segments.values { closeSegment(segment, "this agent is stopping") }
         await dialler.close()
         // The dial tasks must not resume on an event loop that has shut down.
         for attempt in attempts.values { await attempt.task?.value }
@@ -164,14 +164,14 @@ package actor Relay {
 
     /// Applies the current roster and dials missing peers; returns whether this agent has or needs links.
     @discardableResult
-    func follow(_ new: Roster) -> Bool {
+    func updateRoster(_ new: Roster) -> Bool {
         if new != roster {
             roster = new
             memberAddresses = Dictionary(new.listings.map { ($0.node, $0.address) }) { first, _ in first }
             map.members = Dictionary(new.overlayNodes.map { ($0.node, $0) }) { first, _ in first }
             updateRoutes()
         }
-        for (site, client) in unpaced.values where limit(to: site) != nil {
+        for (site, client) in unpacedClients.values where bandwidthLimit(to: site) != nil {
             guard let node = client.peer.node, routes[node] != nil else { continue }
             Task(name: "relay.limit") { await client.close() }
         }
@@ -186,7 +186,7 @@ package actor Relay {
     }
 
     /// The bandwidth limit to a site, in Mbit/s.
-    func limit(to site: SiteID) -> Int? { roster.sites.linkLimit(between: own.site, and: site) }
+    func bandwidthLimit(to site: SiteID) -> Int? { roster.sites.linkLimit(between: localNode.site, and: site) }
 
     @discardableResult
     func after(_ time: Duration, _ body: @escaping @Sendable (isolated Relay) -> Void) -> Scheduled<Void> {

@@ -18,7 +18,7 @@ extension SiteService {
     private func overlayNodes() async -> [OverlayNode] {
         let members = await replica.state.members.filter { $0.state != .left }.map(OverlayNode.init)
         // The list is empty if a full disk has kept a standalone node from registering itself.
-        return members.isEmpty ? [own] : members
+        return members.isEmpty ? [localNode] : members
     }
 
     /// Measures the round-trip time to the first of these nodes that answers, excluding connection setup.
@@ -54,8 +54,8 @@ extension SiteService {
         summary.preference = Int32(record.policy?.preference ?? 0)
         summary.price = record.policy?.price ?? 0
         summary.storageNetworks = (record.policy?.storageNetworks ?? []).map(\.description)
-        summary.state = site == own.site ? "here" : "reached"
-        guard site != own.site else { return summary }
+        summary.state = site == localNode.site ? "here" : "reached"
+        guard site != localNode.site else { return summary }
         let live = overlayNodes.filter { state.node($0.node)?.state.isLive == true }
         if let route = overlayNodes.compactMap({ routes[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
             summary.roundTripSeconds = route.roundTrip.inSeconds
@@ -63,7 +63,7 @@ extension SiteService {
         } else if let time = await roundTrip(toAnyOf: Array(live.prefix(8))) {
             summary.roundTripSeconds = time.inSeconds
         } else {
-            let detectedAt = await relay?.plan.needsLinks == true ? await relay?.lostSince[site] : nil
+            let detectedAt = await relay?.plan.needsLinks == true ? await relay?.unreachableSince[site] : nil
             summary.state = Self.cutOff
             summary.cutOffSinceUnixSeconds = (state.sites[site].cutOffSince ?? detectedAt)?.seconds ?? 0
         }
@@ -85,7 +85,7 @@ extension SiteService {
         let site = SiteID(rawValue: name)
         let all = await overlayNodes()
         let overlayNodes = all.filter { $0.site == site }
-        guard !overlayNodes.isEmpty else { throw Self.unknown("site", name, among: all.map(\.site.rawValue)) }
+        guard !overlayNodes.isEmpty else { throw Self.notFoundError("site", name, among: all.map(\.site.rawValue)) }
         var reply = WireSiteShowReply()
         reply.summary = await summary(of: site, overlayNodes)
         reply.nodes = overlayNodes.map(\.node.rawValue)
@@ -94,7 +94,7 @@ extension SiteService {
         return reply
     }
 
-    private static func unknown(_ kind: String, _ name: String, among names: [String]) -> RPCFailure {
+    private static func notFoundError(_ kind: String, _ name: String, among names: [String]) -> RPCFailure {
         let hint = closestText(to: name, among: names).map { " did you mean '\($0)'?" } ?? ""
         return RPCFailure(.notFound, "there is no \(kind) \(quoted(name));\(hint) `godwit site list` shows every site")
     }
@@ -111,7 +111,7 @@ extension SiteService {
         }
         let ofSite = all.filter { $0.site.rawValue == name }.min { rank($0) < rank($1) }
         guard let found = all.first(where: { $0.node.rawValue == name }) ?? ofSite else {
-            throw Self.unknown("node or site", name, among: all.flatMap { [$0.node.rawValue, $0.site.rawValue] })
+            throw Self.notFoundError("node or site", name, among: all.flatMap { [$0.node.rawValue, $0.site.rawValue] })
         }
         return found
     }
@@ -123,19 +123,22 @@ extension SiteService {
         reply.hops = [WireSiteHop(from)]
         reply.why = "Both ends are node \(from.node)."
         guard from != to else { return reply }
-        let measured = from == own ? await roundTrip(toAnyOf: [to]) : nil
+        let measured = from == localNode ? await roundTrip(toAnyOf: [to]) : nil
         if from.site != to.site, var relayed = await relay?.trace(from: from, to: to, isConnected: measured != nil) {
             if let measured { relayed.roundTripSeconds = measured.inSeconds }
-            if from == own, measured == nil { relayed.why += " But node \(to.node) has not answered just now." }
+            if from == localNode, measured == nil { relayed.why += " But node \(to.node) has not answered just now." }
             return relayed
         }
         guard let measured else {
             let unreachableReasons = await relay?.unreachableReasons(to: [to.site]) ?? []
             let hint =
-                from == own
+                from == localNode
                 ? unreachableReasons.first ?? "`godwit status` says more."
                 : "`godwit site trace \(from.node) \(to.node)` asks that node itself."
-            throw RPCFailure(.unavailable, "node \(own.node) knows no route from \(from.node) to \(to.node). \(hint)")
+            throw RPCFailure(
+                .unavailable,
+                "node \(localNode.node) knows no route from \(from.node) to \(to.node). \(hint)"
+            )
         }
         reply.hops.append(WireSiteHop(to, measured, how: "directly"))
         reply.roundTripSeconds = measured.inSeconds
@@ -151,7 +154,7 @@ extension SiteService {
         let records =
             await replica.status.hasLeaderContact(at: replica.clock()) ? await replica.state.sites.records : []
         let partitionProblems = records.compactMap { record -> String? in
-            guard let since = record.cutOffSince, record.site != own.site else { return nil }
+            guard let since = record.cutOffSince, record.site != localNode.site else { return nil }
             let times = fencing.raised(to: record.partitionTimeout.settled)
             return
                 "Site \(record.site) is cut off since \(since). \(Self.partitionEffect(after: times.partitionTimeout)) "
@@ -167,19 +170,20 @@ extension SiteService {
     private func linkProblems() async -> [String] {
         guard let relay, await relay.plan.needsLinks else { return [] }
         let clocks = await relay.clockProblems()
-        let gateways = await relay.linked.filter { $0.isGateway && $0.site == own.site }
+        let gateways = await relay.linkedNodes.filter { $0.isGateway && $0.site == localNode.site }
         // A worker that is linked to a gateway of its site leaves it to that gateway to report unreachable sites.
-        guard own.isGateway || gateways.isEmpty, await !relay.lostSince.isEmpty else { return clocks }
+        guard localNode.isGateway || gateways.isEmpty, await !relay.unreachableSince.isEmpty else { return clocks }
         let lost = await list().sites.filter { $0.state == Self.cutOff }
         var lines = await relay.unreachableReasons(to: lost.map { SiteID(rawValue: $0.site) })
         // If there is a leader, it reports which sites are cut off.
         if let since = lost.map(\.cutOffSinceUnixSeconds).max(),
             await !replica.status.hasLeaderContact(at: replica.clock()),
-            gateways.allSatisfy({ own.node < $0.node })
+            gateways.allSatisfy({ localNode.node < $0.node })
         {
-            let time = await replica.state.sites.partitionTimeout(of: own.site, atLeast: fencing.partitionTimeout)
+            let time = await replica.state.sites.partitionTimeout(of: localNode.site, atLeast: fencing.partitionTimeout)
             let line =
-                "Site \(own.site) is cut off since \(Timestamp(seconds: since)) from \(lost.map(\.site).joined(separator: ", ")), "
+                "Site \(localNode.site) is cut off since \(Timestamp(seconds: since)) from "
+                + "\(lost.map(\.site).joined(separator: ", ")), "
                 + "and hears no leader. \(Self.partitionEffect(after: time))"
             lines.insert(line, at: 0)
         }

@@ -13,15 +13,21 @@ package import Replication
 
 /// Keeps an agent's relay in step with the replicated state, and answers requests about sites.
 package struct SiteService: Sendable {
-    let own: OverlayNode
+    let localNode: OverlayNode
     /// The agent's relay, or nil on an in-memory network, where all nodes reach each other directly.
     let relay: Relay?
     let replica: Replica
     let peers: any PeerLink
     let fencing: FencingConfiguration
 
-    package init(_ node: OwnNode, relay: Relay?, replica: Replica, peers: any PeerLink, fencing: FencingConfiguration) {
-        own = OverlayNode(node.node, site: node.site, isGateway: node.role == .gateway)
+    package init(
+        _ node: LocalNodeInfo,
+        relay: Relay?,
+        replica: Replica,
+        peers: any PeerLink,
+        fencing: FencingConfiguration
+    ) {
+        localNode = OverlayNode(node.node, site: node.site, isGateway: node.role == .gateway)
         self.relay = relay
         self.replica = replica
         self.peers = peers
@@ -32,12 +38,12 @@ package struct SiteService: Sendable {
     ///
     /// This must start before the node joins the cluster and must outlast all services, because both need the relay's
     /// links. The file at `path` stores addresses that have worked, in case the seeds are gone at the next start.
-    package func follow(remembering path: String) async {
+    package func syncRelay(savingAddressesTo path: String) async {
         guard let relay else { return }
         var saved = ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").compactMap {
             try? PeerAddress(String($0))
         }
-        await relay.remember(saved)
+        await relay.addFallbackAddresses(saved)
         var roster = Roster()
         var records = [NodeRecord]()
         while !Task.isCancelled {
@@ -47,13 +53,13 @@ package struct SiteService: Sendable {
                 records = nodes
                 let members = nodes.filter { $0.state != .left }
                 roster.overlayNodes = members.map(OverlayNode.init)
-                roster.listings = members.filter { $0.knows(.sites) }.compactMap { record in
+                roster.listings = members.filter { $0.supports(.sites) }.compactMap { record in
                     try? Roster.Listing(node: record.node, address: PeerAddress(record.address))
                 }
             }
             roster.sites = await replica.state.sites
             roster.isLeaderless = !status.hasLeaderContact(at: replica.clock())
-            let isBusy = await relay.follow(roster)
+            let isBusy = await relay.updateRoster(roster)
             if isBusy {
                 // Connect to the other voters in advance, so that an election does not wait for streams to open.
                 if status.membership.isVoter(status.member), await relay.plan.needsLinks {
@@ -69,7 +75,7 @@ package struct SiteService: Sendable {
     }
 
     private func save(_ relay: Relay, to path: String, unless saved: [PeerAddress]) async -> [PeerAddress] {
-        let addresses = await relay.remembered
+        let addresses = await relay.fallbackAddresses
         guard addresses != saved else { return saved }
         do { try FileSystem.writeAtomically(addresses.map { $0.description + "\n" }.joined(), to: path) } catch {
             relay.logger.warning("link.addresses.failed", metadata: ["error": "\(error)"])

@@ -54,7 +54,7 @@ final class Splice: ChannelDuplexHandler {
 
 /// The rate limiter that all bulk streams to one site share.
 final class SharedPacer {
-    var pace = BulkPacer()
+    var pacer = BulkPacer()
 }
 
 /// Delays writes to stay within a shared rate limit.
@@ -65,19 +65,19 @@ final class PacedWriter: ChannelOutboundHandler {
     typealias OutboundOut = ByteBuffer
 
     private let shared: SharedPacer
-    private var waiting = CircularBuffer<(bytes: ByteBuffer, promise: EventLoopPromise<Void>?)>()
+    private var pendingWrites = CircularBuffer<(bytes: ByteBuffer, promise: EventLoopPromise<Void>?)>()
     private var scheduledWrite: Scheduled<Void>?
 
     init(_ shared: SharedPacer) { self.shared = shared }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        waiting.append((unwrapOutboundIn(data), promise))
+        pendingWrites.append((unwrapOutboundIn(data), promise))
     }
 
     func flush(context: ChannelHandlerContext) {
-        while scheduledWrite == nil, let first = waiting.first {
+        while scheduledWrite == nil, let first = pendingWrites.first {
             let now = context.eventLoop.uptime
-            let (count, start) = shared.pace.reserve(first.bytes.readableBytes, now: now)
+            let (count, start) = shared.pacer.reserve(first.bytes.readableBytes, now: now)
             guard start > now else {
                 send(count, context)
                 continue
@@ -92,14 +92,14 @@ final class PacedWriter: ChannelOutboundHandler {
     }
 
     private func send(_ count: Int, _ context: ChannelHandlerContext) {
-        guard var first = waiting.popFirst(), let part = first.bytes.readSlice(length: count) else { return }
-        if first.bytes.readableBytes > 0 { waiting.prepend((first.bytes, first.promise.take())) }
+        guard var first = pendingWrites.popFirst(), let part = first.bytes.readSlice(length: count) else { return }
+        if first.bytes.readableBytes > 0 { pendingWrites.prepend((first.bytes, first.promise.take())) }
         context.write(wrapOutboundOut(part), promise: first.promise)
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
         scheduledWrite?.cancel()
-        while let first = waiting.popFirst() { first.promise?.fail(ChannelError.ioOnClosedChannel) }
+        while let first = pendingWrites.popFirst() { first.promise?.fail(ChannelError.ioOnClosedChannel) }
     }
 }
 

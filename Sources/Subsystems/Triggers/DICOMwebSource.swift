@@ -32,7 +32,7 @@ actor DICOMwebSource {
         var imageCount: Int
         var since = ContinuousClock.now
         /// When the study was first listed as complete.
-        var arrived: Timestamp?
+        var completedAt: Timestamp?
     }
 
     private static let pageSize = 200
@@ -70,9 +70,9 @@ actor DICOMwebSource {
             var seen = observations[uid].flatMap { $0.imageCount == count ? $0 : nil } ?? Observation(imageCount: count)
             let remaining = settleTime - max(.zero, seen.since.duration(to: began))
             if count > 0, remaining <= .zero {
-                let arrived = seen.arrived ?? Timestamp(seconds: Date.now.timeIntervalSince1970)
-                seen.arrived = arrived
-                listing.objects.append(SourceObject(name: uid, version: "\(count)", size: .zero, arrived: arrived))
+                let arrived = seen.completedAt ?? Timestamp(seconds: Date.now.timeIntervalSince1970)
+                seen.completedAt = arrived
+                listing.objects.append(SourceObject(name: uid, version: "\(count)", size: .zero, arrivalTime: arrived))
             } else {
                 listing.addUnfinished(settlingIn: count > 0 ? remaining : nil)
             }

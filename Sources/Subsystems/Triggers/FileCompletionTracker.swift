@@ -11,26 +11,26 @@ struct FileCompletionTracker: Sendable {
         var version: String
         var isEmpty = false
         /// The file's ctime, according to the file system's clock.
-        var changed: Timestamp
+        var changeTime: Timestamp
         /// Whether other machines can write to the file system, as with NFS.
-        var isShared = false
+        var isOnNetwork = false
         /// When the marker file that declares this file complete appeared.
-        var marked: Timestamp?
+        var markerTime: Timestamp?
     }
 
     private struct Observation {
         var version: String
         /// When this version was first seen.
-        var since: Timestamp
+        var firstSeen: Timestamp
         var isFinished: Bool
     }
 
     /// Files older than this count as finished without a check, unless an earlier listing saw them unfinished.
-    static let recent = Duration.seconds(3600)
+    static let maximumCheckedAge = Duration.seconds(3600)
     /// How far the clock of a file server may be behind, plus the time for which NFS caches attributes.
-    static let sharedMargin = Duration.seconds(120)
+    static let networkClockMargin = Duration.seconds(120)
     /// How often a file that is still open is checked again.
-    static let openPause = Duration.seconds(5)
+    static let openFileRecheckDelay = Duration.seconds(5)
 
     private let settleTime: Duration
     /// Whether a file counts as finished once its writer closes it.
@@ -51,18 +51,18 @@ struct FileCompletionTracker: Sendable {
     /// `closed` is when a writer was seen to close the file, or to move it into the folder.
     mutating func delay(of file: File, closed: Timestamp?, now: Timestamp, isOpen: () -> Bool) -> Duration? {
         let known = previousListing[file.path]
-        let age = now - file.changed
+        let age = now - file.changeTime
         var observation =
             known.flatMap { $0.version == file.version ? $0 : nil }
-            ?? Observation(version: file.version, since: now, isFinished: false)
-        if age > Self.recent + settleTime, known == nil || observation.isFinished { return nil }
+            ?? Observation(version: file.version, firstSeen: now, isFinished: false)
+        if age > Self.maximumCheckedAge + settleTime, known == nil || observation.isFinished { return nil }
         defer { currentListing[file.path] = observation }
         if observation.isFinished { return nil }
-        if isOpen() { return Self.openPause }
+        if isOpen() { return Self.openFileRecheckDelay }
         // Closing an empty file proves nothing, because a file is often created empty and then opened again.
-        let wasClosed = trustsClose && !file.isEmpty && closed.map { $0 >= file.changed } == true
-        let isMarked = !file.isShared && file.marked.map { $0 >= file.changed } == true
-        let unchangedTime = max(now - observation.since, file.isShared ? age - Self.sharedMargin : age)
+        let wasClosed = trustsClose && !file.isEmpty && closed.map { $0 >= file.changeTime } == true
+        let isMarked = !file.isOnNetwork && file.markerTime.map { $0 >= file.changeTime } == true
+        let unchangedTime = max(now - observation.firstSeen, file.isOnNetwork ? age - Self.networkClockMargin : age)
         observation.isFinished = wasClosed || isMarked || unchangedTime >= settleTime
         return observation.isFinished ? nil : settleTime - unchangedTime
     }

@@ -15,7 +15,7 @@ final class FolderSource: Sendable {
         var writeTimes: [[UInt8]: Timestamp] = [:]
         var watch: FolderWatch?
         /// The relative path of each watched folder, with a trailing slash, by watch descriptor.
-        var watched: [Int32: String] = [:]
+        var watchedFolders: [Int32: String] = [:]
         var walkCount = 0
     }
 
@@ -49,7 +49,7 @@ final class FolderSource: Sendable {
     /// It returns on cancellation even if the file system hangs.
     func list(
         as account: UnixUser?,
-        opening open: @escaping @Sendable () throws -> HeldFile?
+        opening open: @escaping @Sendable () throws -> PathDescriptor?
     ) async throws -> SourceListing {
         try state.withLock { state in
             guard state.walkCount < Self.walkLimit else {
@@ -72,7 +72,7 @@ final class FolderSource: Sendable {
         guard let watch = try? FolderWatch() else { return }
         state.withLock {
             $0.watch = watch
-            $0.watched = [:]
+            $0.watchedFolders = [:]
         }
         defer { state.withLock { if $0.watch === watch { $0.watch = nil } } }
         // Request a listing now, because listing is what adds the folders to the watch.
@@ -90,9 +90,9 @@ final class FolderSource: Sendable {
         let now = WallClock.now()
         state.withLock { state in
             for event in events {
-                if event.kind == .unwatched { state.watched[event.folder] = nil }
+                if event.kind == .unwatched { state.watchedFolders[event.folder] = nil }
                 // Beyond the limit a close is not recorded, so the file must stay unchanged for the full settle time.
-                guard event.kind == .file, let folder = state.watched[event.folder],
+                guard event.kind == .file, let folder = state.watchedFolders[event.folder],
                     state.closeTimes.count < Self.closeTimeLimit
                 else { continue }
                 state.closeTimes[Array((folder + event.name).utf8)] = now
@@ -101,7 +101,7 @@ final class FolderSource: Sendable {
         return events.contains { $0.kind != .unwatched }
     }
 
-    private func walk(_ root: HeldFile?, as account: UnixUser?) throws -> SourceListing {
+    private func walk(_ root: PathDescriptor?, as account: UnixUser?) throws -> SourceListing {
         guard let root, root.status?.kind == .folder else {
             throw ListingError(
                 "there is no folder \(path); create it, or name the nodes that have it in the function's `constraints`"
@@ -122,7 +122,7 @@ final class FolderSource: Sendable {
                 try read()
             }
         } catch let error as SystemError {
-            if error.code == E2BIG { throw ListingError.tooMany }
+            if error.code == E2BIG { throw ListingError.tooManyEntries }
             let remedy = error.code == EACCES ? "; let the Unix user \(account?.description ?? "root") read it" : ""
             throw ListingError(error.reason + remedy)
         }
@@ -144,19 +144,19 @@ final class FolderSource: Sendable {
     ) throws {
         addToWatch(folder, at: prefix)
         let entries = try folder.entries(limit: walk.entriesLeft + 2)
-        let isShared = folder.isShared
+        let isShared = folder.isOnNetwork
         walk.entriesLeft -= entries.count
-        let marked = [above, entries.first { marker != nil && $0.name == marker }?.changed].compactMap(\.self).min()
+        let marked = [above, entries.first { marker != nil && $0.name == marker }?.changeTime].compactMap(\.self).min()
         for entry in entries {
             func skip(_ cause: SkippedFiles.Cause) {
-                walk.listing.summary.skipped.add(prefix + entry.shownName, because: cause)
+                walk.listing.summary.skipped.add(prefix + entry.displayName, because: cause)
             }
-            if entry.shownName == marker { continue }
-            if SourceListing.isTemporary(entry.shownName) {
+            if entry.displayName == marker { continue }
+            if SourceListing.isTemporary(entry.displayName) {
                 skip(.temporary)
                 continue
             }
-            guard let name = entry.name, FunctionCall.Input.isName(prefix + name) else {
+            guard let name = entry.name, FunctionCall.Input.isValidName(prefix + name) else {
                 skip(.name)
                 continue
             }
@@ -164,15 +164,15 @@ final class FolderSource: Sendable {
                 var file = FileCompletionTracker.File(
                     path: Array((prefix + name).utf8),
                     version: "\(entry.status.size.rawValue) \(entry.status.modified.rawValue)",
-                    changed: entry.changed
+                    changeTime: entry.changeTime
                 )
                 file.isEmpty = entry.status.size == .zero
-                file.isShared = isShared
-                file.marked = marked
+                file.isOnNetwork = isShared
+                file.markerTime = marked
                 // If the mtime was set explicitly (it differs from the ctime), a new file can have the same size and
                 // mtime as the file that it replaced. The time of writing or creation then tells the two apart.
                 let created =
-                    entry.changed == entry.status.modified
+                    entry.changeTime == entry.status.modified
                     ? nil : lastWrite(of: file, &walk) ?? folder.creationTime(of: name)
                 add(file, size: entry.status.size, created: created, to: &walk) { folder.isBeingWritten(name) }
             } else if entry.status.kind == .folder, depth < Self.depthLimit {
@@ -197,8 +197,8 @@ final class FolderSource: Sendable {
     /// The ctime alone does not show this, because `chmod` changes it too.
     private func lastWrite(of file: FileCompletionTracker.File, _ walk: inout Walk) -> Timestamp? {
         let time = state.withLock { state in
-            let isClosed = state.closeTimes[file.path].map { $0 >= file.changed } ?? false
-            return isClosed ? file.changed : state.writeTimes[file.path]
+            let isClosed = state.closeTimes[file.path].map { $0 >= file.changeTime } ?? false
+            return isClosed ? file.changeTime : state.writeTimes[file.path]
         }
         if walk.writeTimes.count < Self.closeTimeLimit { walk.writeTimes[file.path] = time }
         return time
@@ -211,23 +211,23 @@ final class FolderSource: Sendable {
         to walk: inout Walk,
         isOpen: () -> Bool
     ) {
-        guard marker == nil || file.marked != nil else { return walk.listing.addUnfinished(settlingIn: nil) }
+        guard marker == nil || file.markerTime != nil else { return walk.listing.addUnfinished(settlingIn: nil) }
         let closed = state.withLock { $0.closeTimes[file.path] }
         if let delay = walk.files.delay(of: file, closed: closed, now: WallClock.now(), isOpen: isOpen) {
             return walk.listing.addUnfinished(settlingIn: delay)
         }
         let name = String(decoding: file.path, as: UTF8.self)
-        let arrived = max(file.changed, file.marked ?? .epoch)
-        var object = SourceObject(name: name, version: file.version, size: size, arrived: arrived)
-        if let created, created <= file.changed { object.created = created }
+        let arrived = max(file.changeTime, file.markerTime ?? .epoch)
+        var object = SourceObject(name: name, version: file.version, size: size, arrivalTime: arrived)
+        if let created, created <= file.changeTime { object.creationTime = created }
         walk.listing.objects.append(object)
     }
 
     /// Watches a folder, which must happen before it is read so that no new file is missed.
     private func addToWatch(_ folder: OpenFolder, at prefix: String) {
-        guard let watch = state.withLock({ $0.watched.count < Self.watchLimit ? $0.watch : nil }),
+        guard let watch = state.withLock({ $0.watchedFolders.count < Self.watchLimit ? $0.watch : nil }),
             let number = watch.add(folder)
         else { return }
-        state.withLock { if $0.watch === watch { $0.watched[number] = prefix } }
+        state.withLock { if $0.watch === watch { $0.watchedFolders[number] = prefix } }
     }
 }

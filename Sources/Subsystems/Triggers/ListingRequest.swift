@@ -25,7 +25,7 @@ struct SourceListing: Sendable {
     ///
     /// `delay` is the time until it counts as finished, or nil if waiting alone is not enough.
     mutating func addUnfinished(settlingIn delay: Duration?) {
-        summary.unfinished += 1
+        summary.unfinishedCount += 1
         if let delay { summary.settlesIn = min(summary.settlesIn ?? delay, delay) }
     }
 
@@ -46,7 +46,7 @@ struct ListingError: Error, CustomStringConvertible {
 
     init(_ description: String) { self.description = description }
 
-    static let tooMany = ListingError(
+    static let tooManyEntries = ListingError(
         "the source has more than \(SourceListing.entryLimit) entries; move or delete those that have been processed"
     )
 }

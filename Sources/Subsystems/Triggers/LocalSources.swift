@@ -19,7 +19,7 @@ final class LocalSources: Sendable {
     private struct Entry {
         var trigger: FunctionTrigger
         var source: Source
-        var used = ContinuousClock.now
+        var lastUsed = ContinuousClock.now
     }
 
     private static let timeLimit = Duration.seconds(600)
@@ -32,11 +32,11 @@ final class LocalSources: Sendable {
 
     private let watchCount = Atomic(0)
     private let http: any HTTPClient
-    private let open: @Sendable (String, SecurityContext?) throws -> HeldFile?
+    private let open: @Sendable (String, SecurityContext?) throws -> PathDescriptor?
     private let entries = Mutex<[JobID: Entry]>([:])
 
     /// `open` refuses folders that the owner may not use.
-    init(http: any HTTPClient, open: @escaping @Sendable (String, SecurityContext?) throws -> HeldFile?) {
+    init(http: any HTTPClient, open: @escaping @Sendable (String, SecurityContext?) throws -> PathDescriptor?) {
         self.http = http
         self.open = open
     }
@@ -79,14 +79,14 @@ final class LocalSources: Sendable {
         var count = 0
         while let page = try await bucket.next(through: http) {
             count += max(1, page.count)
-            guard count <= SourceListing.entryLimit else { throw ListingError.tooMany }
+            guard count <= SourceListing.entryLimit else { throw ListingError.tooManyEntries }
             for object in page {
                 let parts = object?.name.unicodeScalars.split(separator: "/", omittingEmptySubsequences: false) ?? []
                 // A key that ends with a slash stands for a folder.
                 if parts.last?.isEmpty == true { continue }
                 if parts.contains(where: { SourceListing.isTemporary(Substring($0)) }) {
                     listing.summary.skipped.add(object?.name, because: .temporary)
-                } else if let object, FunctionCall.Input.isName(object.name) {
+                } else if let object, FunctionCall.Input.isValidName(object.name) {
                     listing.objects.append(object)
                 } else {
                     listing.summary.skipped.add(object?.name, because: .name)
@@ -99,8 +99,8 @@ final class LocalSources: Sendable {
     private func source(of request: ListingRequest) -> Source {
         entries.withLock { entries in
             let now = ContinuousClock.now
-            entries[request.function]?.used = now
-            entries = entries.filter { $1.used + $1.trigger.interval + Self.cacheLifetime > now }
+            entries[request.function]?.lastUsed = now
+            entries = entries.filter { $1.lastUsed + $1.trigger.interval + Self.cacheLifetime > now }
             if let entry = entries[request.function], entry.trigger == request.trigger { return entry.source }
             let source: Source =
                 switch request.trigger.source {

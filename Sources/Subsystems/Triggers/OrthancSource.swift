@@ -42,22 +42,22 @@ actor OrthancSource {
 
     func list(login: [UInt8], through http: any HTTPClient) async throws -> SourceListing {
         let login = login.isEmpty ? nil : String(decoding: login.prefix { $0 != 10 && $0 != 13 }, as: UTF8.self)
-        guard let change = try await get(Changes.self, "changes?last", login, http)?.last else { throw notOrthanc }
+        guard let change = try await get(Changes.self, "changes?last", login, http)?.last else { throw notOrthancError }
         if let previous, previous.change == change, previous.until > .now { return previous.listing }
         var listing = SourceListing()
         var seen = Set<String>()
         for first in stride(from: 0, through: SourceListing.entryLimit, by: Self.pageSize) {
             let query = "studies?expand&since=\(first)&limit=\(Self.pageSize)"
-            guard let studies = try await get([Study].self, query, login, http) else { throw notOrthanc }
+            guard let studies = try await get([Study].self, query, login, http) else { throw notOrthancError }
             for study in studies where seen.insert(study.id).inserted {
                 try await add(study, to: &listing, login, http)
             }
             guard studies.count < Self.pageSize else { continue }
             counts = counts.filter { seen.contains($0.key) }
-            previous = listing.summary.unfinished == 0 ? (change, .now + Self.reuseLimit, listing) : nil
+            previous = listing.summary.unfinishedCount == 0 ? (change, .now + Self.reuseLimit, listing) : nil
             return listing
         }
-        throw ListingError.tooMany
+        throw ListingError.tooManyEntries
     }
 
     private func add(
@@ -84,7 +84,7 @@ actor OrthancSource {
             counts[study.id] = (study.lastUpdate, statistics.images)
         }
         let version = String(counts[study.id]?.images ?? 0)
-        listing.objects.append(SourceObject(name: study.id, version: version, size: .zero, arrived: arrived))
+        listing.objects.append(SourceObject(name: study.id, version: version, size: .zero, arrivalTime: arrived))
     }
 
     private static func time(_ text: String) -> Timestamp? {
@@ -94,7 +94,7 @@ actor OrthancSource {
         return Timestamp(text: "\(parts[..<3].joined(separator: "-"))T\(parts[3...].joined(separator: ":"))Z")
     }
 
-    private var notOrthanc: ListingError {
+    private var notOrthancError: ListingError {
         ListingError("\(url) does not answer as Orthanc does; give the address of its REST API, not the DICOM port")
     }
 
@@ -113,6 +113,6 @@ actor OrthancSource {
             let remedy = [401, 403].contains(answer.status) ? "; name a secret with USER:PASSWORD in `login`" : ""
             throw ListingError("Orthanc answered with status \(answer.status)\(remedy)")
         }
-        do { return try JSONDecoder().decode(type, from: Data(answer.body)) } catch { throw notOrthanc }
+        do { return try JSONDecoder().decode(type, from: Data(answer.body)) } catch { throw notOrthancError }
     }
 }

@@ -31,17 +31,21 @@ package final class TriggerLister: TriggerSource {
     private let node: NodeID
     private let replica: Replica
     private let link: any PeerLink
-    private let secrets: SecretKeeper
+    private let secrets: SecretManager
     private let local: LocalSources
 
     /// `nodeFiles` is nil when containers are simulated, and then every path is allowed.
-    package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretKeeper, nodeFiles: NodeFiles?) {
+    package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretManager, nodeFiles: NodeFiles?) {
         self.node = node
         self.replica = replica
         self.link = link
         self.secrets = secrets
         local = LocalSources(http: CurlClient(threadLimit: 16)) { path, context in
-            if let nodeFiles { try nodeFiles.userFiles.openFolder(path, under: context) } else { try? HeldFile(path) }
+            if let nodeFiles {
+                try nodeFiles.userFiles.openFolder(path, under: context)
+            } else {
+                try? PathDescriptor(path)
+            }
         }
     }
 
@@ -63,16 +67,16 @@ package final class TriggerLister: TriggerSource {
         throw failure
     }
 
-    package func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async {
+    package func watch(_ function: JobRecord, onChange: @escaping @Sendable () -> Void) async {
         guard let query = ListingRequest(function), query.trigger.folder != nil,
             let lister = listers(of: function, in: await replica.state).first
         else { return }
         await withTaskGroup { group in
             group.addTask(name: "trigger.watch") { [self] in
-                guard lister != node else { return await local.watch(query, hint: hint) }
+                guard lister != node else { return await local.watch(query, hint: onChange) }
                 guard var request = try? WireTriggerListRequest(query) else { return }
                 request.watch = true
-                try? await link.stream(.triggerList, request, from: lister) { _ in hint() }
+                try? await link.stream(.triggerList, request, from: lister) { _ in onChange() }
             }
             group.addTask(name: "trigger.watch.node") { [self] in
                 while (try? await Ticker.wait(Self.watchPeriod)) != nil,
@@ -97,7 +101,7 @@ package final class TriggerLister: TriggerSource {
             guard record.takesMirroredJobs || !needsLoginNode else { return false }
             return record.state == .active && record.admits(function)
                 && specification.scheduling.queue.map(record.serves) != false
-                && UnschedulableReason.constraint(
+                && UnschedulableReason.violatedConstraint(
                     of: specification.constraints,
                     on: record.node,
                     site: record.site,
@@ -134,9 +138,9 @@ package final class TriggerLister: TriggerSource {
         return received.listing.withLock { $0 }
     }
 
-    fileprivate func answer(_ request: WireTriggerListRequest, _ replies: Replies<WireTriggerListReply>) async throws {
+    fileprivate func handle(_ request: WireTriggerListRequest, _ replies: Replies<WireTriggerListReply>) async throws {
         let caller = try replies.call.request.callingNode()
-        guard await replica.votes(caller) else {
+        guard await replica.isVoter(caller) else {
             throw RPCFailure(
                 .forbidden,
                 "node \(caller) is not a voter, and only a leader lists the sources of triggers"
@@ -152,7 +156,7 @@ package final class TriggerLister: TriggerSource {
             try await replies.send(.with { $0.objects = objects })
         }
         var last = WireTriggerListReply()
-        last.unfinished = UInt64(listing.summary.unfinished)
+        last.unfinished = UInt64(listing.summary.unfinishedCount)
         last.skipped = UInt64(listing.summary.skipped.unusableCount)
         last.skippedFiles = listing.summary.skipped.wire
         if let delay = listing.summary.settlesIn { last.settlesInSeconds = delay.inSeconds }
@@ -178,20 +182,22 @@ private final class ReceivedListing: Sendable {
     func add(_ reply: WireTriggerListReply) throws {
         try listing.withLock { listing in
             guard listing.objects.count < SourceListing.entryLimit || reply.objects.isEmpty else {
-                throw ListingError.tooMany
+                throw ListingError.tooManyEntries
             }
             // Names become paths on other nodes, so they are validated again here.
-            listing.objects += reply.objects.filter { FunctionCall.Input.isName($0.name) }.map {
+            listing.objects += reply.objects.filter { FunctionCall.Input.isValidName($0.name) }.map {
                 var object = SourceObject(
                     name: $0.name,
                     version: $0.version,
                     size: .bytes(max(0, $0.sizeBytes)),
-                    arrived: Timestamp(rawValue: max(0, $0.arrivedUnixNanoseconds))
+                    arrivalTime: Timestamp(rawValue: max(0, $0.arrivedUnixNanoseconds))
                 )
-                if $0.createdUnixNanoseconds > 0 { object.created = Timestamp(rawValue: $0.createdUnixNanoseconds) }
+                if $0.createdUnixNanoseconds > 0 {
+                    object.creationTime = Timestamp(rawValue: $0.createdUnixNanoseconds)
+                }
                 return object
             }
-            listing.summary.unfinished = Int(UInt32(clamping: reply.unfinished))
+            listing.summary.unfinishedCount = Int(UInt32(clamping: reply.unfinished))
             for group in reply.skippedFiles {
                 let cause = SkippedFiles.Cause(rawValue: group.cause) ?? .special
                 listing.summary.skipped.add(
@@ -231,8 +237,8 @@ extension WireTriggerObject {
         name = object.name
         version = object.version
         sizeBytes = object.size.rawValue
-        arrivedUnixNanoseconds = object.arrived.rawValue
-        createdUnixNanoseconds = object.created?.rawValue ?? 0
+        arrivedUnixNanoseconds = object.arrivalTime.rawValue
+        createdUnixNanoseconds = object.creationTime?.rawValue ?? 0
     }
 }
 
@@ -240,17 +246,17 @@ extension Method<WireTriggerListRequest, WireTriggerListReply> {
     /// Asks a node to list or watch the source of a trigger.
     static let triggerList = Self(
         .triggerList,
-        place: .here,
-        right: .node,
-        on: .byVoters,
-        flow: .replies,
-        isEndless: { $0.watch }
+        routing: .local,
+        permission: .node,
+        on: .votersOnly,
+        streaming: .serverStream,
+        isLongRunning: { $0.watch }
     )
 }
 
 extension Subsystem {
     /// Lists the sources of triggers for the leader.
     package static func triggers(_ lister: TriggerLister) -> Subsystem {
-        Subsystem("triggers", routes: [Route(streaming: .triggerList, lister.answer)])
+        Subsystem("triggers", routes: [Route(streaming: .triggerList, lister.handle)])
     }
 }

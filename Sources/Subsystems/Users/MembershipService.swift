@@ -26,7 +26,9 @@ struct MembershipService: Service {
     func reconcile() async throws {
         let users = await store.replica.users
         guard !users.records.isEmpty, await store.replica.leadingTerm != nil else { return }
-        if !users.lapsing(at: store.now()).isEmpty { try await store.commit(.lapseMemberships(time: store.now())) }
+        if !users.usersWithExpiredMembership(at: store.now()).isEmpty {
+            try await store.commit(.lapseMemberships(time: store.now()))
+        }
         for user in users.records.values where user.membership?.setup == .pending {
             let result = try await runSetup(for: user, in: users)
             try await store.commit(.finishSetup(user.name, result: result, time: store.now()))
@@ -42,7 +44,7 @@ struct MembershipService: Service {
             return .refused("The administrator who set the set-up job is disabled; another one must set it again.")
         }
         do {
-            let unixUser = await store.replica.state.access.account(of: user.name)
+            let unixUser = await store.replica.state.access.unixUser(of: user.name)
             return .submitted(try await setup.submit(job, for: user, unixUser: unixUser))
         } catch let failure as RPCFailure where [.invalid, .conflict, .forbidden, .notFound].contains(failure.code) {
             logger.warning("users.setup.refused", metadata: ["user": "\(user.name)", "reason": "\(failure)"])

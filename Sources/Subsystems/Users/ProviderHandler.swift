@@ -12,7 +12,7 @@ import Transport
 
 /// Answers `godwit access login`.
 struct ProviderHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let store: UserStore
     let verifier: IDTokenVerifier
     let setup: SetupJobs
@@ -75,7 +75,7 @@ struct ProviderHandler: Sendable {
 }
 
 extension LoginProvider {
-    var openID: OpenIDProvider { OpenIDProvider(issuer: issuer, clientID: clientID, authorities: authorities) }
+    var openID: OpenIDProvider { OpenIDProvider(issuer: issuer, clientID: clientID, caCertificates: authorities) }
 
     /// Applies the fields that are set in the request.
     fileprivate mutating func apply(_ request: WireAccessLoginRequest, by user: UserID) throws {

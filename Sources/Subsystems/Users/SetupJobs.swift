@@ -20,7 +20,7 @@ struct SetupJobs: Sendable {
         // Check the original text first, so that problems refer to the administrator's line numbers.
         do {
             for text in [job.text, try Self.document(job.text, name: "setup", environment: [])] {
-                _ = try await ask(.jobPlan, .with { $0.document.content = Data(text.utf8) }, as: job.owner)
+                _ = try await callHandler(.jobPlan, .with { $0.document.content = Data(text.utf8) }, as: job.owner)
             }
         } catch let failure as RPCFailure where !failure.problems.isEmpty {
             throw RPCFailure(.invalid, "the set-up job: " + failure.problems.map(\.description).joined(separator: "; "))
@@ -42,7 +42,7 @@ struct SetupJobs: Sendable {
             $0.document.content = Data(text.utf8)
             $0.idempotencyKey = name
         }
-        return JobID(rawValue: try await ask(.jobSubmit, request, as: job.owner).id)
+        return JobID(rawValue: try await callHandler(.jobSubmit, request, as: job.owner).id)
     }
 
     /// Returns the job file with its `name` replaced and the given environment variables added.
@@ -54,9 +54,9 @@ struct SetupJobs: Sendable {
         guard case .mapping(let pairs) = root.content, pairs.contains(where: { $0.key.text == "name" }) else {
             throw RPCFailure(.invalid, "the set-up job must be one job in Godwit's own format, with a `name`")
         }
-        let place = root.place
+        let place = root.position
         func pair(_ key: String, _ content: DocumentNode.Content) -> (key: DocumentKey, value: DocumentNode) {
-            (DocumentKey(text: key, place: place), DocumentNode(content: content, place: place))
+            (DocumentKey(text: key, position: place), DocumentNode(content: content, position: place))
         }
         var variables = environment.map { pair($0, .scalar(text: $1, isQuoted: true)) }
         if case .mapping(let own) = pairs.first(where: { $0.key.text == "env" })?.value.content {
@@ -67,18 +67,18 @@ struct SetupJobs: Sendable {
         return root.yamlText
     }
 
-    private func ask<Request, Reply>(
+    private func callHandler<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,
         as owner: UserID
     ) async throws -> Reply {
         let held = BufferedReply()
-        let number = method.facts.number
+        let number = method.descriptor.number
         let peer = PeerIdentity.user(cluster: cluster, user: owner, right: .admin)
         let request = RPCRequest(method: number, payload: ByteBuffer(message: request), peer: peer)
         do {
             try await routes.first { $0.method.number == number }?
-                .answer(RPCCall(request: request, deadline: nil, sink: held)) { _ in }
+                .handler(RPCCall(request: request, deadline: nil, sink: held)) { _ in }
         } catch {
             throw RPCFailure(refusing: error) ?? error
         }

@@ -13,7 +13,7 @@ import Transport
 extension Subsystem {
     /// Manages tokens, logins and users; `jobs` has the routes that plan and submit set-up jobs.
     package static func users(
-        on node: OwnNode,
+        on node: LocalNodeInfo,
         replica: Replica,
         signer: any Signer,
         trust: TrustService?,

@@ -78,7 +78,8 @@ struct TokenHandler: Sendable {
 
     func revoke(_ request: WireTokenRevokeRequest, _ call: RPCCall) async throws -> WireTokenReply {
         let caller = try call.requireUser()
-        guard let key = await store.replica.users.current(request.id), key.user == caller.name || caller.role == .admin
+        guard let key = await store.replica.users.effectiveKey(request.id),
+            key.user == caller.name || caller.role == .admin
         else { throw RPCFailure(.notFound, "no token has this ID; `godwit token list` shows yours") }
         guard caller.role.permissions.allowRequests(of: key.role.permissions) else {
             throw RPCFailure(.forbidden, "this token has the role \(key.role); revoking it requires that role")

@@ -125,7 +125,7 @@ struct UserHandler: Sendable {
     /// The wait is shorter than the request timeout, and the client repeats the removal if jobs remain.
     private func waitForJobsToEnd(of user: UserID) async throws {
         try await store.replica.wait(within: Self.stopTimeout, every: .milliseconds(500)) { state in
-            state.work(where: { $0.submitter == user }).isEmpty
+            state.topLevelJobs(where: { $0.submitter == user }).isEmpty
         }
     }
 
@@ -163,7 +163,7 @@ struct UserHandler: Sendable {
         wire.accounts = accounts
         wire.tokenCount = UInt32(keyCount)
         wire.state = "active"
-        wire.unixUser = state.access.account(of: name)?.description ?? ""
+        wire.unixUser = state.access.unixUser(of: name)?.description ?? ""
         if let membership = record?.membership {
             wire.role = users.role(of: membership)?.rawValue ?? ""
             wire.state = wire.role.isEmpty ? "unmapped" : membership.isLapsed ? "lapsed" : "active"

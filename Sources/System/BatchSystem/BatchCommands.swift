@@ -66,7 +66,7 @@ package struct BatchJob: Sendable, Equatable {
     /// The end time, or, until the job has ended, the time at which it reaches its time limit.
     package var end: Timestamp?
     /// When the job was notified of its preemption.
-    package var preempted: Timestamp?
+    package var preemptedAt: Timestamp?
     /// The number of CPUs allocated or requested.
     package var cpus = 0
     /// The number of times that the job was requeued.

@@ -8,12 +8,12 @@ package actor BatchQueue {
         /// When the query began.
         ///
         /// Every job accepted before then is listed, unless the batch system has purged it.
-        package let began: Timestamp
+        package let startedAt: Timestamp
         /// The jobs by token, which the tasks of an array share.
         package let jobs: [String: [BatchJob]]
 
-        package init(began: Timestamp, jobs: [BatchJob]) {
-            self.began = began
+        package init(startedAt: Timestamp, jobs: [BatchJob]) {
+            self.startedAt = startedAt
             self.jobs = Dictionary(grouping: jobs, by: \.token)
         }
     }
@@ -28,7 +28,7 @@ package actor BatchQueue {
     /// The minimum time between two queries.
     package nonisolated let interval: Duration
     private let now: @Sendable () -> Timestamp
-    private var last: (began: ContinuousClock.Instant, answer: Task<Result<Listing, BatchError>, Never>)?
+    private var lastQuery: (began: ContinuousClock.Instant, answer: Task<Result<Listing, BatchError>, Never>)?
     private var isQuerying = false
 
     package init(
@@ -43,7 +43,9 @@ package actor BatchQueue {
 
     /// Queries the batch system, or returns the cached result or error if it is younger than ``interval``.
     package func listing() async throws(BatchError) -> Listing {
-        if let last, isQuerying || last.began.duration(to: .now) < interval { return try await last.answer.value.get() }
+        if let lastQuery, isQuerying || lastQuery.began.duration(to: .now) < interval {
+            return try await lastQuery.answer.value.get()
+        }
         isQuerying = true
         // The query runs in its own task, so that cancelling one caller does not fail the other callers that wait for
         // it.
@@ -51,17 +53,17 @@ package actor BatchQueue {
             defer { isQuerying = false }
             let began = now()
             do throws(BatchError) {
-                return .success(Listing(began: began, jobs: try await commands.query()))
+                return .success(Listing(startedAt: began, jobs: try await commands.query()))
             } catch {
                 return .failure(error)
             }
         }
-        last = (.now, answer)
+        lastQuery = (.now, answer)
         return try await answer.value.get()
     }
 
     /// How long until ``listing()`` queries again.
     package var timeUntilNextQuery: Duration {
-        last.map { max(.zero, interval - $0.began.duration(to: .now)) } ?? .zero
+        lastQuery.map { max(.zero, interval - $0.began.duration(to: .now)) } ?? .zero
     }
 }

@@ -77,7 +77,7 @@ package struct SlurmCommands: BatchCommands {
             }
             job.start = BatchProgram.time(fields[3])
             job.end = BatchProgram.time(fields[4])
-            job.preempted = BatchProgram.time(fields[5])
+            job.preemptedAt = BatchProgram.time(fields[5])
             job.cpus = Int(fields[6]) ?? 0
             job.restartCount = Int(fields[7]) ?? 0
             job.reason = fields[8] == "None" ? "" : BatchProgram.oneLine(fields[8])

@@ -11,10 +11,10 @@ struct ContainerFolder: Sendable, Equatable {
 
     var bundle: String { "\(path)/bundle" }
     var configuration: String { "\(path)/bundle/config.json" }
-    /// The bundle that runc gets when the job has mounts; see ``HeldPaths``.
+    /// The bundle that runc gets when the job has mounts; see ``MountSources``.
     var stagedBundle: String { "\(path)/staged" }
     /// The CRIU action script that pauses a restore until the agent has run its ``PrivilegeInspection``.
-    var inspection: String { "\(path)/inspection" }
+    var inspectionScript: String { "\(path)/inspection" }
     var rootMount: String { "\(path)/bundle/rootfs" }
     var upper: String { "\(path)/layer/upper" }
     var work: String { "\(path)/layer/work" }
@@ -22,7 +22,7 @@ struct ContainerFolder: Sendable, Equatable {
     var skeleton: String { "\(path)/layer/skeleton" }
     /// An optional layer above the image, with input files that are shared between containers.
     var sharedFiles: String { "\(path)/layer/files" }
-    /// The folder with mount points for extra lower layers while a restore mounts the root; see ``KeptInodes``.
+    /// The folder with mount points for extra lower layers while a restore mounts the root; see ``PreservedInodes``.
     var inodeLayers: String { "\(path)/inodes" }
     /// Exists once the program of an interactive container has started.
     var interactiveMarker: String { "\(path)/attended" }
@@ -37,7 +37,7 @@ struct ContainerFolder: Sendable, Equatable {
     /// Exists while a user has paused the container.
     var pauseMarker: String { "\(path)/paused" }
     /// The FIFO that tells the shim the container's time limit.
-    var alarm: String { "\(path)/alarm" }
+    var alarmPipe: String { "\(path)/alarm" }
     /// Exists while a post-copy restore is still fetching memory.
     var postCopyMarker: String { "\(path)/pages" }
     /// Holds the CPU time that the restore consumed in the container's cgroup, in nanoseconds.
@@ -45,7 +45,7 @@ struct ContainerFolder: Sendable, Equatable {
     /// A marker that exists if the container was killed for excessive disk use.
     var diskExcessMarker: String { "\(path)/disk-excess" }
     /// The limits and readings that agent and shim exchange when there is no cgroup; see ``ProcessTree``.
-    var control: String { "\(path)/control" }
+    var controlFile: String { "\(path)/control" }
     /// `/dev/shm` of a ``PortableContainer``.
     var sharedMemory: String { "\(path)/shm" }
     /// Exists until CRIU has restored the job in a ``PortableContainer``.

@@ -27,7 +27,7 @@ extension ContainerRuntime {
             }
             adopted.append(try await adopt(ContainerID(rawValue: name), holding: held, dumpDeadline: dumpDeadline))
         }
-        await removeStrayNetworks(besides: Set(names))
+        await removeStrayNetworks(except: Set(names))
         let known = Set(names.map { networkPrefix + $0 })
         Mounts.removeStagedMounts { $0.hasPrefix(networkPrefix) && !known.contains($0) }
         return adopted
@@ -52,8 +52,8 @@ extension ContainerRuntime {
         }
         watchFUSEConnections(of: id, folder)
         found.devices = (record.devices ?? []).compactMap { Int($0) }
-        try await InterruptedDump(folder, runc: runc)?.end(by: dumpDeadline)
-        try endCommands(in: id)
+        try await InterruptedDump(folder, runc: runc)?.waitOrKill(by: dumpDeadline)
+        try terminateCommands(in: id)
         // If the previous agent stopped during a start, wait for the shim to report the result.
         if let shim = folder.readShim() {
             let end = MonotonicClock.nanoseconds() + configuration.startTimeout.nanoseconds
@@ -62,7 +62,7 @@ extension ContainerRuntime {
                 // answer.
                 NetworkHook.abandon(in: folder)
                 bestEffort("abort an inspection", of: id) {
-                    try FileSystem.writePlain([], to: folder.inspection + ".no")
+                    try FileSystem.writePlain([], to: folder.inspectionScript + ".no")
                 }
                 try await Task.sleep(for: .milliseconds(10))
             }
@@ -82,9 +82,9 @@ extension ContainerRuntime {
                 // On failure the container keeps running in its current cgroup.
                 await bestEffort("repair a cgroup", of: id) { try await repairCgroup(of: id, process.identity) }
                 if record.devices != nil {
-                    bestEffort("create device files", of: id) { try placeDeviceFiles(in: folder) }
+                    bestEffort("create device files", of: id) { try createDeviceFiles(in: folder) }
                 }
-                setKillOrder(.withDeadline, of: id)
+                setOOMPriority(.withDeadline, of: id)
                 if !held.contains(id) {
                     found.wasThawed = FileSystem.exists(folder.freezeMarker)
                     try await thaw(id)

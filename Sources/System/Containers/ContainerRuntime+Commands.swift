@@ -35,13 +35,13 @@ package struct ContainerCommand: Sendable {
     }
 
     /// Kills every process in the command's session, and removes the command's files.
-    package func end() {
-        Self.end(folder, in: group)
+    package func terminate() {
+        Self.terminate(folder, in: group)
         program.kill()
         interactiveContainer?.hangUp()
     }
 
-    fileprivate static func end(_ folder: String, in group: any ProcessGroup) {
+    fileprivate static func terminate(_ folder: String, in group: any ProcessGroup) {
         let session = session(folder)
         for pid in (try? group.processes()) ?? [] where getsid(pid) == session {
             try? ProcessControl.signal(SIGKILL, to: pid)
@@ -58,7 +58,7 @@ package struct ContainerCommand: Sendable {
 extension RuntimeSpecification {
     /// The program that an interactive container starts when a user attaches; nil for other containers.
     var interactiveProgram: [String]? {
-        process.args.starts(with: InitProcess.attending) ? Array(process.args.dropFirst(2)) : nil
+        process.args.starts(with: InitProcess.interactiveArguments) ? Array(process.args.dropFirst(2)) : nil
     }
 }
 
@@ -174,9 +174,9 @@ extension ContainerRuntime {
     }
 
     /// Kills the `job exec` commands and the interactive program to which an earlier agent was attached.
-    func endCommands(in id: ContainerID) throws {
+    func terminateCommands(in id: ContainerID) throws {
         let container = try folder(of: id)
-        for command in container.commands { ContainerCommand.end(command, in: try group(of: id)) }
+        for command in container.commands { ContainerCommand.terminate(command, in: try group(of: id)) }
         if FileSystem.exists(container.interactiveMarker) { container.hangUp() }
     }
 }

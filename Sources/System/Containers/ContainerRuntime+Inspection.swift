@@ -49,7 +49,7 @@ extension ContainerRuntime {
         guard unixUser != nil || mounted != nil || request.tracking != nil else {
             return try await launchRestore(request, folder, cgroup)
         }
-        let script = folder.inspection
+        let script = folder.inspectionScript
         try FileSystem.writePlain(Array(Self.actionScript.utf8), to: script)
         try FileSystem.setMode(script, 0o700)
         let options = try FileSystem.read(folder.criuOptions) + Array("action-script \"\(script)\"\n".utf8)
@@ -122,7 +122,7 @@ extension ContainerRuntime {
         for pid in restored {
             let inspection = try PrivilegeInspection(of: pid, as: unixUser)
             try inspection.requireDirectory()
-            try inspection.requireFiles(besides: "\(folder.criuWork)/restore.log")
+            try inspection.requireFiles(except: "\(folder.criuWork)/restore.log")
         }
     }
 }

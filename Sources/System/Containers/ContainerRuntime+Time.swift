@@ -17,7 +17,7 @@ package struct ContainerAlarm: Sendable, Equatable {
     }
 
     /// When the container gets SIGKILL.
-    package var kill: Timestamp { end + (overtime ?? .zero) }
+    package var killTime: Timestamp { end + (overtime ?? .zero) }
 }
 
 // Time limits and user-requested pauses, both of which stay in effect while the agent is not running.
@@ -25,14 +25,14 @@ extension ContainerRuntime {
     /// Tells the shim when to warn and kill the container, or clears the alarm if `alarm` is nil.
     package func setAlarm(_ alarm: ContainerAlarm?, of id: ContainerID) throws {
         let folder = try folder(of: id)
-        let path = folder.alarm
+        let path = folder.alarmPipe
         let end = alarm?.end ?? .epoch
         // Add the stop time and signal only when needed, because an older shim ignores a line with these fields.
         let stop = alarm?.overtime == nil ? "" : " \(end.rawValue) \(folder.readRecord()?.stopSignal ?? SIGTERM)"
         let warning = alarm?.warning.map { "\((end - $0.grace).rawValue) \($0.signal)" } ?? "0 0"
         // Open for reading too, so that the write cannot raise SIGPIPE if the shim exits.
         try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK).write(
-            Array("\((alarm?.kill ?? end).rawValue) \(warning)\(stop)\n".utf8),
+            Array("\((alarm?.killTime ?? end).rawValue) \(warning)\(stop)\n".utf8),
             path: path
         )
     }

@@ -5,11 +5,11 @@ internal import LinuxSystem
 extension ContainerRuntime {
     /// Starts a checkpoint's journal segment for a frozen container, or returns false if it has no tracker.
     package func recordFiles(of id: ContainerID, as segment: SegmentID) async throws -> Bool {
-        try await askTracker(of: id, .checkpoint(segment: segment, processes: ownProcesses(of: id)))
+        try await callTracker(of: id, .checkpoint(segment: segment, processes: ownProcesses(of: id)))
     }
 
     /// Brings a frozen container's file journal up to date, or returns false if it has no tracker.
-    package func summarizeFiles(of id: ContainerID) async throws -> Bool { try await askTracker(of: id, .summarize) }
+    package func summarizeFiles(of id: ContainerID) async throws -> Bool { try await callTracker(of: id, .summarize) }
 
     /// Starts the tracker early, so that its startup overlaps with runc's.
     ///
@@ -25,7 +25,7 @@ extension ContainerRuntime {
     /// Attaches the tracker to a container that has its mounts but has not run yet.
     func attachTracker(in folder: ContainerFolder, to process: Int32) async throws {
         guard folder.tracker.exists else { return }
-        do { try await folder.tracker.ask(.attach(process: process), timeout: configuration.startTimeout) } catch {
+        do { try await folder.tracker.call(.attach(process: process), timeout: configuration.startTimeout) } catch {
             if error is CancellationError { throw error }
             throw ContainerError(
                 .restoreObstructed,
@@ -35,13 +35,13 @@ extension ContainerRuntime {
         }
     }
 
-    private func askTracker(
+    private func callTracker(
         of id: ContainerID,
         _ request: @autoclosure () throws -> TrackerRequest
     ) async throws -> Bool {
         let tracker = try folder(of: id).tracker
         guard tracker.isAlive else { return false }
-        try await tracker.ask(request(), timeout: configuration.checkpointTimeout)
+        try await tracker.call(request(), timeout: configuration.checkpointTimeout)
         return true
     }
 }

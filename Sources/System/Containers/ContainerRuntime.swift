@@ -27,9 +27,9 @@ package final class ContainerRuntime: Sendable {
     let resumedBeforeFailure = Mutex<Set<ContainerID>>([])
     private let watches = Mutex<[ContainerID: Task<ContainerExit, Never>]>([:])
     /// The buffered Ethernet frames of containers whose traffic is blocked for a checkpoint or migration.
-    let holds = Mutex<[ContainerID: NetworkHold]>([:])
+    let frameBuffers = Mutex<[ContainerID: IncomingFrameBuffer]>([:])
     /// The cached ID map for isolated containers; nil until the first one starts.
-    let knownLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
+    let cachedLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
     let disk = Mutex((watch: DiskMonitor(), inodes: DiskMonitor(), isRunning: false))
     let deletedFileScans = DeletedFileScans()
 
@@ -102,7 +102,7 @@ package final class ContainerRuntime: Sendable {
         }
         bundle.limitsSwap = slice?.limitsSwap ?? false
         bundle.hasInit = hasInit
-        let paths = try HeldPaths(
+        let paths = try MountSources(
             image: request.image,
             mounts: request.mounts,
             supplied: request.suppliedMounts,
@@ -165,7 +165,7 @@ package final class ContainerRuntime: Sendable {
                 return try await start(request, specification, with: engine, record: record, in: folder)
             }
             for supplied in request.suppliedMounts {
-                try await tryOnThread { try supplied.giveToUser(of: specification) }
+                try await tryOnThread { try supplied.chownToUser(of: specification) }
             }
             try startTracker(request.tracking, in: folder)
             if let initProgram, launched.process.args.first == InitProcess.path {
@@ -183,7 +183,10 @@ package final class ContainerRuntime: Sendable {
             try await layer.put(request.files)
             try Task.checkCancellation()
             if !hasNetworkHook { try await makeNetwork(request.network, of: request.id, isHeld: false) }
-            let databases = try await KeptInodes.restore(from: request.checkpoint.map { $0 + "/images" }, in: folder) {
+            let databases = try await PreservedInodes.restore(
+                from: request.checkpoint.map { $0 + "/images" },
+                in: folder
+            ) {
                 try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
             }
             defer { withExtendedLifetime(databases) {} }
@@ -248,7 +251,7 @@ package final class ContainerRuntime: Sendable {
         postCopyServers.withLock { $0[id] = nil }
         // Disconnect first, so that peers do not see resets for connections that continue on another node.
         // This fails if the network was never created.
-        try? await cutNetwork(of: id)
+        try? await blockNetwork(of: id)
         await bestEffort("kill a failed container", of: id) { try await group(of: id).kill(timeout: .seconds(2)) }
         // If the container failed after its launch, wait for its shim, which still writes to the folder.
         if (try? group(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
@@ -332,7 +335,7 @@ package final class ContainerRuntime: Sendable {
         clearSources(of: id)
         // After a normal exit without device hooks, `runc delete` would only remove folders, so skip it.
         if case .code = folder.readExit()?.cause, let record = folder.readRecord(), record.devices == nil {
-            forgetRuntimeState(id)
+            removeRuntimeStateFolder(id)
         }
         try await deleteRuntimeState(id)
         if let cgroup = group as? Cgroup, cgroup.exists { try await cgroup.remove() }
@@ -360,7 +363,7 @@ package final class ContainerRuntime: Sendable {
     }
 
     /// Deletes runc's state folder directly if it holds only `state.json`, which avoids running `runc delete`.
-    private func forgetRuntimeState(_ id: ContainerID) {
+    private func removeRuntimeStateFolder(_ id: ContainerID) {
         let statePath = "\(configuration.runcRoot)/\(id)"
         if (try? FileSystem.list(statePath)) == ["state.json"] {
             bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(statePath) }
@@ -437,13 +440,13 @@ package final class ContainerRuntime: Sendable {
 
     /// The container's cgroup, for samples and limits.
     package func cgroup(of id: ContainerID) throws -> Cgroup {
-        guard id.isSafe else { throw unsafeName(id) }
+        guard id.isSafe else { throw unsafeNameError(id) }
         guard let slice else { throw SystemError("find the cgroup of", id.rawValue, code: ENOENT) }
         return try slice.cgroup(id.rawValue)
     }
 
     func folder(of id: ContainerID) throws -> ContainerFolder {
-        guard id.isSafe else { throw unsafeName(id) }
+        guard id.isSafe else { throw unsafeNameError(id) }
         return ContainerFolder(path: "\(configuration.containersFolder)/\(id)")
     }
 
@@ -459,7 +462,7 @@ package final class ContainerRuntime: Sendable {
         return folder
     }
 
-    private func unsafeName(_ id: ContainerID) -> ContainerError {
+    private func unsafeNameError(_ id: ContainerID) -> ContainerError {
         ContainerError(
             .settingInvalid,
             "\"\(id)\" is not a valid container name.",
@@ -468,7 +471,7 @@ package final class ContainerRuntime: Sendable {
     }
 
     /// Raises the `oom_score_adj` of a container's processes to at least the score of `order`.
-    func setKillOrder(_ order: OOMPriority, of id: ContainerID) {
+    func setOOMPriority(_ order: OOMPriority, of id: ContainerID) {
         let score = order.score
         for process in (try? group(of: id).processes()) ?? [] {
             let file = "/proc/\(process)/oom_score_adj"

@@ -19,7 +19,7 @@ package struct Extractor: Sendable {
     }
 
     /// Unpacks a tar or zip file, making its files world-readable and owned by the agent.
-    package func unpackInput(_ archive: HeldFile) async throws -> ProgramResult {
+    package func unpackInput(_ archive: PathDescriptor) async throws -> ProgramResult {
         // A zip file begins with the bytes "PK", 3, 4.
         let result =
             if try FileSystem.readHead(archive.path, count: 4) == [0x50, 0x4B, 3, 4] {
@@ -32,7 +32,7 @@ package struct Extractor: Sendable {
     }
 
     /// Unpacks the tar of an image.
-    func unpackImage(_ archive: HeldFile) async throws -> ProgramResult {
+    func unpackImage(_ archive: PathDescriptor) async throws -> ProgramResult {
         let owners = Privileges.current.hasAllIDs ? [] : ["--no-same-owner"]
         // Only the host's root can create device files and set all extended attributes. Skipping the image's /dev is
         // harmless, because a container gets its own.
@@ -46,7 +46,7 @@ package struct Extractor: Sendable {
     /// Unpacks the writable layer of a checkpoint.
     ///
     /// A portable container's files are all owned by root afterwards, and keep only their `user.*` extended attributes.
-    func unpackLayer(_ archive: HeldFile, isPortable: Bool) async throws -> ProgramResult {
+    func unpackLayer(_ archive: PathDescriptor, isPortable: Bool) async throws -> ProgramResult {
         let options =
             isPortable ? ["--no-same-owner", "--xattrs-include=user.*"] : ["--same-owner", "--xattrs-include=*"]
         return try await tar(archive, ["--same-permissions", "--xattrs"] + options)
@@ -54,7 +54,7 @@ package struct Extractor: Sendable {
 
     /// Unpacks a SquashFS into a new folder of the target.
     func unpackSquashFS(
-        _ file: HeldFile,
+        _ file: PathDescriptor,
         offset: some BinaryInteger & Sendable,
         as name: String
     ) async throws -> ProgramResult {
@@ -78,9 +78,9 @@ package struct Extractor: Sendable {
         let blobs = try Set([image.digest, image.manifest.config.digest] + image.manifest.layers.map(\.digest)).map(
             layout.blob
         )
-        var inputs: [HeldFile] = []
+        var inputs: [PathDescriptor] = []
         for path in ["\(layout.folder)/index.json", "\(layout.folder)/oci-layout"] + blobs {
-            guard let file = try? HeldFile(path) else { throw layout.damaged(FileSystem.name(of: path)) }
+            guard let file = try? PathDescriptor(path) else { throw layout.corruptionError(FileSystem.name(of: path)) }
             let link = view + path.dropFirst(layout.folder.count)
             try withErrorContext("linking the image") { () throws(SystemError) in
                 try FileSystem.createFolder(FileSystem.parent(of: link))
@@ -92,12 +92,12 @@ package struct Extractor: Sendable {
         return try await run(umoci, ["raw", "unpack"] + options + ["\(target)/\(name)"], on: inputs)
     }
 
-    private func tar(_ archive: HeldFile, _ options: [String]) async throws -> ProgramResult {
+    private func tar(_ archive: PathDescriptor, _ options: [String]) async throws -> ProgramResult {
         let common = ["--extract", "--file", Self.source, "--directory", target, "--numeric-owner"]
         return try await run(Tool("tar"), common + options, on: [archive])
     }
 
-    private func run(_ tool: Tool, _ arguments: [String], on inputs: [HeldFile]) async throws -> ProgramResult {
+    private func run(_ tool: Tool, _ arguments: [String], on inputs: [PathDescriptor]) async throws -> ProgramResult {
         try withErrorContext("making a folder for an archive") { () throws(SystemError) in
             if !FileSystem.exists(target) { try FileSystem.createReadableFolder(target) }
         }

@@ -27,7 +27,7 @@ struct PathGuard: Sendable {
         /// Whether the location exposes a `/proc/PID/root`, which leads to all files on the node.
         var exposesProcesses: Bool {
             mount.fileSystem == "proc"
-                && path.names.first.map { Int(String(decoding: $0, as: UTF8.self)) != nil } ?? true
+                && path.components.first.map { Int(String(decoding: $0, as: UTF8.self)) != nil } ?? true
         }
     }
 
@@ -41,7 +41,7 @@ struct PathGuard: Sendable {
     var isRecursive: Bool { securityContext == nil || !Privileges.current.isRoot }
 
     /// Opens a file or folder; returns nil if it does not exist, and throws if the job may not use it.
-    func open(_ path: String, for use: Use) throws -> HeldFile? {
+    func open(_ path: String, for use: Use) throws -> PathDescriptor? {
         guard let file = try openAsUser(path, for: use) else { return nil }
         let mounts = try Machine.mounts()
         guard let resolvedPath = file.realPath,
@@ -74,7 +74,7 @@ struct PathGuard: Sendable {
     }
 
     /// Like ``open(_:for:)``, but throws if the path does not exist.
-    func require(_ path: String, for use: Use) throws -> HeldFile {
+    func require(_ path: String, for use: Use) throws -> PathDescriptor {
         if let file = try open(path, for: use) { return file }
         guard use == .image else {
             throw ContainerError(
@@ -87,10 +87,10 @@ struct PathGuard: Sendable {
     }
 
     /// Opens the source of a mount; a job on the node's root file system may also read the node's software.
-    func require(_ mount: JobSpecification.Mount, onNodeFiles: Bool) throws -> HeldFile {
+    func require(_ mount: JobSpecification.Mount, onNodeFiles: Bool) throws -> PathDescriptor {
         if onNodeFiles, mount.isReadOnly, let context = securityContext,
             let folder = NodeRootImage.softwareFolders.first(where: { NodePath($0).contains(NodePath(mount.source)) }),
-            let resolved = try HeldFile(folder).realPath
+            let resolved = try PathDescriptor(folder).realPath
         {
             let reader = SecurityContext(user: context.user, unixUser: context.unixUser, paths: [AllowedPath(resolved)])
             let softwareGuard = PathGuard(configuration: configuration, securityContext: reader)
@@ -99,13 +99,13 @@ struct PathGuard: Sendable {
         return try require(mount.source, for: .mount(isWritten: !mount.isReadOnly))
     }
 
-    private func openAsUser(_ path: String, for use: Use) throws -> HeldFile? {
+    private func openAsUser(_ path: String, for use: Use) throws -> PathDescriptor? {
         do {
             // An unrestricted job may run as any user, so it acts as the path's owner where NFS refuses root.
             let unixUser = securityContext?.unixUser ?? (FileSystem.deniesAgent(path) ? UserFiles.owner(of: path) : nil)
-            guard let unixUser else { return try HeldFile(path) }
+            guard let unixUser else { return try PathDescriptor(path) }
             return try unixUser.withCredentials {
-                let file = try HeldFile(path)
+                let file = try PathDescriptor(path)
                 if use == .image { try file.require(file.status?.kind == .folder ? R_OK | X_OK : R_OK) }
                 return file
             }
@@ -134,8 +134,8 @@ struct PathGuard: Sendable {
         // A subfolder of the state folder may be a separate file system, or a link to one.
         let stateSubfolders = try FileSystem.list(state).map { "\(state)/\($0)" }
         for path in [state, configuration.runtimeFolder] + configuration.privatePaths + stateSubfolders {
-            let file: HeldFile
-            do throws(SystemError) { file = try HeldFile(path) } catch {
+            let file: PathDescriptor
+            do throws(SystemError) { file = try PathDescriptor(path) } catch {
                 // A path that the agent cannot reach is unreachable for jobs too.
                 if error.isAbsent || [EACCES, ENOTDIR, ELOOP, EIO, ESTALE].contains(error.code) { continue }
                 throw error
@@ -149,17 +149,21 @@ struct PathGuard: Sendable {
     }
 
     /// Locates an open file; nil if it was reached through a mount of another mount namespace.
-    private static func location(of file: HeldFile, at resolvedPath: NodePath, in mounts: [MountEntry]) -> Location? {
+    private static func location(
+        of file: PathDescriptor,
+        at resolvedPath: NodePath,
+        in mounts: [MountEntry]
+    ) -> Location? {
         guard let number = file.mount, let mount = mounts.first(where: { $0.id == number }) else { return nil }
         var path = NodePath(mount.root)
-        path.names += resolvedPath.names.dropFirst(NodePath(mount.mountPoint).names.count)
+        path.components += resolvedPath.components.dropFirst(NodePath(mount.mountPoint).components.count)
         return Location(mount: mount, path: path)
     }
 }
 
 extension UnixUser {
     /// Whether this user finds a folder at the path, which root may be unable to reach on NFS.
-    func sees(folder path: String) throws -> Bool {
+    func canReach(folder path: String) throws -> Bool {
         try withCredentials { FileSystem.status(path, followingLinks: true)?.kind == .folder }
     }
 

@@ -9,13 +9,13 @@ internal import LinuxSystem
 struct PrivilegeInspection {
     private let unixUser: UnixUser
     private let procFolder: String
-    private let root: HeldFile
+    private let root: PathDescriptor
     private let mounts: Set<UInt64>
 
     init(of pid: Int32, as unixUser: UnixUser) throws {
         self.unixUser = unixUser
         procFolder = "/proc/\(pid)"
-        root = try HeldFile("\(procFolder)/root")
+        root = try PathDescriptor("\(procFolder)/root")
         let lines = try FileSystem.readText("\(procFolder)/mountinfo").split(separator: "\n")
         mounts = Set(lines.compactMap { UInt64($0.prefix { $0 != " " }) })
     }
@@ -48,10 +48,10 @@ struct PrivilegeInspection {
     ///
     /// The process still holds two descriptors of CRIU, which it closes before it resumes: its log file and a /proc
     /// folder. Only one descriptor of each kind is exempt, because a second descriptor would belong to the job.
-    func requireFiles(besides log: String) throws {
+    func requireFiles(except log: String) throws {
         var criuFiles = [FileSystem.status(log), FileSystem.status("/proc")].compactMap(\.self)
         func belongsToCRIU(_ link: String) -> Bool {
-            guard let file = try? HeldFile(link), let mount = file.mount, !mounts.contains(mount),
+            guard let file = try? PathDescriptor(link), let mount = file.mount, !mounts.contains(mount),
                 let status = file.status
             else { return false }
             // Every mount of /proc has a different device number.
@@ -73,7 +73,8 @@ struct PrivilegeInspection {
     private func require(_ link: String, _ accessMode: Int32) throws {
         let name = FileSystem.linkTarget(link) ?? link
         // Pipes, sockets and the like have no path.
-        guard name.utf8.first == UInt8(ascii: "/"), try !isPermitted(HeldFile(link), named: name, accessMode) else {
+        guard name.utf8.first == UInt8(ascii: "/"), try !isPermitted(PathDescriptor(link), named: name, accessMode)
+        else {
             return
         }
         throw ContainerError(
@@ -83,14 +84,16 @@ struct PrivilegeInspection {
         )
     }
 
-    private func isPermitted(_ file: HeldFile, named name: String, _ accessMode: Int32) throws -> Bool {
+    private func isPermitted(_ file: PathDescriptor, named name: String, _ accessMode: Int32) throws -> Bool {
         guard let status = file.status, let mount = file.mount else { return false }
         if status.kind == .file && file.isUnlinked || status.kind == .other && name == "/dev/null" { return true }
         guard mounts.contains(mount) else { return false }
         // The file's owner could grant itself any access with chmod.
         if status.user == unixUser.uid { return true }
         return try unixUser.withCredentials {
-            guard let found = try? HeldFile(root.path + name), let foundStatus = found.status else { return false }
+            guard let found = try? PathDescriptor(root.path + name), let foundStatus = found.status else {
+                return false
+            }
             return (foundStatus.device, foundStatus.inode) == (status.device, status.inode)
                 && (try? found.require(accessMode)) != nil
         }

@@ -16,7 +16,10 @@ package struct ProcessTree: ProcessGroup {
 
     /// Creates the control file, whose presence tells the shim that there is no cgroup.
     func create() throws(SystemError) {
-        try FileSystem.writePlain(.init(repeating: 0, count: 8 * Int(GODWIT_SLOT_COUNT.rawValue)), to: folder.control)
+        try FileSystem.writePlain(
+            .init(repeating: 0, count: 8 * Int(GODWIT_SLOT_COUNT.rawValue)),
+            to: folder.controlFile
+        )
         try write(GODWIT_DEMAND, 1000)
     }
 
@@ -77,7 +80,7 @@ package struct ProcessTree: ProcessGroup {
 
     package func setMemoryLimit(_ limit: ByteCount?) throws {
         if let limit, try read(GODWIT_MEMORY) > limit.rawValue {
-            throw SystemError("lower the memory limit in", folder.control, code: EBUSY)
+            throw SystemError("lower the memory limit in", folder.controlFile, code: EBUSY)
         }
         try write(GODWIT_MEMORY_LIMIT, limit?.rawValue ?? 0)
     }
@@ -88,13 +91,13 @@ package struct ProcessTree: ProcessGroup {
     }
 
     /// The container's CPU weight, and the vCPUs that it would use without contention.
-    package func claim() throws -> (weight: Double, demand: Double) {
+    package func cpuDemand() throws -> (weight: Double, demand: Double) {
         let demand = try read(GODWIT_FREEZE) == 0 ? Double(try read(GODWIT_DEMAND)) / 1000 : 0
         return (Double(try read(GODWIT_CPU_WEIGHT)) / 1000, min(demand, try cpuQuota()?.rawValue ?? .infinity))
     }
 
     /// Limits the container to a CPU share and pins it to a range of the agent's CPUs; nil removes either restriction.
-    package func confine(to share: VCPUCount?, on processors: Range<Int>?) throws {
+    package func restrictCPU(to share: VCPUCount?, on processors: Range<Int>?) throws {
         if try read(GODWIT_CPU_SHARE) != Self.millicores(share) {
             try write(GODWIT_CPU_SHARE, Self.millicores(share))
         }
@@ -148,19 +151,19 @@ package struct ProcessTree: ProcessGroup {
     // MARK: The control file
 
     private func read(_ slot: godwit_control_slot) throws(SystemError) -> Int64 {
-        let file = try OwnedDescriptor(opening: folder.control, O_RDONLY)
+        let file = try OwnedDescriptor(opening: folder.controlFile, O_RDONLY)
         let value = godwit_control_read(file.rawValue, slot)
         _ = consume file
         return value
     }
 
     private func write(_ slot: godwit_control_slot, _ value: Int64) throws(SystemError) {
-        let file = try OwnedDescriptor(opening: folder.control, O_WRONLY)
-        guard godwit_control_write(file.rawValue, slot, value) == 0 else { throw .last("write", folder.control) }
+        let file = try OwnedDescriptor(opening: folder.controlFile, O_WRONLY)
+        guard godwit_control_write(file.rawValue, slot, value) == 0 else { throw .last("write", folder.controlFile) }
         _ = consume file
         // Wake the shim. The FIFO does not exist until the shim starts, and a starting shim reads the control file
         // anyway.
-        try? OwnedDescriptor(opening: folder.control + ".bell", O_RDWR | O_NONBLOCK).write([1])
+        try? OwnedDescriptor(opening: folder.controlFile + ".bell", O_RDWR | O_NONBLOCK).write([1])
     }
 }
 
@@ -170,7 +173,7 @@ extension ContainerRuntime {
         if Privileges.current.isRoot, slice != nil { return try cgroup(of: id) }
         // A rootless agent may have had a different cgroup setup when it started this container.
         let folder = try folder(of: id)
-        if FileSystem.exists(folder.control) { return ProcessTree(folder: folder) }
+        if FileSystem.exists(folder.controlFile) { return ProcessTree(folder: folder) }
         if let path = folder.readRecord()?.cgroupPath, !path.isEmpty {
             return try CgroupSlice(in: .detect(), path: FileSystem.parent(of: path)).cgroup(id.rawValue)
         }

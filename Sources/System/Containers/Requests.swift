@@ -79,7 +79,7 @@ package struct StartRequest: Sendable {
     package var cpuLimit: VCPUCount?
     /// The vCPUs that the container is guaranteed under contention (cgroup weight).
     package var cpuAllocation: VCPUCount
-    package var killOrder = OOMPriority.withoutDeadline
+    package var oomPriority = OOMPriority.withoutDeadline
     /// The container's capabilities, ulimits, shared memory and stop signal.
     package var setup = ContainerSetup()
     /// The job specification's keys that have no dedicated field, by key path.
@@ -138,7 +138,7 @@ package struct StartRequest: Sendable {
         memoryLimit = specification.resources.memory
         processLimit = specification.resources.processLimit
         cpuLimit = specification.resources.cpuLimit
-        killOrder = OOMPriority(specification, memoryLimit: memoryLimit)
+        oomPriority = OOMPriority(specification, memoryLimit: memoryLimit)
         setup = specification.container
         extraKeys = specification.extraKeys
         isStep = specification.steps != nil
@@ -186,7 +186,7 @@ package struct RestoreRequest: Sendable {
     /// The vCPUs that the container is guaranteed under contention (cgroup weight).
     package var cpuAllocation: VCPUCount
     /// The OOM priority, which is also applied to checkpoints from agents that set none.
-    package var killOrder = OOMPriority.withoutDeadline
+    package var oomPriority = OOMPriority.withoutDeadline
     /// The job's stop signal, which checkpoints do not store; nil means the image's.
     package var stopSignal: Int32?
     /// The container's own network; nil means the node's.
@@ -195,9 +195,9 @@ package struct RestoreRequest: Sendable {
     package var network: ContainerNetwork?
     /// Whether frames stay buffered until `ContainerRuntime.unlockNetwork(of:)`, so that the caller can inject older
     /// frames first.
-    package var staysLocked = false
+    package var keepsNetworkLocked = false
     /// Whether to buffer frames during the restore, which takes time and helps only peers that are still connected.
-    package var holdsFrames = true
+    package var buffersFrames = true
     /// Whether the container is frozen when the node's lease expires; see ``StartRequest/isFenced``.
     package var isFenced = false
     /// The job's Unix user and allowed paths; nil allows any user, and all paths except the agent's.

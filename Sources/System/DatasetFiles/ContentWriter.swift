@@ -41,7 +41,7 @@ package final class ContentWriter: Sendable {
     }
 
     /// The bytes written so far.
-    package var received: Int64 { count.load(ordering: .relaxed) }
+    package var receivedBytes: Int64 { count.load(ordering: .relaxed) }
 
     /// Writes and verifies the next piece.
     package func append(_ piece: Data) throws {

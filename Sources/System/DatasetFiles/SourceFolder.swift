@@ -13,11 +13,11 @@ package final class SourceFolder: Sendable {
 
     private static let depthLimit = 100
 
-    private let root: HeldFile
+    private let root: PathDescriptor
     /// The folder of the last file, which the next one usually shares.
     private let parent = Mutex(Parent())
 
-    package init(_ root: HeldFile) { self.root = root }
+    package init(_ root: PathDescriptor) { self.root = root }
 
     /// Lists all entries in manifest order, with modification times but without digests.
     package func list(refusingMounts: Bool = false) throws -> [Manifest.Entry] {

@@ -22,7 +22,7 @@ package struct TrackedMount: Sendable {
     ///
     /// `otherTargets` are all paths at which the container has mounts.
     package init?(
-        _ source: HeldFile,
+        _ source: PathDescriptor,
         target: String,
         otherTargets: [String],
         user: FileCredentials?,

@@ -117,7 +117,7 @@ package final class GPUInventory: Sendable {
     }
 
     /// Whether this machine has GPUs that jobs can use, for `godwitd doctor`.
-    package func capability() async -> PrerequisiteReport {
+    package func prerequisiteReport() async -> PrerequisiteReport {
         let cost = "Jobs that ask for a GPU are not placed on this node."
         do {
             let devices = try await devices()

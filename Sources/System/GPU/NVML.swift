@@ -109,7 +109,7 @@ package final class NVML: Sendable {
         sample.temperatureCelsius = unsafe temperature(device)
         unsafe read(device, into: &sample)
         // Without root the memory of a card in MIG mode cannot be read, but that of its slices can.
-        if let slices = unsafe slices(device, of: sample) { return slices }
+        if let slices = unsafe migInstances(device, of: sample) { return slices }
         sample.minor = unsafe number("nvmlDeviceGetMinorNumber", device).value.map { Int($0) }
         sample.powerWatts = unsafe number("nvmlDeviceGetPowerUsage", device).value.map { Double($0) / 1000 }
         if let limitsCgroup { sample.hasMemoryLimits = unsafe hasMemoryLimits(device, cgroup: limitsCgroup) }
@@ -126,7 +126,7 @@ package final class NVML: Sendable {
     }
 
     /// The MIG instances of a card; nil unless it is in MIG mode.
-    private func slices(_ device: godwit_nvml_device, of card: DeviceSample) -> [DeviceSample]? {
+    private func migInstances(_ device: godwit_nvml_device, of card: DeviceSample) -> [DeviceSample]? {
         var mode: UInt32 = 0
         var pending: UInt32 = 0
         guard let readMode: godwit_nvml_device_mig_mode = unsafe symbol("nvmlDeviceGetMigMode"),

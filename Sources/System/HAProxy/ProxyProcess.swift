@@ -44,7 +44,7 @@ package actor ProxyProcess {
     }
 
     /// Whether HAProxy is installed, for `godwitd doctor`.
-    package static var capability: PrerequisiteReport {
+    package static var prerequisiteReport: PrerequisiteReport {
         program.map { .present("haproxy", $0) }
             ?? .absent("haproxy", "not installed", cost: "This node cannot be an ingress node.", remedy: remedy)
     }
@@ -93,7 +93,7 @@ package actor ProxyProcess {
     /// Returns each service's traffic since the last sample; empty if no proxy runs, and nil if it does not respond.
     package func sample() async -> [String: PoolSample]? {
         guard master != nil else { return [:] }
-        let statistics = try? await tryOnThread { [sockets] in try (sockets.allServers(), sockets.waiting()) }
+        let statistics = try? await tryOnThread { [sockets] in try (sockets.allServers(), sockets.waitingRequests()) }
         guard let (tables, waiting) = statistics else { return nil }
         var samples = counters.sample(tables)
         for (serviceID, count) in waiting { samples[serviceID, default: PoolSample()].waiting = count }

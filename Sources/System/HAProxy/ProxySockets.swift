@@ -45,7 +45,7 @@ struct ProxySockets: Sendable {
     }
 
     /// The number of requests that are waiting for a server, by service.
-    func waiting() throws -> [String: Int] {
+    func waitingRequests() throws -> [String: Int] {
         try sendCommand("show waiting", at: "admin").split(separator: "\n").reduce(into: [:]) { counts, line in
             let fields = line.split(separator: " ")
             guard fields.count == 2, let backend = BackendName(fields[0]), let count = Int(fields[1]), count > 0 else {

@@ -9,7 +9,7 @@ internal import Checkpointing
 /// generation and each region's offset.
 struct CheckpointEncryption: Sendable {
     /// The number of the cluster's key.
-    let key: UInt64
+    let keyNumber: UInt64
     let salt: [UInt8]
     private let derivedKey: [UInt8]
     /// The cluster key, from which the keys of data shared with earlier checkpoints are derived too.
@@ -31,13 +31,13 @@ struct CheckpointEncryption: Sendable {
         guard unsafe RAND_bytes(&salt, Int32(Self.saltByteCount)) == 1 else {
             throw ImageStoreError(.system, "libcrypto could not generate a random salt for a checkpoint.")
         }
-        try self.init(key: key.number, salt: salt, key.bytes)
+        try self.init(keyNumber: key.number, salt: salt, key.bytes)
         hasOutline = key.isPerJob
     }
 
     /// Derives the key of an existing checkpoint.
-    init(key: UInt64, salt: [UInt8], _ bytes: [UInt8]) throws {
-        self.key = key
+    init(keyNumber: UInt64, salt: [UInt8], _ bytes: [UInt8]) throws {
+        self.keyNumber = keyNumber
         self.salt = salt
         clusterKey = bytes
         let info = Array("godwit image".utf8) + salt + [1]
@@ -65,7 +65,7 @@ struct CheckpointEncryption: Sendable {
 
     /// The encryption of an earlier generation whose data this checkpoint shares.
     func encryption(of source: DataSource) throws -> CheckpointEncryption {
-        try CheckpointEncryption(key: key, salt: source.salt, clusterKey)
+        try CheckpointEncryption(keyNumber: keyNumber, salt: source.salt, clusterKey)
     }
 
     /// A cipher for one thread.
@@ -88,7 +88,7 @@ struct CheckpointEncryption: Sendable {
     func encrypted(index: ImageIndex) throws -> [UInt8] {
         var bytes = Self.magic
         bytes += Self.bytes(of: UInt64(hasOutline ? Self.formats.outlined : Self.formats.bare))
-        bytes += Self.bytes(of: key) + salt
+        bytes += Self.bytes(of: keyNumber) + salt
         if hasOutline {
             let outline = index.outline.encoded()
             bytes += Self.bytes(of: UInt64(outline.count)) + outline
@@ -99,7 +99,7 @@ struct CheckpointEncryption: Sendable {
         let cipher = try cipher()
         try unsafe bytes.withUnsafeMutableBytes { buffer in
             let encrypted = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[prefix.count...])
-            try unsafe cipher.seal(encrypted, nonce: Self.indexNonce, additional: prefix)
+            try unsafe cipher.encrypt(encrypted, nonce: Self.indexNonce, additional: prefix)
         }
         return hasOutline ? bytes + Self.bytes(of: XXHash64.hash(bytes.span)) : bytes
     }
@@ -113,12 +113,12 @@ struct CheckpointEncryption: Sendable {
     }
 
     /// Whether a file starts with the magic number of an encrypted index.
-    static func isSealed(_ file: [UInt8]) -> Bool { file.starts(with: magic) }
+    static func isEncrypted(_ file: [UInt8]) -> Bool { file.starts(with: magic) }
 
     /// Decrypts an index file; with `orOutline` and a missing key, returns the unencrypted outline instead.
     ///
     /// - Throws: `ImageStoreError` with code `damaged` if the index was modified, or encrypted by another cluster.
-    static func open(
+    static func decrypt(
         index file: [UInt8],
         of location: CheckpointLocation,
         keychain: CheckpointKeychain,
@@ -140,11 +140,11 @@ struct CheckpointEncryption: Sendable {
                     + "from another cluster"
             )
         }
-        let encryption = try CheckpointEncryption(key: number, salt: Array(file[24..<prefixByteCount]), key)
+        let encryption = try CheckpointEncryption(keyNumber: number, salt: Array(file[24..<prefixByteCount]), key)
         let cipher = try encryption.cipher()
         var body = Array(file[encrypted])
         let isAuthentic = unsafe body.withUnsafeMutableBytes {
-            unsafe cipher.open($0, nonce: indexNonce, additional: Array(file[..<encrypted.lowerBound]))
+            unsafe cipher.decrypt($0, nonce: indexNonce, additional: Array(file[..<encrypted.lowerBound]))
         }
         guard isAuthentic else {
             throw damageError(
@@ -194,7 +194,7 @@ struct CheckpointEncryption: Sendable {
 /// AES-256-GCM (NIST SP 800-38D) in place, under one key, for one thread at a time.
 @safe final class ImageCipher {
     static let nonceByteCount = 12
-    static let tagByteCount = ImageIndex.sealBytes
+    static let tagByteCount = ImageIndex.authTagBytes
     private let encryptContext: OpaquePointer
     private let decryptContext: OpaquePointer
 
@@ -219,7 +219,7 @@ struct CheckpointEncryption: Sendable {
     }
 
     /// Encrypts all but the last `tagByteCount` bytes and writes the tag there.
-    func seal(_ bytes: UnsafeMutableRawBufferPointer, nonce: [UInt8], additional: [UInt8] = []) throws {
+    func encrypt(_ bytes: UnsafeMutableRawBufferPointer, nonce: [UInt8], additional: [UInt8] = []) throws {
         let count = bytes.count - Self.tagByteCount
         precondition(count >= 0 && nonce.count == Self.nonceByteCount)
         let data = unsafe bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
@@ -243,7 +243,7 @@ struct CheckpointEncryption: Sendable {
     /// Decrypts all but the last `tagByteCount` bytes, and returns whether the tag is valid.
     ///
     /// If it is not, the bytes must be discarded.
-    func open(_ bytes: UnsafeMutableRawBufferPointer, nonce: [UInt8], additional: [UInt8] = []) -> Bool {
+    func decrypt(_ bytes: UnsafeMutableRawBufferPointer, nonce: [UInt8], additional: [UInt8] = []) -> Bool {
         let count = bytes.count - Self.tagByteCount
         guard count >= 0, nonce.count == Self.nonceByteCount else { return false }
         let data = unsafe bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)

@@ -49,8 +49,11 @@ package final class CheckpointKeychain: Sendable {
     }
 
     /// Adds a key for one job while `body` runs; a checkpoint that was opened meanwhile stays readable.
-    package func lending<Result>(_ key: Key, to job: JobID, _ body: () async throws -> Result) async rethrows -> Result
-    {
+    package func withTemporaryKey<Result>(
+        _ key: Key,
+        for job: JobID,
+        _ body: () async throws -> Result
+    ) async rethrows -> Result {
         let temporaryID = state.withLock { state in
             state.lastTemporaryID += 1
             state.temporaryKeys[state.lastTemporaryID] = (job, key)

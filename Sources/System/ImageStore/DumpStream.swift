@@ -77,9 +77,9 @@ package final class DumpReader: Sendable {
             job: JobID(rawValue: "dump"),
             incarnation: Incarnation(rawValue: 1),
             generation: CheckpointGeneration(rawValue: 1),
-            taken: .epoch,
-            ledger: .zero,
-            frozen: .zero,
+            takenAt: .epoch,
+            cpuTime: .zero,
+            frozenTime: .zero,
             elapsed: .zero,
             imagesFolder: imagesFolder,
             layerArchive: layerArchive
@@ -102,7 +102,7 @@ package final class DumpReader: Sendable {
     package func pieces(
         from first: Int,
         count: Int,
-        omitting preCopy: PreCopySender.Delivered? = nil
+        omitting preCopy: PreCopySender.DeliveredPages? = nil
     ) async throws -> [DumpPiece] {
         let batch = Array(regions[min(first, regions.count)..<min(first + count, regions.count)])
         let sources = sources
@@ -121,7 +121,7 @@ package final class DumpReader: Sendable {
     private static func piece(
         _ region: (file: Int, number: UInt64),
         of sources: [SourceFile],
-        _ preCopy: PreCopySender.Delivered?,
+        _ preCopy: PreCopySender.DeliveredPages?,
         _ codec: RegionCodec,
         _ input: UnsafeMutableRawBufferPointer,
         _ output: UnsafeMutableRawBufferPointer
@@ -199,7 +199,7 @@ package final class DumpWriter: Sendable {
                 else { throw ImageStoreError(.damaged, "The source sent a chunk that belongs to none of its files.") }
                 let openFile = try PositionedFile(paths[piece.file], O_WRONLY)
                 if piece.references.pages != 0 {
-                    guard let preCopy else { throw PreCopiedPages.missing }
+                    guard let preCopy else { throw PreCopiedPages.missingPagesError }
                     try preCopy.copyReferences(of: piece, into: openFile)
                     if region.pages == 0 { continue }
                 }
@@ -210,7 +210,7 @@ package final class DumpWriter: Sendable {
                             "A piece of \(files[piece.file].name) is corrupt: its checksum differs."
                         )
                     }
-                    try unsafe region.spread(presentData, over: openFile)
+                    try unsafe region.scatter(presentData, over: openFile)
                 }
             }
         }

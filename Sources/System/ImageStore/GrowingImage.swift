@@ -5,14 +5,14 @@ extension ImageStore {
     /// Returns a reader for a checkpoint that is still being written, if there is one.
     ///
     /// Unencrypted checkpoints have no reader, because they never leave their node.
-    package func growing(_ job: JobID, _ generation: CheckpointGeneration) -> GrowingImage? {
+    package func growingImage(_ job: JobID, _ generation: CheckpointGeneration) -> GrowingImage? {
         guard let location = try? location(job, generation) else { return nil }
-        return growing.withLock { $0[location] }
+        return growingImages.withLock { $0[location] }
     }
 
     /// Tells the readers of a growing checkpoint whether it was completed.
     func endGrowing(_ location: CheckpointLocation, isComplete: Bool) {
-        growing.withLock { $0.removeValue(forKey: location) }?.end(isComplete: isComplete)
+        growingImages.withLock { $0.removeValue(forKey: location) }?.end(isComplete: isComplete)
     }
 }
 

@@ -23,7 +23,7 @@ final class ImageReader: Sendable {
         fileprivate init(_ encryptions: [CheckpointEncryption?]) throws {
             codec = try RegionCodec()
             ciphers = try encryptions.map { try $0?.cipher() }
-            unsafe stored = .allocate(byteCount: ImageIndex.regionBytes + ImageIndex.sealBytes, alignment: 4096)
+            unsafe stored = .allocate(byteCount: ImageIndex.regionBytes + ImageIndex.authTagBytes, alignment: 4096)
             unsafe composed = .allocate(byteCount: ImageIndex.regionBytes, alignment: 4096)
         }
 
@@ -34,8 +34,10 @@ final class ImageReader: Sendable {
         ) -> UnsafeRawBufferPointer? {
             guard unsafe XXHash64.hash(UnsafeRawBufferPointer(stored)) == extent.checksum else { return nil }
             guard let cipher = ciphers[Int(extent.source)] else { return UnsafeRawBufferPointer(stored) }
-            guard unsafe cipher.open(stored, nonce: CheckpointEncryption.nonce(at: extent.offset)) else { return nil }
-            return unsafe UnsafeRawBufferPointer(rebasing: stored[..<(stored.count - ImageIndex.sealBytes)])
+            guard unsafe cipher.decrypt(stored, nonce: CheckpointEncryption.nonce(at: extent.offset)) else {
+                return nil
+            }
+            return unsafe UnsafeRawBufferPointer(rebasing: stored[..<(stored.count - ImageIndex.authTagBytes)])
         }
 
         deinit {
@@ -46,7 +48,7 @@ final class ImageReader: Sendable {
 
     let index: ImageIndex
     /// The key number and index digest; nil for an unencrypted checkpoint.
-    let seal: ImageSeal?
+    let seal: ImageEncryptionInfo?
     /// The encryption of the checkpoint's own data; nil if it is unencrypted, or this node lacks the key.
     let encryption: CheckpointEncryption?
     let location: CheckpointLocation
@@ -67,11 +69,11 @@ final class ImageReader: Sendable {
         do throws(SystemError) {
             bytes = try FileSystem.read(location.indexPath, limit: Self.indexByteLimit)
         } catch {
-            throw Self.unreadable(location, error)
+            throw Self.readError(location, error)
         }
-        if CheckpointEncryption.isSealed(bytes) {
+        if CheckpointEncryption.isEncrypted(bytes) {
             let digest = try CheckpointEncryption.digest(of: bytes)
-            let opened = try CheckpointEncryption.open(
+            let opened = try CheckpointEncryption.decrypt(
                 index: bytes,
                 of: location,
                 keychain: keychain,
@@ -79,7 +81,7 @@ final class ImageReader: Sendable {
             )
             encryption = opened.encryption
             bytes = opened.index
-            seal = ImageSeal(key: opened.key, digest: digest)
+            seal = ImageEncryptionInfo(key: opened.key, digest: digest)
         } else {
             encryption = nil
             seal = nil
@@ -87,7 +89,7 @@ final class ImageReader: Sendable {
         do throws(ImageIndexError) { index = try ImageIndex.decode(bytes.span) } catch {
             throw ImageStoreError.undecodable(location, error)
         }
-        guard index.isSealed == (seal != nil) else {
+        guard index.isEncrypted == (seal != nil) else {
             throw ImageStoreError.damaged(location, "only one of its index and its data is encrypted")
         }
         guard index.job == location.job, index.generation == location.generation else {
@@ -104,11 +106,11 @@ final class ImageReader: Sendable {
                 files.append(try PositionedFile(location.dataPath(of: source.generation), O_RDONLY))
             }
         } catch {
-            throw Self.unreadable(location, error)
+            throw Self.readError(location, error)
         }
         for source in index.sources {
             // Reuse the index's key if possible, because a temporary per-job key may have left the keychain by now.
-            let usesSameKey = encryption == nil || source.key == encryption?.key
+            let usesSameKey = encryption == nil || source.keyID == encryption?.keyNumber
             sourceEncryptions.append(
                 try usesSameKey ? encryption?.encryption(of: source) : Self.encryption(of: source, location, keychain)
             )
@@ -121,7 +123,7 @@ final class ImageReader: Sendable {
         }
     }
 
-    private static func unreadable(_ location: CheckpointLocation, _ error: SystemError) -> ImageStoreError {
+    private static func readError(_ location: CheckpointLocation, _ error: SystemError) -> ImageStoreError {
         guard error.isAbsent || error.code == EIO else {
             return ImageStoreError.system(
                 error,
@@ -137,15 +139,15 @@ final class ImageReader: Sendable {
         _ location: CheckpointLocation,
         _ keychain: CheckpointKeychain
     ) throws -> CheckpointEncryption? {
-        guard source.key != 0 else { return nil }
-        guard let key = keychain.bytes(source.key, for: location.job) else {
+        guard source.keyID != 0 else { return nil }
+        guard let key = keychain.bytes(source.keyID, for: location.job) else {
             throw ImageStoreError.damaged(
                 location,
                 "data that it shares with generation \(source.generation) is encrypted with checkpoint key "
-                    + "\(source.key), which this cluster does not have"
+                    + "\(source.keyID), which this cluster does not have"
             )
         }
-        return try CheckpointEncryption(key: source.key, salt: source.salt, key)
+        return try CheckpointEncryption(keyNumber: source.keyID, salt: source.salt, key)
     }
 
     private func checkData(_ data: PositionedFile, _ expected: DataFileHeader, length expectedLength: UInt64) throws {
@@ -160,7 +162,7 @@ final class ImageReader: Sendable {
         guard owner == expected else {
             throw ImageStoreError.damaged(
                 location,
-                "its data file belongs to checkpoint \(owner.generation) of job \(owner.job), taken \(owner.taken)"
+                "its data file belongs to checkpoint \(owner.generation) of job \(owner.job), taken \(owner.takenAt)"
             )
         }
         let length = try data.length()
@@ -223,14 +225,14 @@ final class ImageReader: Sendable {
                     checked += UInt64(region.readBytes)
                     return checked
                 }
-                progress(VerificationProgress(checked: checkedBytes, total: total))
+                progress(VerificationProgress(checkedBytes: checkedBytes, totalBytes: total))
             }
         }
         let damaged = found.withLock { $0 }.sorted { ($0.file, $0.region) < ($1.file, $1.region) }
         guard let first = damaged.first else { return ImageVerification() }
         let rest = damaged.count > 1 ? " and \(damaged.count - 1) more" : ""
         return ImageVerification(
-            damaged: Array(damaged.prefix(ImageVerification.listed)),
+            damagedRegions: Array(damaged.prefix(ImageVerification.listedRegionLimit)),
             damagedCount: damaged.count,
             problem: ImageStoreError.damaged(
                 location,
@@ -246,7 +248,7 @@ final class ImageReader: Sendable {
         deferring deferred: DeferredRegions = DeferredRegions(),
         _ body: @escaping @Sendable (ThreadBuffers, Chunk) throws -> Void
     ) throws {
-        let rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
+        let rate = Mutex(ByteRateLimiter(bytesPerSecond: bytesPerSecond))
         let chunks = index.files.indices.flatMap { file in
             deferred.immediateRegions(of: index.files[file]).flatMap { run in
                 stride(from: run.lowerBound, to: run.upperBound, by: 8).map { first in
@@ -262,7 +264,7 @@ final class ImageReader: Sendable {
                 try body(buffers, chunk)
                 guard bytesPerSecond > 0 else { return }
                 let count = chunk.regions.reduce(0) { $0 + self.index.files[chunk.file].regions[$1].readBytes }
-                let pause = rate.withLock { $0.pause(after: count, now: .now) }
+                let pause = rate.withLock { $0.delay(after: count, now: .now) }
                 if pause > .zero { usleep(UInt32(clamping: Int64(pause / .microseconds(1)))) }
             }
         )
@@ -291,7 +293,7 @@ final class ImageReader: Sendable {
         if let extent = region.extent { return try unsafe content(of: extent, in: (number, file), with: buffers) }
         for part in region.parts {
             let pages = try unsafe content(of: part.extent, in: (number, file), with: buffers)
-            var sourcePages = part.taken
+            var sourcePages = part.extentPages
             var targetPages = part.pages
             while targetPages != 0 {
                 let from = sourcePages.trailingZeroBitCount * ImageIndex.pageBytes
@@ -359,7 +361,7 @@ final class ImageReader: Sendable {
                 continue
             }
             let presentData = try unsafe content(of: number, in: file, with: buffers)
-            try unsafe region.spread(presentData, over: output)
+            try unsafe region.scatter(presentData, over: output)
         }
     }
 

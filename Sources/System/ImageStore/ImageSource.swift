@@ -9,11 +9,11 @@ package struct ImageSource: Sendable, Equatable {
     package var incarnation: Incarnation
     package var generation: CheckpointGeneration
     /// When the container was frozen.
-    package var taken: Timestamp
+    package var takenAt: Timestamp
     /// CPU time that the job had consumed at that moment, over all its starts and restores.
-    package var ledger: Duration
+    package var cpuTime: Duration
     /// How long the container was frozen.
-    package var frozen: Duration
+    package var frozenTime: Duration
     /// The time from the request to the call of `store`, which adds its own duration to get the total.
     package var elapsed: Duration
     /// The folder with CRIU's images; regular files and folders only.
@@ -25,9 +25,9 @@ package struct ImageSource: Sendable, Equatable {
         job: JobID,
         incarnation: Incarnation,
         generation: CheckpointGeneration,
-        taken: Timestamp,
-        ledger: Duration,
-        frozen: Duration,
+        takenAt: Timestamp,
+        cpuTime: Duration,
+        frozenTime: Duration,
         elapsed: Duration,
         imagesFolder: String,
         layerArchive: String?
@@ -35,9 +35,9 @@ package struct ImageSource: Sendable, Equatable {
         self.job = job
         self.incarnation = incarnation
         self.generation = generation
-        self.taken = taken
-        self.ledger = ledger
-        self.frozen = frozen
+        self.takenAt = takenAt
+        self.cpuTime = cpuTime
+        self.frozenTime = frozenTime
         self.elapsed = elapsed
         self.imagesFolder = imagesFolder
         self.layerArchive = layerArchive
@@ -89,7 +89,7 @@ struct SourceFile: Sendable {
         var sizes: [String: UInt64] = [:]
         for file in files where file.kind == .image {
             sizes[file.name] = file.size
-            guard DumpedMemory.isWanted(file.name), file.size < DumpedMemory.mapByteLimit else { continue }
+            guard DumpedMemory.needsFile(file.name), file.size < DumpedMemory.mapByteLimit else { continue }
             contents[file.name] = try? FileSystem.read(file.path, limit: Int(DumpedMemory.mapByteLimit))
         }
         return try? DumpedMemory(files: contents, sizes: sizes, pageBytes: Machine.pageBytes)

@@ -12,7 +12,7 @@ extension ImageStore {
     /// Data that it shares with earlier generations is sent too, unless the receiver holds it already.
     ///
     /// - Throws: `ImageStoreError` with code `unsuitable` if the checkpoint is not encrypted.
-    package func outgoing(
+    package func openOutgoing(
         _ job: JobID,
         _ generation: CheckpointGeneration,
         held: [CheckpointGeneration] = []
@@ -32,7 +32,7 @@ extension ImageStore {
     /// With `sharing`, local data of earlier generations is reused. Data that arrives before its index is accepted only
     /// while all incoming copies together fit in `spaceLimit`. With a nil limit, only the free disk space restricts
     /// them.
-    package func incoming(
+    package func openIncoming(
         _ job: JobID,
         _ generation: CheckpointGeneration,
         sharing: Bool = true,
@@ -52,7 +52,7 @@ extension ImageStore {
 /// A checkpoint that is being sent to another node in its stored form.
 package final class OutgoingImage: Sendable {
     /// The key number and the digest of the index.
-    package let seal: ImageSeal
+    package let seal: ImageEncryptionInfo
     /// The index file.
     package let index: [UInt8]
     /// The total length of the data files, which are sent concatenated.
@@ -122,7 +122,7 @@ package final class IncomingImage: Sendable {
         var reusedBytes: UInt64 = 0
         /// The bytes of the checkpoint's own data that arrived before the index.
         var bytesBeforeIndex: UInt64 = 0
-        var kept: UInt64 = 0
+        var keptBytes: UInt64 = 0
         /// This copy's share of `ImageStore.incomingBytes`.
         var reservedBytes: UInt64 = 0
         var isFinished = false
@@ -135,9 +135,9 @@ package final class IncomingImage: Sendable {
     /// The bytes of shared data that were already on this node; valid after `begin`.
     package var reusedBytes: UInt64 { state.withLock { $0.reusedBytes } }
     /// The bytes that arrived before the index and need not be sent again; valid after `begin`.
-    package var kept: UInt64 { state.withLock { $0.kept } }
+    package var keptBytes: UInt64 { state.withLock { $0.keptBytes } }
     /// The generations whose data is already on this node.
-    package let held: [CheckpointGeneration]
+    package let localGenerations: [CheckpointGeneration]
 
     fileprivate init(_ store: ImageStore, _ location: CheckpointLocation, sharing: Bool, spaceLimit: ByteCount?) throws
     {
@@ -155,7 +155,7 @@ package final class IncomingImage: Sendable {
             try store.makeFolders(for: location)
             data = try PositionedFile("\(location.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
             try data.setMode(0o600)
-            held = sharing ? try store.linkKnownData(to: location) : []
+            localGenerations = sharing ? try store.linkKnownData(to: location) : []
         } catch {
             store.discardPartial(location)
             guard let error = error as? SystemError else { throw error }
@@ -172,12 +172,12 @@ package final class IncomingImage: Sendable {
     /// Verifies the index against the catalog's digest, checks the free space, and returns the length of the data.
     ///
     /// - Throws: `ImageStoreError`: `damaged` if the index does not match, `noSpace` if the disk is too full.
-    package func begin(index bytes: [UInt8], seal: ImageSeal) async throws -> UInt64 {
+    package func begin(index bytes: [UInt8], seal: ImageEncryptionInfo) async throws -> UInt64 {
         try await WorkerThreads.run { [self] _ in
             guard try CheckpointEncryption.digest(of: bytes) == seal.digest else {
                 throw ImageStoreError.damaged(location, "its index does not match the digest in the catalog")
             }
-            let opened = try CheckpointEncryption.open(
+            let opened = try CheckpointEncryption.decrypt(
                 index: bytes,
                 of: location,
                 keychain: store.keychain,
@@ -200,12 +200,12 @@ package final class IncomingImage: Sendable {
                 )
             }
             let needed = Set(index.sources.map(\.generation))
-            for generation in held where !needed.contains(generation) {
+            for generation in localGenerations where !needed.contains(generation) {
                 try FileSystem.removeAll(location.partial.dataPath(of: generation))
             }
             var parts: [(file: PositionedFile, range: Range<UInt64>)] = []
             var end: UInt64 = 0
-            let missing = index.sources.filter { !held.contains($0.generation) }
+            let missing = index.sources.filter { !localGenerations.contains($0.generation) }
             try checkSpace(for: missing.reduce(index.dataLength) { $0 + $1.dataLength })
             for source in missing {
                 // A partly received file is not truncated, because every node sends identical bytes.
@@ -215,14 +215,16 @@ package final class IncomingImage: Sendable {
                 end += source.dataLength
             }
             parts.append((data, end..<end + index.dataLength))
-            let reusedBytes = index.sources.reduce(UInt64(0)) { held.contains($1.generation) ? $0 + $1.dataLength : $0 }
+            let reusedBytes = index.sources.reduce(UInt64(0)) {
+                localGenerations.contains($1.generation) ? $0 + $1.dataLength : $0
+            }
             state.withLock { state in
                 state.index = bytes
                 state.parts = parts
                 state.reusedBytes = reusedBytes
                 // The stream begins with any missing data of earlier generations. The bytes received before the index
                 // are therefore a prefix of the stream only if no such data is missing.
-                state.kept = missing.isEmpty ? state.bytesBeforeIndex : 0
+                state.keptBytes = missing.isEmpty ? state.bytesBeforeIndex : 0
                 store.incomingBytes.withLock { $0 = $0 - state.reservedBytes + end + index.dataLength }
                 state.reservedBytes = end + index.dataLength
             }

@@ -74,7 +74,7 @@ package final class ExportedImage: Sendable {
         var relocations: [StoredExtent: StoredExtent] = [:]
         var index = reader.index
         var length = UInt64(DataFileHeader.length)
-        let sealBytes = index.isSealed ? UInt32(ImageIndex.sealBytes) : 0
+        let sealBytes = index.isEncrypted ? UInt32(ImageIndex.authTagBytes) : 0
         for file in index.files.indices {
             for region in index.files[file].regions.indices {
                 for extent in index.files[file].regions[region].extents where relocations[extent] == nil {
@@ -88,11 +88,11 @@ package final class ExportedImage: Sendable {
                 }
             }
         }
-        index.isSealed = false
+        index.isEncrypted = false
         index.dataLength = length
         dataLength = length
         indexLength = UInt64(Self.selfContained(index, relocations).encoded().count)
-        modified = UInt64(max(0, reader.index.taken.seconds))
+        modified = UInt64(max(0, reader.index.takenAt.seconds))
         self.store = store
         self.location = location
         self.reader = reader

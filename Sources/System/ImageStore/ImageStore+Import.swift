@@ -194,7 +194,7 @@ package final class ArchivedImage: Sendable {
                 do throws(ImageIndexError) { index = try ImageIndex.decode(encoded.span) } catch {
                     throw Self.invalidArchive("\(error)")
                 }
-                guard !index.isSealed, index.sources.isEmpty, index.dataLength == state.written else {
+                guard !index.isEncrypted, index.sources.isEmpty, index.dataLength == state.written else {
                     throw Self.invalidArchive("its index and its data do not belong together")
                 }
                 let file = try PositionedFile("\(spool)/index", O_WRONLY | O_CREAT | O_TRUNC)
@@ -270,7 +270,7 @@ package final class ArchivedImage: Sendable {
         index.job = location.job
         index.generation = location.generation
         index.incarnation = incarnation
-        index.isSealed = encryption != nil
+        index.isEncrypted = encryption != nil
         let file = try PositionedFile("\(location.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
         try file.setMode(0o600)
         let header = DataFileHeader(of: index).encoded()
@@ -290,9 +290,9 @@ package final class ArchivedImage: Sendable {
                         throw Self.invalidArchive("region \(region) of \(old.files[number].name) in it is damaged")
                     }
                     if let cipher {
-                        bytes += [UInt8](repeating: 0, count: ImageIndex.sealBytes)
+                        bytes += [UInt8](repeating: 0, count: ImageIndex.authTagBytes)
                         try unsafe bytes.withUnsafeMutableBytes {
-                            try unsafe cipher.seal($0, nonce: CheckpointEncryption.nonce(at: offset))
+                            try unsafe cipher.encrypt($0, nonce: CheckpointEncryption.nonce(at: offset))
                         }
                     }
                     try unsafe bytes.withUnsafeBytes { try unsafe file.write($0, at: offset) }
@@ -317,7 +317,7 @@ package final class ArchivedImage: Sendable {
         try FileSystem.synchronizeFolder(of: indexFile.path)
         var record = CheckpointRecord(index)
         record.seal = try encryption.map {
-            ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: encoded))
+            ImageEncryptionInfo(key: $0.keyNumber, digest: try CheckpointEncryption.digest(of: encoded))
         }
         record.storedBytes = record.storedBytes + .bytes(Int64(encoded.count))
         return record

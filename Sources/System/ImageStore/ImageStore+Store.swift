@@ -58,7 +58,7 @@ extension ImageStore {
             let base = sharing ? try sharedBase(of: source, files, for: location) : nil
             let writer = try ImageWriter(store: self, source: source, location: location, files: files, base: base)
             if let image = writer.growing {
-                growing.withLock { $0[location] = image }
+                growingImages.withLock { $0[location] = image }
                 onGrowing()
             }
             let record = try writer.write(began: began, cancellation: cancellation)
@@ -122,20 +122,20 @@ private final class ImageWriter: Sendable {
     @safe private final class ThreadBuffers {
         let codec: RegionCodec
         let cipher: ImageCipher?
-        let known: KnownPages?
+        let deduplicator: PageDeduplicator?
         let input: UnsafeMutableRawBufferPointer
         let output: UnsafeMutableRawBufferPointer
 
         init(_ configuration: ImageStoreConfiguration, encryption: CheckpointEncryption?, base: SharedBase?) throws {
             cipher = try encryption?.cipher()
-            known = try base.map(KnownPages.init)
+            deduplicator = try base.map(PageDeduplicator.init)
             codec = try RegionCodec(
                 acceleration: configuration.acceleration,
                 contentHashes: configuration.contentHashes
             )
             unsafe input = .allocate(byteCount: ImageIndex.regionBytes, alignment: 4096)
             unsafe output = .allocate(
-                byteCount: chunkRegions * (ImageIndex.regionBytes + ImageIndex.sealBytes),
+                byteCount: chunkRegions * (ImageIndex.regionBytes + ImageIndex.authTagBytes),
                 alignment: 4096
             )
         }
@@ -186,7 +186,7 @@ private final class ImageWriter: Sendable {
             job: source.job,
             incarnation: source.incarnation,
             generation: source.generation,
-            taken: source.taken
+            takenAt: source.takenAt
         ).encoded()
         try unsafe header.withUnsafeBytes { try unsafe data.write($0, at: 0) }
         growing?.didWrite(0..<UInt64(DataFileHeader.length))
@@ -203,7 +203,9 @@ private final class ImageWriter: Sendable {
         let bytes = try encryption?.encrypted(index: index) ?? index.encoded()
         try writeIndex(bytes)
         var record = CheckpointRecord(index)
-        record.seal = try encryption.map { ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: bytes)) }
+        record.seal = try encryption.map {
+            ImageEncryptionInfo(key: $0.keyNumber, digest: try CheckpointEncryption.digest(of: bytes))
+        }
         record.storedBytes = record.storedBytes + .bytes(Int64(bytes.count))
         return record
     }
@@ -221,7 +223,7 @@ private final class ImageWriter: Sendable {
     private func store(_ chunk: Chunk, with buffers: ThreadBuffers) throws {
         let file = files[chunk.file]
         let openFile = try PositionedFile(file.path, O_RDONLY)
-        let sealBytes = buffers.cipher == nil ? 0 : ImageIndex.sealBytes
+        let sealBytes = buffers.cipher == nil ? 0 : ImageIndex.authTagBytes
         var newRegions: [ImageRegion] = []
         var reusedRegions: [ImageRegion] = []
         var length = 0
@@ -239,13 +241,18 @@ private final class ImageWriter: Sendable {
                 isKnown: { base?.regions[$0] != nil },
                 knownPages: { nonzeroPages in
                     parts =
-                        unsafe buffers.known?.parts(of: UnsafeRawBufferPointer(raw), nonzeroPages, file.name, offset)
+                        unsafe buffers.deduplicator?.parts(
+                            of: UnsafeRawBufferPointer(raw),
+                            nonzeroPages,
+                            file.name,
+                            offset
+                        )
                         ?? []
                     return parts.reduce(0) { $0 | $1.pages }
                 }
             )
             if encoded.encoding == .zero { continue }
-            if encoded.isKnown, var known = encoded.contentHash.flatMap({ base?.regions[$0] }) {
+            if encoded.isDuplicate, var known = encoded.contentHash.flatMap({ base?.regions[$0] }) {
                 known.rawOffset = offset
                 known.rawLength = UInt64(rawLength)
                 reusedRegions.append(known)
@@ -276,7 +283,7 @@ private final class ImageWriter: Sendable {
                 region.storedLength = extent.length
                 region.checksum = extent.checksum
             } else {
-                parts.append(RegionPart(extent: extent, taken: extent.allPages, pages: encoded.storedPages))
+                parts.append(RegionPart(extent: extent, extentPages: extent.allPages, pages: encoded.storedPages))
                 region.encoding = .composed
                 region.parts = parts
             }
@@ -296,7 +303,7 @@ private final class ImageWriter: Sendable {
                     let first = Int(extent.offset)
                     let count = Int(extent.length)
                     let stored = unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.output[first..<first + count])
-                    try unsafe cipher.seal(stored, nonce: CheckpointEncryption.nonce(at: start + extent.offset))
+                    try unsafe cipher.encrypt(stored, nonce: CheckpointEncryption.nonce(at: start + extent.offset))
                     extent.checksum = unsafe XXHash64.hash(UnsafeRawBufferPointer(stored))
                 }
                 extent.offset += start
@@ -339,10 +346,10 @@ private final class ImageWriter: Sendable {
             job: source.job,
             incarnation: source.incarnation,
             generation: source.generation,
-            taken: source.taken,
-            ledger: source.ledger,
-            frozen: source.frozen,
-            total: total,
+            takenAt: source.takenAt,
+            cpuTime: source.cpuTime,
+            frozenDuration: source.frozenTime,
+            totalDuration: total,
             dataLength: dataEnd.load(ordering: .relaxed),
             files: files.indices.map { index in
                 let file = files[index]
@@ -354,7 +361,7 @@ private final class ImageWriter: Sendable {
                     regions: Self.fillingGaps(stored[index].sorted { $0.rawOffset < $1.rawOffset }, size: file.size)
                 )
             },
-            isSealed: encryption != nil
+            isEncrypted: encryption != nil
         )
         index.sources = sources
         return index

@@ -20,7 +20,7 @@ package final class ImageStore: Sendable {
     /// The lock state of each checkpoint in use: the number of readers, or -1 while it is being changed.
     private let lockCounts = Mutex<[CheckpointLocation: Int]>([:])
     /// Checkpoints that are being written and can be read meanwhile.
-    let growing = Mutex<[CheckpointLocation: GrowingImage]>([:])
+    let growingImages = Mutex<[CheckpointLocation: GrowingImage]>([:])
     /// The size of all incoming copies: the full length where it is known, and otherwise the bytes received so far.
     let incomingBytes = Mutex(UInt64(0))
     /// Serializes the creation and removal of job folders, so that none is removed just before it is used.
@@ -127,7 +127,7 @@ package final class ImageStore: Sendable {
         try await WorkerThreads.run { cancellation in
             let records = try (job.map { [$0] } ?? self.listJobs()).flatMap { try self.readRecords(of: $0) }
             var removed: [CheckpointRecord] = []
-            for record in policy.retired(amongAll: records, arriving: arriving) {
+            for record in policy.checkpointsToDelete(amongAll: records, arriving: arriving) {
                 try cancellation.check()
                 do {
                     try self.removeBlocking(self.location(record.job, record.generation))
@@ -253,7 +253,7 @@ extension ImageStore {
 
     func removeBlocking(_ location: CheckpointLocation) throws {
         try withWriteLock(location) {
-            guard FileSystem.exists(location.path) else { throw notFound(location) }
+            guard FileSystem.exists(location.path) else { throw notFoundError(location) }
             try FileSystem.removeAll(location.removedPath)
             guard unsafe rename(location.path, location.removedPath) == 0 else {
                 throw ImageStoreError.system(.last("rename", location.path), doing: "A checkpoint could not be removed")
@@ -296,12 +296,12 @@ extension ImageStore {
     /// Keeps others from changing this checkpoint until `endReading`.
     func beginReading(_ location: CheckpointLocation) throws {
         try lockCounts.withLock { lockCounts in
-            guard lockCounts[location, default: 0] >= 0 else { throw busy(location) }
+            guard lockCounts[location, default: 0] >= 0 else { throw busyError(location) }
             lockCounts[location, default: 0] += 1
         }
         guard FileSystem.exists(location.path) else {
             endReading(location)
-            throw notFound(location)
+            throw notFoundError(location)
         }
     }
 
@@ -322,21 +322,21 @@ extension ImageStore {
     /// Keeps others from using this checkpoint until `endWriting`.
     func beginWriting(_ location: CheckpointLocation) throws {
         try lockCounts.withLock { lockCounts in
-            guard lockCounts[location] == nil else { throw busy(location) }
+            guard lockCounts[location] == nil else { throw busyError(location) }
             lockCounts[location] = -1
         }
     }
 
     func endWriting(_ location: CheckpointLocation) { lockCounts.withLock { $0[location] = nil } }
 
-    private func busy(_ location: CheckpointLocation) -> ImageStoreError {
+    private func busyError(_ location: CheckpointLocation) -> ImageStoreError {
         ImageStoreError(
             .busy,
             "Checkpoint \(location.generation) of job \(location.job) is being read or written; try again when that is done."
         )
     }
 
-    func notFound(_ location: CheckpointLocation) -> ImageStoreError {
+    func notFoundError(_ location: CheckpointLocation) -> ImageStoreError {
         ImageStoreError(
             .notFound,
             "Job \(location.job) has no checkpoint \(location.generation) in \(folder); `godwit job show` lists its checkpoints."
@@ -386,12 +386,12 @@ extension CheckpointRecord {
             job: index.job,
             incarnation: index.incarnation,
             generation: index.generation,
-            taken: index.taken,
-            frozen: index.frozen,
-            total: index.total,
+            taken: index.takenAt,
+            frozen: index.frozenDuration,
+            total: index.totalDuration,
             rawBytes: index.rawBytes,
             storedBytes: .bytes(Int64(clamping: index.dataLength)),
-            ledger: index.ledger
+            ledger: index.cpuTime
         )
         sharedBytes = index.sharedBytes
     }

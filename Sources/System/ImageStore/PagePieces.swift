@@ -43,7 +43,7 @@ package enum PagePieces {
                     }
                     unsafe bytes.withUnsafeMutableBytes { buffer in
                         let range = Int(region.rawOffset)..<Int(region.rawOffset + region.rawLength)
-                        unsafe region.spread(presentData, over: UnsafeMutableRawBufferPointer(rebasing: buffer[range]))
+                        unsafe region.scatter(presentData, over: UnsafeMutableRawBufferPointer(rebasing: buffer[range]))
                     }
                 }
             }

@@ -22,7 +22,7 @@ internal import LinuxSystem
         package var checksum: UInt64
         package var contentHash: ContentHash?
         /// Whether the same content is stored already, so that nothing was written.
-        package var isKnown = false
+        package var isDuplicate = false
     }
 
     private let acceleration: Int32
@@ -69,7 +69,7 @@ internal import LinuxSystem
                 storedLength: 0,
                 checksum: 0,
                 contentHash: hash,
-                isKnown: true
+                isDuplicate: true
             )
         }
         let storedPages = pages & ~knownPages(pages)
@@ -192,7 +192,7 @@ extension ImageRegion {
     }
 
     /// Copies packed pages to their offsets in a region-sized buffer, leaving the gaps unchanged.
-    func spread(_ presentData: UnsafeRawBufferPointer, over bytes: UnsafeMutableRawBufferPointer) {
+    func scatter(_ presentData: UnsafeRawBufferPointer, over bytes: UnsafeMutableRawBufferPointer) {
         var position = 0
         Self.forEachRun(of: pages, rawLength: Int(rawLength)) { offset, count in
             unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[offset..<offset + count])
@@ -202,7 +202,7 @@ extension ImageRegion {
     }
 
     /// Writes packed pages at their offsets in a file, leaving the gaps as holes.
-    func spread(_ presentData: UnsafeRawBufferPointer, over file: PositionedFile) throws(SystemError) {
+    func scatter(_ presentData: UnsafeRawBufferPointer, over file: PositionedFile) throws(SystemError) {
         var position = 0
         try Self.forEachRun(of: pages, rawLength: Int(rawLength)) { (offset, count) throws(SystemError) in
             let run = unsafe UnsafeRawBufferPointer(rebasing: presentData[position..<position + count])

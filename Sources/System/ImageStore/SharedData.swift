@@ -90,9 +90,9 @@ extension ImageStore {
         let ownData = DataSource(
             generation: index.generation,
             incarnation: index.incarnation,
-            taken: index.taken,
+            takenAt: index.takenAt,
             dataLength: index.dataLength,
-            key: reader.encryption?.key ?? 0,
+            keyID: reader.encryption?.keyNumber ?? 0,
             salt: reader.encryption?.salt ?? [UInt8](repeating: 0, count: DataSource.saltByteCount)
         )
         // Source 0 is the generation's own data file.
@@ -127,7 +127,7 @@ extension ImageStore {
         var taken: [StoredExtent: UInt64] = [:]
         for region in index.files.lazy.flatMap(\.regions) {
             if let extent = region.extent { taken[extent] = extent.allPages }
-            for part in region.parts { taken[part.extent, default: 0] |= part.taken }
+            for part in region.parts { taken[part.extent, default: 0] |= part.extentPages }
         }
         var live = [UInt64](repeating: 0, count: index.sources.count + 1)
         for (extent, pages) in taken {

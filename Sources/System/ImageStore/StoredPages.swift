@@ -141,7 +141,7 @@ package final class StoredPages: Sendable {
         into output: inout [UInt8]
     ) throws -> Int {
         guard let map = memory.processes[process], let number = files[map.pagesFile],
-            let found = map.place(of: address, pageCount: pageCount)
+            let found = map.location(of: address, pageCount: pageCount)
         else {
             throw ImageStoreError(
                 .unsuitable,
@@ -171,7 +171,7 @@ package final class StoredPages: Sendable {
     /// Decodes a page's region into the cache; the next read reports any error.
     package func prefetch(process: UInt64, address: UInt64) {
         guard let map = memory.processes[process], let number = files[map.pagesFile],
-            let found = map.place(of: address, pageCount: 1)
+            let found = map.location(of: address, pageCount: 1)
         else { return }
         let file = reader.index.files[number]
         let region = Self.region(of: file, at: found.offset)
@@ -207,7 +207,7 @@ extension ImageReader {
         var sizes: [String: UInt64] = [:]
         for file in index.files where file.kind == .image {
             sizes[file.name] = file.size
-            guard DumpedMemory.isWanted(file.name), file.size < DumpedMemory.mapByteLimit else { continue }
+            guard DumpedMemory.needsFile(file.name), file.size < DumpedMemory.mapByteLimit else { continue }
             contents[file.name] = try read(file, with: buffers)
         }
         return try? DumpedMemory(files: contents, sizes: sizes, pageBytes: Machine.pageBytes)
@@ -219,7 +219,7 @@ extension ImageReader {
         var bytes = [UInt8](repeating: 0, count: Int(region.rawLength))
         if region.encoding == .zero { return bytes }
         let presentData = try unsafe content(of: number, in: file, with: buffers)
-        unsafe bytes.withUnsafeMutableBytes { unsafe region.spread(presentData, over: $0) }
+        unsafe bytes.withUnsafeMutableBytes { unsafe region.scatter(presentData, over: $0) }
         return bytes
     }
 

@@ -35,7 +35,7 @@ extension Cgroup {
     }
 
     /// Moves all processes of another cgroup into this one, apart from `excludedPID`.
-    package func takeProcesses(of other: Cgroup, besides excludedPID: Int32? = nil) throws {
+    package func takeProcesses(of other: Cgroup, except excludedPID: Int32? = nil) throws {
         // Repeat, because a process that forks during the move leaves a child behind.
         for _ in 0..<10 {
             let remainingPIDs = try other.processes().filter { $0 != excludedPID }
@@ -61,6 +61,6 @@ extension CgroupSlice {
         guard hierarchy.mode == .v2, let own = try CgroupMembership.parse(bytes.span).first(where: \.isUnified),
             own.path.hasSuffix(".service"), !path.hasPrefix(own.path)
         else { return }
-        try create(Self.helpers).takeProcesses(of: Cgroup(hierarchy: hierarchy, path: own.path), besides: getpid())
+        try create(Self.helpers).takeProcesses(of: Cgroup(hierarchy: hierarchy, path: own.path), except: getpid())
     }
 }

@@ -20,7 +20,7 @@ package final class ConnectionFilter: Sendable {
     }
 
     /// Allows or denies the pending connect(2); call this when `listener` is readable.
-    func answerNext() {
+    func handleNextConnect() {
         var call = godwit_connect()
         var address = [UInt8](repeating: 0, count: 16)
         // This fails if the child's connect(2) was interrupted in the meantime.

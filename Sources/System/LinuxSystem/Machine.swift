@@ -53,7 +53,7 @@ package enum Machine {
     /// The first label of the host name in lower case, fit for a `NodeID`; nil when it is not a DNS label.
     package static var nodeName: String? {
         let label = hostName.lowercased().prefix { $0 != "." }
-        return isLabel(String(label)) ? String(label) : nil
+        return isDNSLabel(String(label)) ? String(label) : nil
     }
 
     /// The host name as the kernel has it.

@@ -91,10 +91,10 @@ package enum Mounts {
     }
 
     /// Opens the file system that controls FUSE connections, by mounting it briefly on an empty folder.
-    package static func openFUSEControl(at folder: String) throws(SystemError) -> HeldFile {
+    package static func openFUSEControl(at folder: String) throws(SystemError) -> PathDescriptor {
         try unmount(folder, isLazy: true)
         _ = try retrying("mount fusectl on", folder) { unsafe godwit_mount("fusectl", folder, "fusectl", 0, nil) }
-        let control = try HeldFile(folder)
+        let control = try PathDescriptor(folder)
         try unmount(folder, isLazy: true)
         return control
     }

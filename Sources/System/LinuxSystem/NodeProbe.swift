@@ -36,7 +36,7 @@ package struct CRIUFacts: Sendable, Equatable {
     }
 }
 
-/// The machine-readable results of a probe; ``NodeProbe/Result/capabilities`` has the text reports.
+/// The machine-readable results of a probe; ``NodeProbe/Result/prerequisites`` has the text reports.
 package struct MachineFacts: Sendable, Equatable {
     package var kernel: VersionNumber
     /// The kernel release as `uname -r` prints it; `unknown` if /proc does not show it.
@@ -94,7 +94,7 @@ package struct NodeProbe: Sendable {
     package struct Result: Sendable {
         package var facts: MachineFacts
         /// The reports in a fixed order, starting with the kernel; the GPU module adds its own report.
-        package var capabilities: [PrerequisiteReport]
+        package var prerequisites: [PrerequisiteReport]
     }
 
     let configuration: Configuration
@@ -125,7 +125,7 @@ package struct NodeProbe: Sendable {
         let reports =
             [kernel(facts)] + cgroups(facts.cgroups) + [pressure()] + runtime(facts) + checkpointing(facts)
             + storage(facts, overlayfs: overlayfs) + devices() + service() + privileges()
-        return Result(facts: facts, capabilities: reports)
+        return Result(facts: facts, prerequisites: reports)
     }
 
     // MARK: Programs

@@ -9,17 +9,17 @@ package final class OpenFolder {
         /// The name; nil if it is not valid UTF-8.
         package let name: String?
         /// The name for messages, with invalid UTF-8 replaced.
-        package let shownName: String
+        package let displayName: String
         /// The metadata, without following a link.
         package let status: FileSystem.Status
         /// The entry's ctime, which a rename updates too and a user cannot set.
-        package let changed: Timestamp
+        package let changeTime: Timestamp
     }
 
     private let descriptor: OwnedDescriptor
 
     /// Opens a folder with this thread's credentials.
-    package init(_ folder: HeldFile) throws(SystemError) {
+    package init(_ folder: PathDescriptor) throws(SystemError) {
         descriptor = try OwnedDescriptor(opening: folder.path, O_RDONLY | O_DIRECTORY)
     }
 
@@ -31,7 +31,7 @@ package final class OpenFolder {
     var path: String { "/proc/self/fd/\(descriptor.rawValue)" }
 
     /// Whether the folder is on a network file system, where other machines write without causing local events.
-    package var isShared: Bool {
+    package var isOnNetwork: Bool {
         var raw = godwit_file_system()
         guard unsafe godwit_statfs(path, &raw) == 0 else { return true }
         return FileSystem.networkTypes[UInt32(truncatingIfNeeded: raw.type)] != nil
@@ -66,7 +66,7 @@ package final class OpenFolder {
             if failure == ENOENT || failure == ESTALE || name == "." || name == ".." { continue }
             guard failure == 0 else { throw SystemError("list a folder", "", code: failure) }
             let changed = Timestamp(fileSeconds: raw.st_ctim.tv_sec, nanoseconds: raw.st_ctim.tv_nsec)
-            entries.append(Entry(name: name, shownName: shown, status: .converting(raw), changed: changed))
+            entries.append(Entry(name: name, displayName: shown, status: .converting(raw), changeTime: changed))
         }
     }
 
@@ -84,7 +84,7 @@ package final class OpenFolder {
         do {
             let file = try OwnedDescriptor(opening: "\(path)/\(name)", O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
             // The test takes a file lease, which NFS refuses without a delegation even if there is no writer.
-            return !isShared && godwit_has_writer(file.rawValue) == 1
+            return !isOnNetwork && godwit_has_writer(file.rawValue) == 1
         } catch {
             return error.code == EWOULDBLOCK
         }

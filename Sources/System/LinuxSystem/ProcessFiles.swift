@@ -3,7 +3,7 @@ internal import Glibc
 
 /// Reads files as another process sees them, and with no more permissions than that process has.
 package struct ProcessFiles: Sendable {
-    private let root: HeldFile
+    private let root: PathDescriptor
     private let user: UInt32
     private let group: UInt32
     private let groups: [UInt32]
@@ -18,11 +18,11 @@ package struct ProcessFiles: Sendable {
         guard let user = ids("Uid:").last, let group = ids("Gid:").last else {
             throw SystemError("find the user of process", "\(pid)", code: ESRCH)
         }
-        self.init(root: try HeldFile("/proc/\(pid)/root"), user: user, group: group, groups: ids("Groups:"))
+        self.init(root: try PathDescriptor("/proc/\(pid)/root"), user: user, group: group, groups: ids("Groups:"))
     }
 
     /// Creates a reader that treats `root` as `/`, and reads with the given IDs and without capabilities.
-    package init(root: HeldFile, user: UInt32, group: UInt32, groups: [UInt32]) {
+    package init(root: PathDescriptor, user: UInt32, group: UInt32, groups: [UInt32]) {
         self.root = root
         self.user = user
         self.group = group

@@ -236,7 +236,7 @@ package enum ProcessRunner {
         outputLimit: Int = 1 << 20,
         cancellation: Int32? = nil,
         filter: ConnectionFilter? = nil,
-        inherited: [HeldFile] = []
+        inherited: [PathDescriptor] = []
     ) throws(SystemError) -> ProgramResult {
         let start = MonotonicClock.nanoseconds()
         var inputRead: Int32 = -1
@@ -304,7 +304,7 @@ package enum ProcessRunner {
                 isKilled = true
             }
             guard ready > 0 else { continue }
-            if polls[5].revents & Int16(POLLIN) != 0 { filter?.answerNext() }
+            if polls[5].revents & Int16(POLLIN) != 0 { filter?.handleNextConnect() }
             if polls[1].revents != 0, !output.drain(outputRead) {
                 closeIfOpen(outputRead)
                 outputRead = -1

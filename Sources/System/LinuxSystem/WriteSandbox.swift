@@ -8,11 +8,11 @@ package struct WriteSandbox: Sendable {
     package static let isSupported = godwit_landlock_version() >= 2
 
     private let folder: String
-    /// Files that the program inherits as descriptors, because Landlock keeps it from opening ``HeldFile/path``.
-    let inputs: [HeldFile]
+    /// Files that the program inherits as descriptors, because Landlock keeps it from opening ``PathDescriptor/path``.
+    let inputs: [PathDescriptor]
 
     /// Creates a sandbox for an existing folder.
-    package init(to folder: String, inputs: [HeldFile] = []) {
+    package init(to folder: String, inputs: [PathDescriptor] = []) {
         self.folder = folder
         self.inputs = inputs
     }

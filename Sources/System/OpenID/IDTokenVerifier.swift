@@ -13,17 +13,17 @@ package actor IDTokenVerifier {
     private static let cacheLifetime = Duration.seconds(3600)
 
     private let http: any HTTPClient
-    private let pause: Duration
+    private let minimumFetchInterval: Duration
     private var cache: [OpenIDProvider: ProviderKeys] = [:]
     private var fetches: [OpenIDProvider: Task<Result<ProviderKeys, OpenIDError>, Never>] = [:]
     private var lastFetch: [String: ContinuousClock.Instant] = [:]
 
     /// Creates a verifier.
     ///
-    /// `pause` is the minimum interval between two key downloads from one provider.
-    package init(http: any HTTPClient = OpenIDProvider.http, pause: Duration = .seconds(1)) {
+    /// `minimumFetchInterval` is the minimum interval between two key downloads from one provider.
+    package init(http: any HTTPClient = OpenIDProvider.http, minimumFetchInterval: Duration = .seconds(1)) {
         self.http = http
-        self.pause = pause
+        self.minimumFetchInterval = minimumFetchInterval
     }
 
     /// Parses a token, and verifies that the provider issued it for this client.
@@ -88,7 +88,7 @@ package actor IDTokenVerifier {
     }
 
     private func download(_ provider: OpenIDProvider, now: Timestamp) async -> Result<ProviderKeys, OpenIDError> {
-        if let last = lastFetch[provider.issuer] { try? await Task.sleep(until: last + pause) }
+        if let last = lastFetch[provider.issuer] { try? await Task.sleep(until: last + minimumFetchInterval) }
         defer { (fetches[provider], lastFetch[provider.issuer]) = (nil, .now) }
         do {
             let metadata = try await provider.discover(with: http)

@@ -15,7 +15,7 @@ package struct OpenIDClient: Sendable {
     /// A login that the user confirms on another device (RFC 8628).
     package struct DeviceRequest: Sendable {
         /// The verification URL that the user opens.
-        package let address: String
+        package let verificationURL: String
         /// The code that the user enters or confirms on that page.
         package let userCode: String
         fileprivate let code: String
@@ -66,7 +66,7 @@ package struct OpenIDClient: Sendable {
     /// Builds the authorization URL for the user's browser.
     ///
     /// `verifier` is the PKCE code verifier (RFC 7636).
-    package func address(redirect: String, state: String, nonce: String, verifier: String) throws -> String {
+    package func authorizationURL(redirect: String, state: String, nonce: String, verifier: String) throws -> String {
         let endpoint = try provider.endpoint("authorization_endpoint", in: metadata)
         let challenge = try Self.challenge(for: verifier)
         let query = OpenIDProvider.encode([
@@ -115,7 +115,7 @@ package struct OpenIDClient: Sendable {
             let address = addresses.compactMap({ response[$0]?.text }).first
         else { throw OpenIDError("the provider gave no device code with an address; log in with --browser") }
         return DeviceRequest(
-            address: address,
+            verificationURL: address,
             userCode: userCode,
             code: code,
             verifier: verifier,

@@ -28,12 +28,12 @@ package struct OpenIDProvider: Sendable, Hashable {
     let issuer: String
     let clientID: String
     /// The CA certificates to trust, in PEM; nil means the system's.
-    private let authorities: String?
+    private let caCertificates: String?
 
-    package init(issuer: String, clientID: String, authorities: String? = nil) {
+    package init(issuer: String, clientID: String, caCertificates: String? = nil) {
         self.issuer = issuer
         self.clientID = clientID
-        self.authorities = authorities
+        self.caCertificates = caCertificates
     }
 
     /// Reads the provider's metadata (OpenID Connect Discovery, section 4).
@@ -107,7 +107,7 @@ package struct OpenIDProvider: Sendable, Hashable {
     private func send(_ request: HTTPRequest, with http: any HTTPClient) async throws(OpenIDError) -> (Int, Claims?) {
         try Self.requireSecure(request.url)
         var request = request
-        request.caText = authorities
+        request.caText = caCertificates
         request.isDirect = Self.isLoopback(request.url)
         request.headers["Accept"] = "application/json"
         do {

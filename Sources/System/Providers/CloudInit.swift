@@ -13,7 +13,7 @@ package enum CloudInit {
     ///
     /// `noticeAddress` is the URL at which the agent polls for spot interruption notices. It is empty for on-demand
     /// machines.
-    package static func text(name: String, _ launch: Launch, noticeAddress: String = "") -> String {
+    package static func text(name: String, _ launch: LaunchParameters, noticeAddress: String = "") -> String {
         var settings = ["GODWIT_CLUSTER_JOIN=\(launch.seeds.joined(separator: ","))", "GODWIT_CLUSTER_VOTER=never"]
         if !noticeAddress.isEmpty { settings.append("GODWIT_MACHINES_NOTICE_ADDRESS=\(noticeAddress)") }
         let files = [

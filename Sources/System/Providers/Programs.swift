@@ -32,7 +32,7 @@ enum Programs {
         let resolvedPath: String
         do {
             try FileSystem.createFolder(path, mode: 0o700)
-            resolvedPath = try HeldFile(path).realPath ?? path
+            resolvedPath = try PathDescriptor(path).realPath ?? path
         } catch {
             throw ProviderError(.refused, error.description)
         }
@@ -91,13 +91,13 @@ extension DocumentReader {
     /// Passing an `example` for the error message makes the key required.
     mutating func absolutePath(_ key: String, of settings: DocumentMapping, example: String? = nil) -> String? {
         guard let node = settings[key] else {
-            if let example { report(settings.place, settings.path(key), "is missing; write \(key): \(example)") }
+            if let example { report(settings.position, settings.path(key), "is missing; write \(key): \(example)") }
             return nil
         }
         guard let path = text(node, path: settings.path(key), expected: "an absolute path") else { return nil }
         guard path.hasPrefix("/"), !path.unicodeScalars.contains(where: \.isControl) else {
             let found = printable(path)
-            report(node.place, settings.path(key), "expected an absolute path, found '\(found)'; begin it with /")
+            report(node.position, settings.path(key), "expected an absolute path, found '\(found)'; begin it with /")
             return nil
         }
         return path
@@ -107,7 +107,7 @@ extension DocumentReader {
     mutating func program(_ key: String, of settings: DocumentMapping, example: String? = nil) -> String? {
         guard let path = absolutePath(key, of: settings, example: example), let node = settings[key] else { return nil }
         guard let problem = Programs.securityProblem(ofProgram: path) else { return path }
-        report(node.place, settings.path(key), problem)
+        report(node.position, settings.path(key), problem)
         return nil
     }
 
@@ -126,7 +126,7 @@ extension DocumentReader {
             .flatMap { word in
                 let key = String(word.prefix { $0 != "=" })
                 guard reserved.contains(key) else { return word }
-                report(node.place, path, "the provider sets \(key) for each machine; remove it")
+                report(node.position, path, "the provider sets \(key) for each machine; remove it")
                 return nil
             }
         }
@@ -140,7 +140,7 @@ extension DocumentReader {
     ) -> Value? {
         guard let text = text(node, path: path, expected: expected) else { return nil }
         if let value = parse(text) { return value }
-        report(node.place, path, "expected \(expected), found '\(text)'")
+        report(node.position, path, "expected \(expected), found '\(text)'")
         return nil
     }
 }

@@ -6,7 +6,7 @@ package protocol Provider: Sendable {
     /// Creates a machine, or resumes a suspended one.
     ///
     /// A running machine is left unchanged.
-    func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError)
+    func start(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError)
 
     /// Stops a machine and keeps its disk.
     ///
@@ -21,12 +21,12 @@ package protocol Provider: Sendable {
     /// Lists the existing machines of one cluster (`clusterID`).
     ///
     /// A new machine may take a while to appear.
-    func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine]
+    func list(of clusterID: String) async throws(ProviderError) -> [ProviderMachine]
 
     /// Returns the machines whose start has failed, among those that were started but are not running.
     ///
     /// Each has the condition `failed`. This is needed for providers that list such a machine as gone or suspended.
-    func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [FoundMachine]
+    func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [ProviderMachine]
 
     /// Throws if ``list(of:)`` may currently omit existing machines.
     ///
@@ -44,7 +44,7 @@ extension Provider {
     package var canList: Bool { true }
 
     /// Empty by default, since most providers list failed machines.
-    package func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [FoundMachine] { [] }
+    package func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [ProviderMachine] { [] }
 
     /// Does nothing by default, because most providers fail instead of returning an incomplete list.
     package func requireCompleteList() async throws(ProviderError) {}
@@ -57,7 +57,7 @@ extension Provider {
         of clusterID: String,
         starting: [MachineIdentity],
         existing: [MachineIdentity]
-    ) async throws(ProviderError) -> [FoundMachine] {
+    ) async throws(ProviderError) -> [ProviderMachine] {
         let found = try await list(of: clusterID)
         if !Set(found.map(\.identity)).isSuperset(of: existing) { try await requireCompleteList() }
         let running = Set(found.filter { $0.condition == .running }.map(\.identity))
@@ -89,7 +89,7 @@ package struct MachineIdentity: Sendable, Hashable {
 }
 
 /// The parameters for launching a machine.
-package struct Launch: Sendable, Equatable {
+package struct LaunchParameters: Sendable, Equatable {
     /// The name of the machine class.
     package var className: String
     /// The provider-specific options of the machine class.
@@ -103,13 +103,13 @@ package struct Launch: Sendable, Equatable {
     /// The agent's initial identity file in PEM, including a private key; empty if the agent already has an identity.
     package var identity: String
     /// Whether to only resume an existing machine, and never create one.
-    package var isWaking: Bool
+    package var isResuming: Bool
     /// The number of GPUs that the class declares.
     package var gpus = 0
     /// The time limit of a pilot (an agent that runs as a Slurm job); nil for other machines.
     package var timeLimit: Duration?
     /// Whether the machine is a user's personal node, which makes only outbound connections.
-    package var isOwned = false
+    package var isUserOwned = false
 
     package init(
         className: String,
@@ -118,7 +118,7 @@ package struct Launch: Sendable, Equatable {
         memory: Int64 = 1 << 30,
         seeds: [String] = [],
         identity: String = "",
-        isWaking: Bool = false
+        isResuming: Bool = false
     ) {
         self.className = className
         self.options = options
@@ -126,12 +126,12 @@ package struct Launch: Sendable, Equatable {
         self.memory = memory
         self.seeds = seeds
         self.identity = identity
-        self.isWaking = isWaking
+        self.isResuming = isResuming
     }
 }
 
 /// A machine as its provider sees it.
-package struct FoundMachine: Sendable, Equatable {
+package struct ProviderMachine: Sendable, Equatable {
     /// The machine's lifecycle state.
     package enum Condition: Sendable, Equatable {
         /// The machine is booting or running.

@@ -23,7 +23,7 @@ package enum ProviderKind: String, CaseIterable, Sendable {
         else {
             let kinds = allCases.map(\.rawValue).joined(separator: ", ")
             throw DocumentProblems([
-                DocumentProblem(place: document.place, path: "kind", message: "is missing; write one of \(kinds)")
+                DocumentProblem(position: document.position, path: "kind", message: "is missing; write one of \(kinds)")
             ])
         }
         guard let kind: Self = reader.choice(kindEntry.value, path: "kind") else {

@@ -8,7 +8,7 @@ package struct AuditQuery: Sendable {
     /// The user or node that made the request.
     package var by: String?
     /// Words that must occur in the entry's message, or among the names of its job and nodes.
-    package var object = ""
+    package var searchText = ""
     /// The reason codes to match; empty matches all.
     package var kinds: [String] = []
     package var period = Timestamp(rawValue: .min)..<Timestamp(rawValue: .max)
@@ -24,8 +24,8 @@ package struct AuditQuery: Sendable {
     /// Matches everything.
     package init() {}
 
-    /// Whether `object` has something to search for.
-    package var hasSearchTerms: Bool { !AuditTable.words(in: object).isEmpty }
+    /// Whether `searchText` has something to search for.
+    package var hasSearchTerms: Bool { !AuditTable.words(in: searchText).isEmpty }
 }
 
 /// Audit entries on disk.
@@ -94,7 +94,7 @@ enum AuditTable {
             conditions.append("instr(?, ' ' || kind || ' ')")
             values.append(.text(" " + query.kinds.joined(separator: " ") + " "))
         }
-        for word in words(in: query.object).prefix(wordLimit) {
+        for word in words(in: query.searchText).prefix(wordLimit) {
             conditions.append("instr(words, ?)")
             values.append(.text(" \(word) "))
         }

@@ -11,7 +11,7 @@ final class InMemoryArchive: JobArchive {
     func write(_ batch: StateBatch) {
         contents.withLock { contents in
             for job in batch.archived { contents.jobs[job.id] = job }
-            for job in batch.forgotten { contents.jobs[job] = nil }
+            for job in batch.purgedJobs { contents.jobs[job] = nil }
             contents.synced.formUnion(batch.syncedNumbers)
         }
     }

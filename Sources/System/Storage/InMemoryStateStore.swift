@@ -53,7 +53,7 @@ package final class InMemoryStateStore: StateStoring {
             if let hardState = batch.hardState { contents.stored.hardState = hardState }
             if let snapshot = batch.snapshot { contents.stored.snapshot = snapshot }
             if let through = deletion.through {
-                contents.stored.retained = []
+                contents.stored.retainedEntries = []
                 contents.stored.entries.removeAll { $0.index <= through }
             }
             if let from = deletion.from { contents.stored.entries.removeAll { $0.index >= from } }
@@ -65,7 +65,7 @@ package final class InMemoryStateStore: StateStoring {
             }
             for sample in batch.samples { contents.samples[sample.job, default: [:]][sample.time] = sample }
             jobArchive.write(batch)
-            for job in batch.forgotten {
+            for job in batch.purgedJobs {
                 contents.samples[job] = nil
                 contents.decisions = contents.decisions.filter { $0.value.job != job }
             }
@@ -78,9 +78,9 @@ package final class InMemoryStateStore: StateStoring {
         try writing { contents in
             var range = LogRange(contents.stored)
             guard let through = try range.apply(snapshot, keeping: count) else { return }
-            let log = contents.stored.retained + contents.stored.entries
+            let log = contents.stored.retainedEntries + contents.stored.entries
             contents.stored.snapshot = snapshot
-            contents.stored.retained = log.filter { $0.index > through && $0.index <= snapshot.index }
+            contents.stored.retainedEntries = log.filter { $0.index > through && $0.index <= snapshot.index }
             contents.stored.entries = log.filter { $0.index > snapshot.index }
         }
     }
@@ -126,7 +126,7 @@ package final class InMemoryStateStore: StateStoring {
     package func statistics() async throws -> StorageStatistics {
         try reading { contents in
             var statistics = contents.statistics
-            statistics.logEntryCount = contents.stored.retained.count + contents.stored.entries.count
+            statistics.logEntryCount = contents.stored.retainedEntries.count + contents.stored.entries.count
             statistics.decisionCount = contents.decisions.count
             statistics.sampleCount = contents.samples.values.reduce(0) { $0 + $1.count }
             statistics.lastIndex = contents.stored.nextIndex - 1

@@ -30,7 +30,7 @@ enum LogTable {
         for numbered in batch.decisions { try DecisionTable.write(numbered, to: database) }
         for sample in batch.samples { try SampleTable.write(sample, to: database) }
         try ArchiveTable.write(batch, to: database)
-        for job in batch.forgotten {
+        for job in batch.purgedJobs {
             try database.execute("DELETE FROM archive WHERE id = ?", .text(job.rawValue))
             try database.execute("DELETE FROM jobNumbers WHERE id = ?", .text(job.rawValue))
             try database.execute("DELETE FROM decision WHERE job = ?", .text(job.rawValue))
@@ -111,7 +111,7 @@ enum LogTable {
             }
             let command = try checked(row, 2, 3, what: "log entry \(index)", file: file)
             let entry = LogEntry(index: index, term: term(row), command: command)
-            if index <= snapshotIndex { stored.retained.append(entry) } else { stored.entries.append(entry) }
+            if index <= snapshotIndex { stored.retainedEntries.append(entry) } else { stored.entries.append(entry) }
             expected = index + 1
         }
         if let expected, expected <= snapshotIndex {

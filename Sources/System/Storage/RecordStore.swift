@@ -115,7 +115,7 @@ package final class RecordStore: Sendable {
     /// Renames an existing file by appending `.old`.
     ///
     /// Call this only before the store's first use.
-    func setAside() throws {
+    func renameToOld() throws {
         for suffix in ["-wal", "-shm", ""] where unsafe rename(file + suffix, file + ".old" + suffix) != 0 {
             guard errno == ENOENT else { throw StorageError(.folder, "Cannot rename \(file). Move it aside.") }
         }

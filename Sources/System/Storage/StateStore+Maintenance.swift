@@ -18,7 +18,7 @@ struct MaintenanceState: Sendable {
 
     mutating func record(_ batch: StateBatch) {
         jobsWithSamples.formUnion(batch.samples.map(\.job))
-        jobsWithSamples.subtract(batch.archived.map(\.id) + batch.forgotten)
+        jobsWithSamples.subtract(batch.archived.map(\.id) + batch.purgedJobs)
         if jobsWithDecisions != nil { jobsWithDecisions?.formUnion(batch.decisions.map(\.decision.job)) }
         for sample in batch.samples { oldestSample = min(oldestSample ?? sample.time, sample.time) }
     }

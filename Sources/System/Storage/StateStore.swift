@@ -38,7 +38,7 @@ package final class StateStore: StateStoring {
             let records = RecordStore(folder: folder)
             // If the Raft state is empty, any existing audit, usage and provenance records belong to another cluster,
             // or to a restore that did not finish.
-            if state == StoredState() { try records.setAside() }
+            if state == StoredState() { try records.renameToOld() }
             return (StateStore(pool: pool, file: file, lock: lock, range: LogRange(state), records: records), state)
         } catch {
             await pool.close()

@@ -9,7 +9,7 @@ package struct StoredState: Sendable, Equatable {
     /// The latest snapshot; nil before the first one.
     package var snapshot: StoredSnapshot?
     /// The entries up to the snapshot's index that compaction has kept, in order and without gaps.
-    package var retained: [LogEntry]
+    package var retainedEntries: [LogEntry]
     /// The entries after the snapshot, in order and without gaps.
     package var entries: [LogEntry]
 
@@ -17,13 +17,13 @@ package struct StoredState: Sendable, Equatable {
         member: UInt64? = nil,
         hardState: [UInt8]? = nil,
         snapshot: StoredSnapshot? = nil,
-        retained: [LogEntry] = [],
+        retainedEntries: [LogEntry] = [],
         entries: [LogEntry] = []
     ) {
         self.member = member
         self.hardState = hardState
         self.snapshot = snapshot
-        self.retained = retained
+        self.retainedEntries = retainedEntries
         self.entries = entries
     }
 
@@ -90,7 +90,7 @@ package struct StateBatch: Sendable, Equatable {
     /// Archive numbers, besides those in `archived`, that need not be fetched from other agents.
     package var syncedRanges: [Range<UInt64>] = []
     /// Jobs whose decisions, samples and archived records are deleted.
-    package var forgotten: [JobID] = []
+    package var purgedJobs: [JobID] = []
 
     package init(
         member: UInt64? = nil,
@@ -99,7 +99,7 @@ package struct StateBatch: Sendable, Equatable {
         entries: [LogEntry] = [],
         decisions: [NumberedDecision] = [],
         samples: [JobSample] = [],
-        forgotten: [JobID] = []
+        purgedJobs: [JobID] = []
     ) {
         self.member = member
         self.hardState = hardState
@@ -107,6 +107,6 @@ package struct StateBatch: Sendable, Equatable {
         self.entries = entries
         self.decisions = decisions
         self.samples = samples
-        self.forgotten = forgotten
+        self.purgedJobs = purgedJobs
     }
 }

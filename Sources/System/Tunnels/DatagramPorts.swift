@@ -12,10 +12,10 @@ package struct UDPPort: Sendable {
     /// Binds the socket; port 0 lets the kernel choose.
     package init(_ endpoint: UDPEndpoint) throws(SystemError) {
         socket = try Socket(AF_INET, SOCK_DGRAM)
-        socket.set(Int32(IPPROTO_IP), IP_PKTINFO, Int32(1).native)
+        socket.set(Int32(IPPROTO_IP), IP_PKTINFO, Int32(1).nativeBytes)
         // Enlarge the buffers, so that datagrams waiting for a dead neighbour's ARP reply cannot block probes to live
         // neighbours.
-        for option in [SO_SNDBUFFORCE, SO_RCVBUFFORCE] { socket.set(SOL_SOCKET, option, Int32(2 << 20).native) }
+        for option in [SO_SNDBUFFORCE, SO_RCVBUFFORCE] { socket.set(SOL_SOCKET, option, Int32(2 << 20).nativeBytes) }
         guard let bound = socket.bind(to: endpoint.socketAddress) else {
             throw .last("open", "UDP port \(endpoint.port)")
         }
@@ -38,7 +38,7 @@ package struct UDPPort: Sendable {
     /// `CMSG_LEN(sizeof(struct in_pktinfo))`.
     private static let controlBytes = 28
     private static let control: [UInt8] =
-        controlBytes.native + Int32(IPPROTO_IP).native + IP_PKTINFO.native + UInt128(0).native
+        controlBytes.nativeBytes + Int32(IPPROTO_IP).nativeBytes + IP_PKTINFO.nativeBytes + UInt128(0).nativeBytes
 
     /// Returns the next datagram with the local and remote addresses for a reply; nil if none is waiting.
     package func receive() -> (bytes: [UInt8], hop: Hop)? {
@@ -83,14 +83,15 @@ package struct EchoPort: Sendable {
     ///
     /// `source` must be an address of the target's interface.
     package func send(bytes: Int, from source: IPAddress, to target: Target) {
-        let address: [UInt8] = Int(AF_INET6).native + target.address + target.link.native
+        let address: [UInt8] = Int(AF_INET6).nativeBytes + target.address + target.link.nativeBytes
         // Set the source through `in6_pktinfo`, because the kernel might choose an address that the peer does not
         // allow.
-        let controlHeader: [UInt8] = Self.controlBytes.native + Int32(IPPROTO_IPV6).native + IPV6_PKTINFO.native
+        let controlHeader: [UInt8] =
+            Self.controlBytes.nativeBytes + Int32(IPPROTO_IPV6).nativeBytes + IPV6_PKTINFO.nativeBytes
         socket.send(
             [Self.echoRequest] + [UInt8](repeating: 0, count: bytes - Self.ipHeaderBytes - 1),
             to: address,
-            control: controlHeader + source.bytes + 0.native
+            control: controlHeader + source.bytes + 0.nativeBytes
         )
     }
 

@@ -15,14 +15,14 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
         /// The static neighbour entries.
         package var neighbours: [String: Set<Neighbour>] = [:]
         /// The forwarding entries of VXLAN interfaces.
-        package var remotes: [String: Set<Neighbour>] = [:]
+        package var vxlanEndpoints: [String: Set<Neighbour>] = [:]
         /// The routes in Godwit's routing table.
         package var routes: [RouteOwner: [KernelRoute]] = [:]
         package var machineRoutes: [KernelRoute] = []
         /// Godwit's routing rules.
         package var rules: Set<KernelRule> = []
         /// The sysctls; only those listed here exist.
-        package var settings = ["ipv4/ip_forward": "0", "ipv6/conf/all/forwarding": "0"]
+        package var sysctls = ["ipv4/ip_forward": "0", "ipv6/conf/all/forwarding": "0"]
         /// Whether interfaces may be made.
         package var isPermitted = true
     }
@@ -46,13 +46,13 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
         let index = (links().last?.index ?? 0) + 1
         let address = hardwareAddress ?? [2, 0, 0, 0, 0, 0]
         change {
-            $0.links[name] = KernelLink(name: name, index: index, kind: kind, hardwareAddress: address, isOurs: true)
+            $0.links[name] = KernelLink(name: name, index: index, kind: kind, hardwareAddress: address, isManaged: true)
         }
     }
 
     package func bringUpLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
         guard var link = link(name) else { throw SystemError("find the interface", name, code: ENODEV) }
-        link.isOurs = true
+        link.isManaged = true
         link.isUp = true
         link.mtu = mtu
         link.alias = alias ?? link.alias
@@ -60,13 +60,13 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
     }
 
     package func removeLink(_ name: String) {
-        guard link(name)?.isOurs == true else { return }
+        guard link(name)?.isManaged == true else { return }
         change {
             $0.links[name] = nil
             $0.addresses[name] = nil
             $0.floating[name] = nil
             $0.neighbours[name] = nil
-            $0.remotes[name] = nil
+            $0.vxlanEndpoints[name] = nil
             $0.routes = $0.routes.mapValues { $0.filter { $0.device != name } }
         }
     }
@@ -85,10 +85,10 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
     package func machineRoutes() -> [KernelRoute] { content.machineRoutes }
     package func setRules(_ rules: Set<KernelRule>) { change { $0.rules = rules } }
     package func setNeighbours(_ all: Set<Neighbour>, on link: String) { change { $0.neighbours[link] = all } }
-    package func setRemotes(_ all: Set<Neighbour>, on link: String) { change { $0.remotes[link] = all } }
-    package func setting(_ path: String) -> String? { content.settings[path] }
-    package func set(_ path: String, to value: String) { change { $0.settings[path]? = value } }
-    package func frames(ofType type: UInt16) -> any FramePort { self }
+    package func setVXLANEndpoints(_ all: Set<Neighbour>, on link: String) { change { $0.vxlanEndpoints[link] = all } }
+    package func sysctl(_ path: String) -> String? { content.sysctls[path] }
+    package func setSysctl(_ path: String, to value: String) { change { $0.sysctls[path]? = value } }
+    package func openFramePort(ofType type: UInt16) -> any FramePort { self }
     package func send(_ frame: [UInt8], through link: String) {}
 
     package func receive(from link: String, within limit: Duration) -> [[UInt8]] {

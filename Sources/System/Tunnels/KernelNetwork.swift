@@ -5,7 +5,7 @@ package import LinuxSystem
 /// A machine's network interfaces, addresses and routes.
 ///
 /// Every object created here is marked as Godwit's (by its interface group or routing protocol number), and unmarked
-/// objects are never changed. Each `set` method takes the complete desired state and applies only the difference.
+/// objects are never changed. Each `setSysctl` method takes the complete desired state and applies only the difference.
 package protocol KernelNetwork: Sendable {
     /// All interfaces.
     func links() throws(SystemError) -> [KernelLink]
@@ -36,13 +36,13 @@ package protocol KernelNetwork: Sendable {
     /// Sets a VXLAN's remote endpoint for each MAC address.
     ///
     /// The all-zero MAC address matches broadcasts.
-    func setRemotes(_ remotes: Set<Neighbour>, on link: String) throws(SystemError)
+    func setVXLANEndpoints(_ remotes: Set<Neighbour>, on link: String) throws(SystemError)
     /// Reads a sysctl below /proc/sys/net, such as `ipv4/ip_forward`; nil if it does not exist.
-    func setting(_ path: String) -> String?
+    func sysctl(_ path: String) -> String?
     /// Writes a sysctl below /proc/sys/net, if it exists.
-    func set(_ path: String, to value: String) throws(SystemError)
+    func setSysctl(_ path: String, to value: String) throws(SystemError)
     /// Opens a socket for the Ethernet frames of one EtherType.
-    func frames(ofType type: UInt16) throws(SystemError) -> any FramePort
+    func openFramePort(ofType type: UInt16) throws(SystemError) -> any FramePort
 }
 
 extension KernelNetwork {
@@ -54,7 +54,7 @@ extension KernelNetwork {
         hardwareAddress: [UInt8]? = nil
     ) throws(SystemError) {
         let found = try link(name)
-        guard found?.isOurs != false else {
+        guard found?.isManaged != false else {
             let remedy = "Godwit did not make the one that has this name: rename or remove it."
             throw SystemError("make the interface", name, code: EEXIST, remedy: remedy)
         }
@@ -70,10 +70,10 @@ extension KernelNetwork {
         for (key, value) in [
             ("rp_filter", "2"), ("accept_redirects", "0"), ("send_redirects", "0"), ("arp_ignore", "1"),
         ] {
-            try set("ipv4/conf/\(name)/\(key)", to: value)
+            try setSysctl("ipv4/conf/\(name)/\(key)", to: value)
         }
-        for key in ["accept_dad", "accept_ra", "disable_ipv6"] { try set("ipv6/conf/\(name)/\(key)", to: "0") }
-        if let found = try link(name), found.isOurs, found.isUp, found.mtu == mtu { return }
+        for key in ["accept_dad", "accept_ra", "disable_ipv6"] { try setSysctl("ipv6/conf/\(name)/\(key)", to: "0") }
+        if let found = try link(name), found.isManaged, found.isUp, found.mtu == mtu { return }
         try bringUpLink(name, mtu: mtu, alias: nil)
     }
 
@@ -81,7 +81,7 @@ extension KernelNetwork {
     package func removeAll() throws(SystemError) {
         try setRules([])
         for owner in RouteOwner.allCases { try setRoutes([], of: owner) }
-        for link in try links() where link.isOurs { try removeLink(link.name) }
+        for link in try links() where link.isManaged { try removeLink(link.name) }
     }
 }
 
@@ -105,7 +105,7 @@ package struct KernelLink: Sendable, Equatable {
     /// The MAC address.
     package var hardwareAddress: [UInt8]
     /// Whether the interface is marked as Godwit's.
-    package var isOurs: Bool
+    package var isManaged: Bool
     /// Whether the interface is administratively up, regardless of its carrier.
     package var isUp = false
     /// The maximum packet size, in bytes.
@@ -119,9 +119,9 @@ package struct KernelLink: Sendable, Equatable {
 /// The raw value is the route's metric, so the lowest wins among equal prefixes.
 package enum RouteOwner: UInt32, Sendable, CaseIterable {
     /// Routes to VPN clients.
-    case guests = 10
+    case vpnClients = 10
     /// Routes through the tunnels to other sites.
-    case paths = 20
+    case tunnels = 20
     /// Routes within this site.
     case site = 30
 }

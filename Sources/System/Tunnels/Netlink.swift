@@ -77,7 +77,9 @@ package final class NetlinkSocket {
         let length = UInt32(NLMSG.headerBytes + body.count)
         let allFlags = flags | NLMF.request
         let portID: UInt32 = 0
-        return [length.native, type.native, allFlags.native, sequence.native, portID.native, body].flatMap(\.self)
+        return [
+            length.nativeBytes, type.nativeBytes, allFlags.nativeBytes, sequence.nativeBytes, portID.nativeBytes, body,
+        ].flatMap(\.self)
     }
 
     /// Looks up the message type of a generic netlink family; throws ENOENT if the kernel lacks the family.
@@ -113,7 +115,7 @@ package struct NetlinkAttributes: Sendable {
     package var bytes: [UInt8] {
         var bytes: [UInt8] = []
         for (type, value) in all {
-            bytes += UInt16(NLA.headerBytes + value.count).native + type.native + value
+            bytes += UInt16(NLA.headerBytes + value.count).nativeBytes + type.nativeBytes + value
             bytes += repeatElement(0, count: value.count.aligned - value.count)
         }
         return bytes
@@ -122,7 +124,7 @@ package struct NetlinkAttributes: Sendable {
     /// Adds a raw value, which must be smaller than 64 KiB.
     package mutating func add(_ type: UInt16, _ value: [UInt8]) { all.append((type, value)) }
     /// Adds an integer in host byte order, as wide as its type.
-    package mutating func add(_ type: UInt16, _ value: some FixedWidthInteger) { add(type, value.native) }
+    package mutating func add(_ type: UInt16, _ value: some FixedWidthInteger) { add(type, value.nativeBytes) }
     /// Adds a null-terminated string.
     package mutating func add(_ type: UInt16, _ value: String) { add(type, Array(value.utf8) + [0]) }
 
@@ -149,7 +151,7 @@ package struct NetlinkAttributes: Sendable {
 
 // Conversions to and from host byte order; both supported architectures are little-endian.
 extension FixedWidthInteger {
-    var native: [UInt8] { (0..<Self.bitWidth / 8).map { UInt8(truncatingIfNeeded: self >> (8 * $0)) } }
+    var nativeBytes: [UInt8] { (0..<Self.bitWidth / 8).map { UInt8(truncatingIfNeeded: self >> (8 * $0)) } }
 
     init(native bytes: ArraySlice<UInt8>) {
         self = bytes.prefix(Self.bitWidth / 8).reversed().reduce(0) { $0 << 8 | Self(truncatingIfNeeded: $1) }

@@ -56,7 +56,7 @@ enum IFLA {
     static let parent: UInt16 = 5  // IFLA_LINK
     static let master: UInt16 = 10  // IFLA_MASTER
     static let bridgePort: UInt16 = 12  // IFLA_PROTINFO
-    static let queue: UInt16 = 13  // IFLA_TXQLEN
+    static let txQueueLength: UInt16 = 13  // IFLA_TXQLEN
     static let info: UInt16 = 18  // IFLA_LINKINFO
     static let alias: UInt16 = 20  // IFLA_IFALIAS
     static let group: UInt16 = 27  // IFLA_GROUP
@@ -127,9 +127,9 @@ enum RTA {
 enum FRA {
     static let to: UInt16 = 1  // FRA_DST
     static let from: UInt16 = 2  // FRA_SRC
-    static let input: UInt16 = 3  // FRA_IIFNAME
+    static let inputInterface: UInt16 = 3  // FRA_IIFNAME
     static let priority: UInt16 = 6  // FRA_PRIORITY
-    static let origin: UInt16 = 21  // FRA_PROTOCOL
+    static let routingProtocol: UInt16 = 21  // FRA_PROTOCOL
     static let lookUp: UInt8 = 1  // FR_ACT_TO_TBL
     static let invert: UInt8 = 2  // FIB_RULE_INVERT
 }
@@ -143,9 +143,9 @@ enum NDA {
     static let reachable: UInt8 = 0x02  // NUD_REACHABLE
     static let noARP: UInt8 = 0x40  // NUD_NOARP
     static let permanent: UInt8 = 0x80  // NUD_PERMANENT
-    static let own: UInt8 = 0x02  // NTF_SELF
-    static let master: UInt8 = 0x04  // NTF_MASTER
-    static let sticky: UInt8 = 0x40  // NTF_STICKY
+    static let selfFlag: UInt8 = 0x02  // NTF_SELF
+    static let masterFlag: UInt8 = 0x04  // NTF_MASTER
+    static let stickyFlag: UInt8 = 0x40  // NTF_STICKY
 }
 
 /// nftables (linux/netfilter/nfnetlink.h and nf_tables.h); a message type has the subsystem in its high byte.
@@ -177,7 +177,7 @@ enum WGDevice {
     static let read: UInt8 = 0  // WG_CMD_GET_DEVICE
     static let write: UInt8 = 1  // WG_CMD_SET_DEVICE
     static let name: UInt16 = 2  // WGDEVICE_A_IFNAME
-    static let secret: UInt16 = 3  // WGDEVICE_A_PRIVATE_KEY
+    static let privateKey: UInt16 = 3  // WGDEVICE_A_PRIVATE_KEY
     static let port: UInt16 = 6  // WGDEVICE_A_LISTEN_PORT
     static let peers: UInt16 = 8  // WGDEVICE_A_PEERS
 }
@@ -188,7 +188,7 @@ enum WGPeer {
     static let flags: UInt16 = 3  // WGPEER_A_FLAGS
     static let endpoint: UInt16 = 4  // WGPEER_A_ENDPOINT
     static let handshake: UInt16 = 6  // WGPEER_A_LAST_HANDSHAKE_TIME
-    static let allowed: UInt16 = 9  // WGPEER_A_ALLOWEDIPS
+    static let allowedIPs: UInt16 = 9  // WGPEER_A_ALLOWEDIPS
     static let removal: UInt32 = 1  // WGPEER_F_REMOVE_ME
 }
 

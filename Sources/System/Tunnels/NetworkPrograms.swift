@@ -6,7 +6,7 @@ package enum NetworkPrograms {
     /// Checks the programs for `godwitd doctor`, without creating an interface or loading a module.
     ///
     /// `ports` are those that firewalld must open, such as `7420/tcp`.
-    package static func capabilities(ports: [String]) async -> [PrerequisiteReport] {
+    package static func prerequisiteReports(ports: [String]) async -> [PrerequisiteReport] {
         var hasModule = FileSystem.exists("/sys/module/wireguard")
         if !hasModule { hasModule = await succeeds("modprobe", "--dry-run", "wireguard") }
         let wireGuard = hasModule ? "the kernel's" : FileSystem.exists("/dev/net/tun") ? WireGuardProgram.path : nil

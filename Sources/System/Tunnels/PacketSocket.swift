@@ -16,7 +16,7 @@ final class PacketSocket: FramePort {
 
     private static func address(of index: UInt32, type: ArraySlice<UInt8>) -> [sockaddr] {
         var address = [sockaddr(), sockaddr()]
-        let fields = UInt16(AF_PACKET).native + type + index.native
+        let fields = UInt16(AF_PACKET).nativeBytes + type + index.nativeBytes
         unsafe address.withUnsafeMutableBytes { unsafe $0.copyBytes(from: fields) }
         return address
     }

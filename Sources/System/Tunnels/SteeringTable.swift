@@ -12,9 +12,9 @@ package import Overlay
 package struct SteeringTable: Sendable {
     /// The destination of the packets with one receiver index.
     package enum Target: Sendable, Equatable {
-        case onward(Hop)
+        case forward(Hop)
         /// The packets go to the local WireGuard interface on port `listener`, which expects its peer at port `sender`.
-        case here(listener: UInt16, sender: UInt16)
+        case local(listener: UInt16, sender: UInt16)
     }
 
     private struct Element: Hashable {
@@ -96,7 +96,7 @@ package struct SteeringTable: Sendable {
     }
 
     /// Sets or removes targets.
-    package mutating func steer(_ changes: [(index: UInt32, target: Target?)]) {
+    package mutating func setTargets(_ changes: [(index: UInt32, target: Target?)]) {
         var steps: [(old: [Element], new: [Element])] = []
         for (index, target) in changes where targets[index] != target {
             steps.append((Self.elements(index, exchange(&targets[index], with: target)), Self.elements(index, target)))
@@ -111,22 +111,22 @@ package struct SteeringTable: Sendable {
     }
 
     private static func element(_ listener: UInt16) -> Element {
-        Element(set: "listeners", key: listener.bigEndian.native)
+        Element(set: "listeners", key: listener.bigEndian.nativeBytes)
     }
 
     private static func elements(_ index: UInt32, _ target: Target?) -> [Element] {
         let values: [String: [UInt8]] =
             switch target {
             case nil: [:]
-            case .here(let listener, let sender):
-                ["listener": listener.bigEndian.native, "sender": sender.bigEndian.native]
-            case .onward(let hop):
+            case .local(let listener, let sender):
+                ["listener": listener.bigEndian.nativeBytes, "sender": sender.bigEndian.nativeBytes]
+            case .forward(let hop):
                 [
-                    "address": hop.endpoint.address.bytes, "port": hop.endpoint.port.bigEndian.native,
+                    "address": hop.endpoint.address.bytes, "port": hop.endpoint.port.bigEndian.nativeBytes,
                     "source": hop.source.bytes,
                 ]
             }
-        return values.map { Element(set: $0.key, key: index.bigEndian.native, value: $0.value) }
+        return values.map { Element(set: $0.key, key: index.bigEndian.nativeBytes, value: $0.value) }
     }
 
     /// Applies changes in batches, never splitting a step; returns 0 or an errno.

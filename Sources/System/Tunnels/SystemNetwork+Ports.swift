@@ -42,7 +42,7 @@ extension SystemNetwork {
         message.setLinkUp()
         if let mtu { message.attributes.add(IFLA.mtu, UInt32(mtu)) }
         if let hardwareAddress { message.attributes.add(IFLA.address, hardwareAddress) }
-        if let queueLength { message.attributes.add(IFLA.queue, queueLength) }
+        if let queueLength { message.attributes.add(IFLA.txQueueLength, queueLength) }
         if let bridge { message.attributes.add(IFLA.master, try index(bridge)) }
         try change(.link, [], verb: "bring up", adding: [("the interface \(name)", message)])
     }
@@ -51,7 +51,7 @@ extension SystemNetwork {
     package func pinAddress(ofBridge name: String) throws(SystemError) {
         let bridge = try index(name)
         let all = try list(.link, Message(header: []))
-        guard !all.contains(where: { $0.attributes[IFLA.master] == bridge.native }),
+        guard !all.contains(where: { $0.attributes[IFLA.master] == bridge.nativeBytes }),
             let address = all.first(where: { $0.number(at: IFLA.indexOffset) == bridge })?.attributes[IFLA.address]
         else { return }
         var message = Self.linkMessage(name)
@@ -68,7 +68,9 @@ extension SystemNetwork {
     package func isolatePort(_ name: String) throws(SystemError) { try setPort(name, BridgePort.isolated, to: 1) }
 
     private func setPort(_ name: String, _ attribute: UInt16, to value: UInt8) throws(SystemError) {
-        var message = Message(header: [UInt8(AF_BRIDGE), 0, 0, 0] + (try index(name)).native + UInt64(0).native)
+        var message = Message(
+            header: [UInt8(AF_BRIDGE), 0, 0, 0] + (try index(name)).nativeBytes + UInt64(0).nativeBytes
+        )
         message.attributes.nest(IFLA.bridgePort) { $0.add(attribute, value) }
         try NetlinkSocket(.route).request(
             Object.link.setType,
@@ -98,16 +100,18 @@ extension SystemNetwork {
     ) throws(SystemError) -> (name: String, message: Message) {
         // These two states together make the entry static.
         let state = NDA.noARP | NDA.reachable
-        let flags = isSticky ? NDA.master | NDA.sticky : NDA.master
+        let flags = isSticky ? NDA.masterFlag | NDA.stickyFlag : NDA.masterFlag
         let kind: [UInt8] = [state, 0, flags, 0]
-        var message = Message(header: [UInt8(AF_BRIDGE), 0, 0, 0] + (try index(port)).native + kind)
+        var message = Message(header: [UInt8(AF_BRIDGE), 0, 0, 0] + (try index(port)).nativeBytes + kind)
         message.attributes.add(NDA.hardwareAddress, hardwareAddress)
         return ("the forwarding entry of \(port)", message)
     }
 
     /// Gives an interface an address, which is usable at once, and the route to its network.
     package func addAddress(_ address: IPAddress, length: Int, on link: String) throws(SystemError) {
-        var message = Message(header: [address.family, UInt8(length), UInt8(IFA.noDAD), 0] + (try index(link)).native)
+        var message = Message(
+            header: [address.family, UInt8(length), UInt8(IFA.noDAD), 0] + (try index(link)).nativeBytes
+        )
         message.attributes.add(IFA.local, address.bytes)
         try change(.address, .create, adding: [("the address \(address) on \(link)", message)])
     }

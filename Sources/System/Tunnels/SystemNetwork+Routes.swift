@@ -14,7 +14,7 @@ extension SystemNetwork {
         query.attributes.add(RTA.table, table)
         var names: [UInt32: String] = [:]
         return try list(.route, query).compactMap { message in
-            guard message.attributes[RTA.table] == table.native, isIncluded(message),
+            guard message.attributes[RTA.table] == table.nativeBytes, isIncluded(message),
                 let address = message.address(RTA.destination)
             else { return nil }
             let index: UInt32 = message.attributes.integer(RTA.device) ?? 0
@@ -38,7 +38,8 @@ extension SystemNetwork {
     package func setRoutes(_ desired: [KernelRoute], of owner: RouteOwner) throws(SystemError) {
         let existing = Set(
             try routes(in: Self.mark) {
-                $0.header[RTM.protocolOffset] == Self.origin && $0.attributes[RTA.metric] == owner.rawValue.native
+                $0.header[RTM.protocolOffset] == Self.routingProtocol
+                    && $0.attributes[RTA.metric] == owner.rawValue.nativeBytes
             }
         )
         func message(_ route: KernelRoute) -> (String, Message) {
@@ -47,7 +48,9 @@ extension SystemNetwork {
                 route.device != nil ? RTA.unicast : prefix == IPPrefix(prefix.address) ? RTA.blackhole : RTA.unreachable
             let flags = route.via == nil ? 0 : RTA.onLink
             var message = Message(
-                header: [prefix.address.family, UInt8(prefix.length), 0, 0, 0, Self.origin, 0, type, flags, 0, 0, 0]
+                header: [
+                    prefix.address.family, UInt8(prefix.length), 0, 0, 0, Self.routingProtocol, 0, type, flags, 0, 0, 0,
+                ]
             )
             message.attributes.add(RTA.destination, prefix.address.bytes)
             message.attributes.add(RTA.table, Self.mark)
@@ -71,7 +74,9 @@ extension SystemNetwork {
 
     /// Sets the routing rules; `except` rules take precedence over all other rules.
     package func setRules(_ desired: Set<KernelRule>) throws(SystemError) {
-        let existing = try list(.rule, Message(header: [])).filter { $0.attributes[FRA.origin] == [Self.origin] }.map(
+        let existing = try list(.rule, Message(header: [])).filter {
+            $0.attributes[FRA.routingProtocol] == [Self.routingProtocol]
+        }.map(
             Self.rule
         )
         try change(
@@ -90,7 +95,7 @@ extension SystemNetwork {
             return .forwarded(isIPv6: message.header[RTM.familyOffset] == AF_INET6)
         }
         let prefix = IPPrefix(address, length: Int(message.header[RTM.destinationLengthOffset]))
-        return message.attributes[RTA.table] == mark.native ? .to(prefix) : .except(prefix)
+        return message.attributes[RTA.table] == mark.nativeBytes ? .to(prefix) : .except(prefix)
     }
 
     private static func message(_ rule: KernelRule) -> (String, Message) {
@@ -107,12 +112,12 @@ extension SystemNetwork {
         case .forwarded(let isIPv6):
             message.header[RTM.familyOffset] = UInt8(isIPv6 ? AF_INET6 : AF_INET)
             message.header[RTM.flagsOffset] = FRA.invert
-            message.attributes.add(FRA.input, "lo")
+            message.attributes.add(FRA.inputInterface, "lo")
         }
         let (priority, table) = if case .except = rule { (mark - 1, RTA.mainTable) } else { (mark, mark) }
         message.attributes.add(FRA.priority, priority)
         message.attributes.add(RTA.table, table)
-        message.attributes.add(FRA.origin, origin)
+        message.attributes.add(FRA.routingProtocol, routingProtocol)
         return ("the routing rule \(rule)", message)
     }
 
@@ -120,20 +125,20 @@ extension SystemNetwork {
 
     /// Sets the static neighbours, and keeps those that the kernel has learned.
     package func setNeighbours(_ neighbours: Set<Neighbour>, on link: String) throws(SystemError) {
-        try set(neighbours, on: link, areRemotes: false)
+        try set(neighbours, on: link, areVXLANEndpoints: false)
     }
 
     /// Sets the forwarding entries of a VXLAN, which `bridge fdb` shows.
-    package func setRemotes(_ remotes: Set<Neighbour>, on link: String) throws(SystemError) {
-        try set(remotes, on: link, areRemotes: true)
+    package func setVXLANEndpoints(_ remotes: Set<Neighbour>, on link: String) throws(SystemError) {
+        try set(remotes, on: link, areVXLANEndpoints: true)
     }
 
-    private func set(_ desired: Set<Neighbour>, on link: String, areRemotes: Bool) throws(SystemError) {
+    private func set(_ desired: Set<Neighbour>, on link: String, areVXLANEndpoints: Bool) throws(SystemError) {
         let index = try index(link)
         var existing: Set<Neighbour> = []
         for message in try list(
             .neighbour,
-            Message(header: areRemotes ? [UInt8(AF_BRIDGE), 0, 0, 0] + index.native : [])
+            Message(header: areVXLANEndpoints ? [UInt8(AF_BRIDGE), 0, 0, 0] + index.nativeBytes : [])
         ) {
             guard message.number(at: NDA.indexOffset) == index, message.header[NDA.stateOffset] & NDA.permanent != 0,
                 let address = message.address(NDA.address), let hardware = message.attributes[NDA.hardwareAddress]
@@ -141,8 +146,8 @@ extension SystemNetwork {
             existing.insert(Neighbour(address, hardware))
         }
         func message(_ neighbour: Neighbour) -> (String, Message) {
-            let (family, flags) = areRemotes ? (UInt8(AF_BRIDGE), NDA.own) : (neighbour.address.family, 0)
-            var message = Message(header: [family, 0, 0, 0] + index.native + [NDA.permanent, 0, flags, 0])
+            let (family, flags) = areVXLANEndpoints ? (UInt8(AF_BRIDGE), NDA.selfFlag) : (neighbour.address.family, 0)
+            var message = Message(header: [family, 0, 0, 0] + index.nativeBytes + [NDA.permanent, 0, flags, 0])
             message.attributes.add(NDA.address, neighbour.address.bytes)
             message.attributes.add(NDA.hardwareAddress, neighbour.hardwareAddress)
             return ("the neighbour \(neighbour.address) on \(link)", message)
@@ -150,6 +155,10 @@ extension SystemNetwork {
         // Remove stale entries first. The kernel identifies an entry by only one of its two addresses (IP or MAC), so a
         // later removal could delete the entry's replacement.
         try change(.neighbour, [], adding: [], removing: existing.subtracting(desired).map(message))
-        try change(.neighbour, areRemotes ? .append : .replace, adding: desired.subtracting(existing).map(message))
+        try change(
+            .neighbour,
+            areVXLANEndpoints ? .append : .replace,
+            adding: desired.subtracting(existing).map(message)
+        )
     }
 }

@@ -7,7 +7,7 @@ package struct SystemNetwork: KernelNetwork {
     /// The number that Godwit uses as its interface group, routing table, rule priority and VXLAN ID.
     package static let mark: UInt32 = 7420
     /// The routing protocol number of Godwit's routes and rules.
-    static let origin: UInt8 = 174
+    static let routingProtocol: UInt8 = 174
 
     package init() {}
 
@@ -133,7 +133,7 @@ package struct SystemNetwork: KernelNetwork {
             index: message.number(at: IFLA.indexOffset),
             kind: kind,
             hardwareAddress: all[IFLA.address] ?? [],
-            isOurs: all[IFLA.group] == mark.native,
+            isManaged: all[IFLA.group] == mark.nativeBytes,
             isUp: message.header[IFLA.flagsOffset] & IFLA.up != 0,
             mtu: all.integer(IFLA.mtu) ?? 0,
             alias: all.text(IFLA.alias)
@@ -179,7 +179,7 @@ package struct SystemNetwork: KernelNetwork {
     }
 
     package func removeLink(_ name: String) throws(SystemError) {
-        guard try link(name)?.isOurs == true else { return }
+        guard try link(name)?.isManaged == true else { return }
         try change(.link, [], adding: [], removing: [("the interface \(name)", Self.linkMessage(name))])
     }
 
@@ -206,7 +206,7 @@ package struct SystemNetwork: KernelNetwork {
     /// Floating (failover) addresses are created with a preferred lifetime of 0, so the kernel flags them as
     /// deprecated. That flag identifies them, and keeps the kernel from choosing them as a source address.
     private func addresses(of index: UInt32, floating: Bool) throws(SystemError) -> [IPAddress] {
-        try list(.address, Message(header: [0, 0, 0, 0] + index.native)).compactMap { message in
+        try list(.address, Message(header: [0, 0, 0, 0] + index.nativeBytes)).compactMap { message in
             guard message.number(at: IFA.indexOffset) == index,
                 (message.header[IFA.flagsOffset] & IFA.deprecated != 0) == floating,
                 let address = message.address(IFA.address), message.header[IFA.lengthOffset] == address.bytes.count * 8
@@ -219,10 +219,10 @@ package struct SystemNetwork: KernelNetwork {
         let index = try index(link)
         let existing = try addresses(of: index, floating: seconds != nil)
         func message(_ address: IPAddress) -> (String, Message) {
-            var message = Message(header: [address.family, UInt8(address.bytes.count * 8), 0, 0] + index.native)
+            var message = Message(header: [address.family, UInt8(address.bytes.count * 8), 0, 0] + index.nativeBytes)
             message.attributes.add(IFA.local, address.bytes)
             message.attributes.add(IFA.flags, IFA.noDAD | IFA.noPrefixRoute)
-            if let seconds { message.attributes.add(IFA.lifetimes, [0, seconds, 0, 0].flatMap(\.native)) }
+            if let seconds { message.attributes.add(IFA.lifetimes, [0, seconds, 0, 0].flatMap(\.nativeBytes)) }
             return ("the address \(address) on \(link)", message)
         }
         try change(
@@ -235,15 +235,15 @@ package struct SystemNetwork: KernelNetwork {
 
     // MARK: Settings and frames
 
-    package func setting(_ path: String) -> String? { try? FileSystem.readLine("/proc/sys/net/" + path) }
+    package func sysctl(_ path: String) -> String? { try? FileSystem.readLine("/proc/sys/net/" + path) }
 
-    package func set(_ path: String, to value: String) throws(SystemError) {
-        if let existing = setting(path), existing != value {
+    package func setSysctl(_ path: String, to value: String) throws(SystemError) {
+        if let existing = sysctl(path), existing != value {
             try FileSystem.writeValue(value, to: "/proc/sys/net/" + path)
         }
     }
 
-    package func frames(ofType type: UInt16) throws(SystemError) -> any FramePort { try PacketSocket(type) }
+    package func openFramePort(ofType type: UInt16) throws(SystemError) -> any FramePort { try PacketSocket(type) }
 }
 
 extension IPAddress {

@@ -5,7 +5,7 @@ package import LinuxSystem
 /// One step in the configuration of an interface.
 enum WireGuardChange {
     /// Sets the private key and the listening port; port 0 keeps the current port.
-    case identify(secret: [UInt8], port: UInt16)
+    case setInterface(secret: [UInt8], port: UInt16)
     /// Adds a peer, or adds prefixes to an existing peer.
     ///
     /// WireGuard removes those prefixes from all other peers.
@@ -31,7 +31,7 @@ package struct SystemWireGuard: WireGuard {
     }
 
     package func start(_ name: String, secret: [UInt8], port: UInt16, mtu: Int) throws(SystemError) -> UInt16 {
-        if try kernel.link(name)?.isOurs != true {
+        if try kernel.link(name)?.isManaged != true {
             do { try kernel.ensureLink(name, .wireGuard, mtu: mtu) } catch {
                 guard error.code == EOPNOTSUPP else { throw error }
                 try launch(name)
@@ -43,7 +43,7 @@ package struct SystemWireGuard: WireGuard {
         for _ in 0..<600 {
             let currentPort = try control.read().port
             if currentPort != 0 {
-                try control.apply([.identify(secret: secret, port: port == currentPort ? 0 : port)])
+                try control.apply([.setInterface(secret: secret, port: port == currentPort ? 0 : port)])
                 return port == 0 ? currentPort : port
             }
             MonotonicClock.sleepThread(for: .milliseconds(5))
@@ -65,7 +65,9 @@ package struct SystemWireGuard: WireGuard {
 
     package func setPeers(_ peers: [WireGuardPeer], on name: String) throws(SystemError) {
         let control = try control(name)
-        var existingPeers = Dictionary(try control.read().peers.map { ($0.key, Set($0.allowed)) }) { first, _ in first }
+        var existingPeers = Dictionary(try control.read().peers.map { ($0.key, Set($0.allowedIPs)) }) { first, _ in
+            first
+        }
         var changes = [WireGuardChange]()
         var stalePrefixes = Set<IPPrefix>()
         for var peer in peers {
@@ -73,18 +75,18 @@ package struct SystemWireGuard: WireGuard {
                 stalePrefixes.formUnion(existingPrefixes)
                 peer = WireGuardPeer(
                     key: peer.key,
-                    allowed: peer.allowed.filter { !existingPrefixes.contains($0.network) }
+                    allowedIPs: peer.allowedIPs.filter { !existingPrefixes.contains($0.network) }
                 )
-                if peer.allowed.isEmpty { continue }
+                if peer.allowedIPs.isEmpty { continue }
             }
             changes.append(.add(peer))
         }
-        stalePrefixes.subtract(peers.flatMap(\.allowed).map(\.network))
+        stalePrefixes.subtract(peers.flatMap(\.allowedIPs).map(\.network))
         // Replacing a peer's prefixes would drop all of them for a moment. Instead, the stale prefixes are moved to a
         // dummy peer, which is then removed.
         let dummyPeer = [UInt8](repeating: 0x55, count: 32)
         if !stalePrefixes.isEmpty {
-            changes += [.add(WireGuardPeer(key: dummyPeer, allowed: Array(stalePrefixes))), .remove(dummyPeer)]
+            changes += [.add(WireGuardPeer(key: dummyPeer, allowedIPs: Array(stalePrefixes))), .remove(dummyPeer)]
         }
         try control.apply(existingPeers.keys.map(WireGuardChange.remove) + changes)
     }
@@ -92,7 +94,7 @@ package struct SystemWireGuard: WireGuard {
     package func peers(on name: String) throws(SystemError) -> [WireGuardPeer] { try control(name).read().peers }
 
     package func stop(_ name: String) throws(SystemError) {
-        guard try kernel.link(name)?.isOurs != false else { return }
+        guard try kernel.link(name)?.isManaged != false else { return }
         try kernel.removeLink(name)
         // wireguard-go leaves its socket behind when it is killed.
         try? FileSystem.removeAll(WireGuardSocket(name: name).path)

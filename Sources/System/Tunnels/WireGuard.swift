@@ -17,7 +17,7 @@ package struct WireGuardPeer: Sendable, Equatable {
     /// The peer's public key.
     package var key: [UInt8]
     /// WireGuard's `AllowedIPs`: the destinations routed to the peer, and the sources accepted from it.
-    package var allowed: [IPPrefix]
+    package var allowedIPs: [IPPrefix]
     /// The peer's initial address; it is written but never read back.
     package var endpoint: UDPEndpoint?
     /// The time of the last handshake, as reported by WireGuard.
@@ -25,9 +25,9 @@ package struct WireGuardPeer: Sendable, Equatable {
     /// It is ignored when peers are set.
     package var lastHandshake: Timestamp?
 
-    package init(key: [UInt8], allowed: [IPPrefix], endpoint: UDPEndpoint? = nil) {
+    package init(key: [UInt8], allowedIPs: [IPPrefix], endpoint: UDPEndpoint? = nil) {
         self.key = key
-        self.allowed = allowed
+        self.allowedIPs = allowedIPs
         self.endpoint = endpoint
     }
 }

@@ -36,14 +36,14 @@ struct WireGuardNetlink: WireGuardControl {
             let attributes = NetlinkAttributes(parsing: bytes)
             // A peer with many prefixes continues in the next message.
             let key = attributes[WGPeer.key] ?? []
-            var peer = peers.last?.key == key ? peers.removeLast() : WireGuardPeer(key: key, allowed: [])
+            var peer = peers.last?.key == key ? peers.removeLast() : WireGuardPeer(key: key, allowedIPs: [])
             if let time: Int64 = attributes.integer(WGPeer.handshake), time > 0 {
                 peer.lastHandshake = .init(seconds: Double(time))
             }
-            for (_, bytes) in attributes.nested(WGPeer.allowed).all {
+            for (_, bytes) in attributes.nested(WGPeer.allowedIPs).all {
                 let prefix = NetlinkAttributes(parsing: bytes)
                 guard let address = IPAddress(bytes: prefix[WGPrefix.address] ?? []) else { continue }
-                peer.allowed.append(IPPrefix(address, length: prefix.integer(WGPrefix.length)))
+                peer.allowedIPs.append(IPPrefix(address, length: prefix.integer(WGPrefix.length)))
             }
             peers.append(peer)
         }
@@ -53,18 +53,18 @@ struct WireGuardNetlink: WireGuardControl {
     func apply(_ changes: [WireGuardChange]) throws(SystemError) {
         for change in changes {
             switch change {
-            case .identify(let secret, let port):
+            case .setInterface(let secret, let port):
                 try request {
-                    $0.add(WGDevice.secret, secret)
+                    $0.add(WGDevice.privateKey, secret)
                     if port != 0 { $0.add(WGDevice.port, port) }
                 }
             case .remove(let key): try set(key) { $0.add(WGPeer.flags, WGPeer.removal) }
             case .add(let peer):
-                for start in stride(from: 0, through: peer.allowed.count, by: Self.prefixLimit) {
+                for start in stride(from: 0, through: peer.allowedIPs.count, by: Self.prefixLimit) {
                     try set(peer.key) { attributes in
                         if let endpoint = peer.endpoint { attributes.add(WGPeer.endpoint, endpoint.socketAddress) }
-                        attributes.nest(WGPeer.allowed) {
-                            Self.add(peer.allowed[start...].prefix(Self.prefixLimit), to: &$0)
+                        attributes.nest(WGPeer.allowedIPs) {
+                            Self.add(peer.allowedIPs[start...].prefix(Self.prefixLimit), to: &$0)
                         }
                     }
                 }

@@ -19,9 +19,9 @@ struct WireGuardSocket: WireGuardControl {
             case "public_key":
                 let digits = value.compactMap(\.hexDigitValue)
                 let key = (0..<digits.count / 2).map { UInt8(digits[2 * $0] << 4 | digits[2 * $0 + 1]) }
-                peers.append(WireGuardPeer(key: key, allowed: []))
+                peers.append(WireGuardPeer(key: key, allowedIPs: []))
             case "allowed_ip" where !peers.isEmpty:
-                if let prefix = IPPrefix(value) { peers[peers.count - 1].allowed.append(prefix) }
+                if let prefix = IPPrefix(value) { peers[peers.count - 1].allowedIPs.append(prefix) }
             case "last_handshake_time_sec" where !peers.isEmpty && value != "0":
                 peers[peers.count - 1].lastHandshake = Double(value).map { Timestamp(seconds: $0) }
             default: break
@@ -35,13 +35,13 @@ struct WireGuardSocket: WireGuardControl {
         var lines = ["set=1"]
         for change in changes {
             switch change {
-            case .identify(let secret, let port):
+            case .setInterface(let secret, let port):
                 lines.append("private_key=\(hex(secret))")
                 if port != 0 { lines.append("listen_port=\(port)") }
             case .add(let peer):
                 lines.append("public_key=\(hex(peer.key))")
                 if let endpoint = peer.endpoint { lines.append("endpoint=\(endpoint)") }
-                lines += peer.allowed.map { "allowed_ip=\($0)" }
+                lines += peer.allowedIPs.map { "allowed_ip=\($0)" }
             case .remove(let key): lines += ["public_key=\(hex(key))", "remove=true"]
             }
         }
@@ -50,10 +50,10 @@ struct WireGuardSocket: WireGuardControl {
 
     private func exchangeLines(_ lines: [String]) throws(SystemError) -> [Substring] {
         let socket = try Socket(AF_UNIX, SOCK_STREAM)
-        let timeout = 2.native + 0.native  // A `timeval` of two seconds.
+        let timeout = 2.nativeBytes + 0.nativeBytes  // A `timeval` of two seconds.
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] { socket.set(SOL_SOCKET, option, timeout) }
         let query = Array((lines.joined(separator: "\n") + "\n\n").utf8)
-        guard socket.connect(to: UInt16(AF_UNIX).native + path.utf8), socket.send(query, to: [], flags: 0) else {
+        guard socket.connect(to: UInt16(AF_UNIX).nativeBytes + path.utf8), socket.send(query, to: [], flags: 0) else {
             throw .last("reach wireguard-go at", path)
         }
         var response: [UInt8] = []

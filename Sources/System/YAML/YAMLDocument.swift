@@ -23,7 +23,7 @@ package enum YAMLDocument {
         let text = try checkedText(bytes, byteLimit: byteLimit)
         var tree: YAMLTree
         do { tree = YAMLTree(try YAMLEvent.all(in: text)) } catch {
-            throw DocumentProblems(error.place, error.explained(in: text))
+            throw DocumentProblems(error.position, error.explanation(in: text))
         }
         return try tree.node()
     }
@@ -59,6 +59,6 @@ package enum YAMLDocument {
 
 extension DocumentProblems {
     init(_ place: SourcePosition, path: String = "", _ message: String) {
-        self.init([DocumentProblem(place: place, path: path, message: message)])
+        self.init([DocumentProblem(position: place, path: path, message: message)])
     }
 }

@@ -12,7 +12,7 @@ struct YAMLEvent {
     }
 
     var kind: Kind
-    var place: SourcePosition
+    var position: SourcePosition
     var anchor: String?
     var tag: String?
 
@@ -35,7 +35,7 @@ struct YAMLEvent {
             defer { unsafe yaml_event_delete(&raw) }
             if unsafe raw.type == YAML_STREAM_END_EVENT { break }
             if unsafe raw.type == YAML_DOCUMENT_START_EVENT, !events.isEmpty {
-                throw YAMLParseError(problem: "found another document", place: unsafe SourcePosition(raw.start_mark))
+                throw YAMLParseError(problem: "found another document", position: unsafe SourcePosition(raw.start_mark))
             }
             guard let event = unsafe YAMLEvent(raw) else { continue }
             depth += event.kind == .end ? -1 : event.kind == .sequence || event.kind == .mapping ? 1 : 0
@@ -46,9 +46,9 @@ struct YAMLEvent {
         return events
     }
 
-    init(kind: Kind, place: SourcePosition, tag: String?) {
+    init(kind: Kind, position: SourcePosition, tag: String?) {
         self.kind = kind
-        self.place = place
+        self.position = position
         self.tag = tag
     }
 
@@ -56,7 +56,7 @@ struct YAMLEvent {
         func text(_ pointer: UnsafeMutablePointer<yaml_char_t>?) -> String? {
             unsafe pointer.map { unsafe String(cString: $0) }
         }
-        place = unsafe SourcePosition(raw.start_mark)
+        position = unsafe SourcePosition(raw.start_mark)
         switch unsafe raw.type {
         case YAML_SCALAR_EVENT:
             let scalar = unsafe raw.data.scalar
@@ -84,10 +84,10 @@ struct YAMLEvent {
         let state = unsafe parser.pointee
         let problem = unsafe state.problem.map { unsafe String(cString: $0) } ?? "memory is exhausted"
         guard unsafe state.error != YAML_READER_ERROR else {
-            let place = TextDecoder.place(ofByte: unsafe state.problem_offset, in: Array(text.utf8))
-            return YAMLParseError(problem: problem, place: place, isInvalidCharacter: true)
+            let place = TextDecoder.sourcePosition(ofByte: unsafe state.problem_offset, in: Array(text.utf8))
+            return YAMLParseError(problem: problem, position: place, isInvalidCharacter: true)
         }
-        var error = YAMLParseError(problem: problem, place: unsafe SourcePosition(state.problem_mark))
+        var error = YAMLParseError(problem: problem, position: unsafe SourcePosition(state.problem_mark))
         error.context = unsafe state.context.map {
             unsafe (String(cString: $0), SourcePosition(state.context_mark))
         }

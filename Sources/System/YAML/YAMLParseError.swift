@@ -3,17 +3,17 @@ import ClusterModel
 /// A parse error from libyaml.
 struct YAMLParseError: Error {
     var problem: String
-    var place = SourcePosition.start
+    var position = SourcePosition.start
     /// Whether the cause is a character that YAML does not allow anywhere.
     var isInvalidCharacter = false
     /// The construct that the parser was reading, and its start position.
     var context: (text: String, place: SourcePosition)?
 
     /// The error's usual cause, with the remedy.
-    func explained(in text: String) -> String {
+    func explanation(in text: String) -> String {
         if isInvalidCharacter { return "\(problem); remove the character" }
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
-        let line = place.line <= lines.count ? lines[place.line - 1] : ""
+        let line = position.line <= lines.count ? lines[position.line - 1] : ""
         if line.hasPrefix("```") {
             return "the lines with ``` belong to the page that this was copied from; remove them"
         }
@@ -21,7 +21,7 @@ struct YAMLParseError: Error {
             return "line 1 begins with //, which does not start a comment in JSON or YAML; remove it"
         }
         if YAMLDocument.isJSON(text),
-            let comment = lines.prefix(place.line).firstIndex(where: { $0.drop { $0 == " " }.hasPrefix("//") })
+            let comment = lines.prefix(position.line).firstIndex(where: { $0.drop { $0 == " " }.hasPrefix("//") })
         {
             return "line \(comment + 1) begins with //; comments begin with #"
         }
@@ -30,12 +30,12 @@ struct YAMLParseError: Error {
         {
             return "there is a tab here, and YAML is indented with spaces; replace it by spaces"
         }
-        if [": */", ": * ", ": @"].contains(where: { line.contains($0) }), context?.place.line == place.line,
+        if [": */", ": * ", ": @"].contains(where: { line.contains($0) }), context?.place.line == position.line,
             context?.text.contains("scanning") == true
         {
             return "a text that begins with * or @ needs quotes, as in schedule: \"*/5 * * * *\""
         }
-        let around = Array(line.dropFirst(max(0, place.column - 2)).prefix(3))
+        let around = Array(line.dropFirst(max(0, position.column - 2)).prefix(3))
         if around.count == 3, around[0].isLetter || around[0].isNumber, around[1] == "[", around[2].isNumber {
             return "within brackets the name of a task needs quotes, as in [\"sweep[17]\"]"
         }

@@ -17,9 +17,9 @@ struct YAMLTree {
     /// Builds the next node; returns an empty scalar if no events are left.
     mutating func node(depth: Int = 1, path: String = "") throws(DocumentProblems) -> DocumentNode {
         guard let event = try next(path) else {
-            return DocumentNode(content: .scalar(text: "", isQuoted: false), place: .start)
+            return DocumentNode(content: .scalar(text: "", isQuoted: false), position: .start)
         }
-        let place = event.place
+        let place = event.position
         let first = consumedEvents.count - 1
         nodeCount += 1
         guard nodeCount <= YAMLDocument.nodeLimit else {
@@ -42,15 +42,15 @@ struct YAMLTree {
             try check(event, allowing: ["str", "int", "float", "bool", "null", "timestamp"], path)
             let isText = !isPlain || event.tag == Self.schema + "str"
             if !isText { try checkQuotes(text, place, path) }
-            return DocumentNode(content: .scalar(text: text, isQuoted: isText), place: place)
+            return DocumentNode(content: .scalar(text: text, isQuoted: isText), position: place)
         case .sequence:
             try check(event, allowing: ["seq"], path)
             var elements: [DocumentNode] = []
             while try !consumeEnd() { elements.append(try node(depth: depth + 1, path: "\(path)[\(elements.count)]")) }
-            return DocumentNode(content: .sequence(elements), place: place)
+            return DocumentNode(content: .sequence(elements), position: place)
         case .mapping, .alias, .end:
             try check(event, allowing: ["map"], path)
-            return DocumentNode(content: .mapping(try pairs(depth: depth, path: path)), place: place)
+            return DocumentNode(content: .mapping(try pairs(depth: depth, path: path)), position: place)
         }
     }
 
@@ -62,23 +62,27 @@ struct YAMLTree {
         var keys = Set<String>()
         while try !consumeEnd(), let key = try next(path) {
             guard case .scalar(let text, let isPlain) = key.kind else {
-                throw DocumentProblems(key.place, path: path, "a key must be a text, not a list or a mapping")
+                throw DocumentProblems(key.position, path: path, "a key must be a text, not a list or a mapping")
             }
             if let anchor = key.anchor { anchors[anchor] = consumedEvents.count - 1..<consumedEvents.count }
             // Truncate the key, because every node below it copies its path.
             let name = String(text.unicodeScalars.prefix(256))
             let full = path.isEmpty ? name : "\(path).\(name)"
             guard text != "<<" || !isPlain else {
-                throw DocumentProblems(key.place, path: full, "merge keys (<<) are not supported; write the keys out")
+                throw DocumentProblems(
+                    key.position,
+                    path: full,
+                    "merge keys (<<) are not supported; write the keys out"
+                )
             }
             guard keys.insert(text).inserted else {
                 throw DocumentProblems(
-                    key.place,
+                    key.position,
                     path: text,
                     "the key '\(text)' occurs twice in one mapping; keep one of them"
                 )
             }
-            pairs.append((DocumentKey(text: text, place: key.place), try node(depth: depth + 1, path: full)))
+            pairs.append((DocumentKey(text: text, position: key.position), try node(depth: depth + 1, path: full)))
         }
         return pairs
     }
@@ -92,7 +96,7 @@ struct YAMLTree {
         }
         guard let range = anchors[name] else {
             throw DocumentProblems(
-                event.place,
+                event.position,
                 path: path,
                 "*\(name) has no &\(name) before it; put a text that begins with * into quotes"
             )
@@ -100,11 +104,11 @@ struct YAMLTree {
         for case .scalar(let text, _) in consumedEvents[range].lazy.map(\.kind) { aliasBytes += text.utf8.count }
         guard aliasBytes <= YAMLDocument.aliasByteLimit else {
             throw DocumentProblems(
-                event.place,
+                event.position,
                 "the aliases (*name) repeat more than 4 MiB of text; put long text into a file, and refer to that file"
             )
         }
-        events += consumedEvents[range].reversed().map { YAMLEvent(kind: $0.kind, place: $0.place, tag: $0.tag) }
+        events += consumedEvents[range].reversed().map { YAMLEvent(kind: $0.kind, position: $0.position, tag: $0.tag) }
         return try next(path)
     }
 
@@ -136,6 +140,6 @@ struct YAMLTree {
 
     private func check(_ event: YAMLEvent, allowing names: [String], _ path: String) throws(DocumentProblems) {
         guard let tag = event.tag, tag != "!", !names.contains(where: { Self.schema + $0 == tag }) else { return }
-        throw DocumentProblems(event.place, path: path, "the tag \(tag) is not supported; remove it")
+        throw DocumentProblems(event.position, path: path, "the tag \(tag) is not supported; remove it")
     }
 }

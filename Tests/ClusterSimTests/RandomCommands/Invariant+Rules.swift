@@ -39,7 +39,7 @@ extension Invariant {
     private static let ofJobs: [Self] = [
         .job("a user's live jobs have different names") { job, state in
             guard !job.state.isFinal, job.parent == nil else { return true }
-            let holder = state.holder(ofName: job.specification.name, for: job.submitter)
+            let holder = state.conflictingJob(named: job.specification.name, for: job.submitter)
             return holder != nil && (holder?.id == job.id || holder?.submitter != job.submitter)
         },
         .job("exactly the final states have an end") { job, _ in job.state.isFinal == (job.ended != nil) },
@@ -111,11 +111,11 @@ extension Invariant {
         },
         .job("an address belongs to one job") { job, state in
             guard let address = job.address?.address else { return true }
-            return state.jobs(in: .addressed).count { $0.address?.address == address } == 1
+            return state.jobs(in: .withOwnAddress).count { $0.address?.address == address } == 1
         },
         .cluster("a leased address belongs to no job and to no other lease") { step in
             let leased = step.state.addressLeases.map(\.address)
-            let own = step.state.jobs(in: .addressed).compactMap { $0.address?.address }
+            let own = step.state.jobs(in: .withOwnAddress).compactMap { $0.address?.address }
             return Set(leased).subtracting(own).count == leased.count
         },
         .cluster("a task's address is leased to its array and node") { step in

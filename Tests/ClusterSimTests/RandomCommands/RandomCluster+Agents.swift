@@ -73,7 +73,7 @@ extension RandomCluster {
             stored: dice.value(.mebibytes(1), or: .zero, .bytes(1 << 50)),
             consumed: job.ledger.total,
             completedIterations: job.completedIterations,
-            seal: dice.oneIn(8) ? nil : ImageSeal(key: 1, digest: dice.digest)
+            seal: dice.oneIn(8) ? nil : ImageEncryptionInfo(key: 1, digest: dice.digest)
         )
     }
 

@@ -164,7 +164,7 @@ extension RandomCluster {
         var removal = UserRemoval(of: dice.user, by: admin, time: now)
         removal.successor = dice.pick([nil, dice.user])
         removal.deletesData = dice.oneIn(2)
-        let note = RequestNote(.requestRefused, user: dice.user, address: "", what: "Refused.", time: now)
+        let note = AuditedRequest(.requestRefused, user: dice.user, address: "", what: "Refused.", time: now)
         return dice.pick([
             .removeUser(removal), .recordRequests([note], node: anyNode),
             .transferData(of: dice.user, to: dice.user, only: dice.pick([[], ["a"]]), by: admin, time: now),

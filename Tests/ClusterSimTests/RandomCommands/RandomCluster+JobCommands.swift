@@ -57,7 +57,7 @@ extension RandomCluster {
                 time: now
             )
         }
-        if dice.oneIn(8), let job = dice.pickIfAny(Array(state.jobs(in: .bareDeadlines))) {
+        if dice.oneIn(8), let job = dice.pickIfAny(Array(state.jobs(in: .deadlinesWithoutWork))) {
             var estimator = WorkEstimator()
             let time = Duration.seconds(dice.pick([0, 30, 9_000_000_000] as [Int]))
             estimator.earlierRuns = dice.oneIn(4) ? [] : [RunSample(cpuTime: time, runTime: time)]

@@ -18,7 +18,7 @@ struct Leader {
     var load: ServiceLoad
     var calls: [JobID: CallPlanner] = [:]
 
-    init(since: Timestamp) { load = ServiceLoad(since: since) }
+    init(since: Timestamp) { load = ServiceLoad(collectingSince: since) }
 }
 
 /// The cores of the leader's controllers.
@@ -79,7 +79,7 @@ extension RandomCluster {
             guard !state.machines.classes.isEmpty, dice.oneIn(2) else { return [] }
             var observation = leader.machines
             observation.suspects = silent
-            for node in state.nodes where node.state.isLive { observation.silences[node.node] = .zero }
+            for node in state.nodes where node.state.isLive { observation.heartbeatAges[node.node] = .zero }
             return leader.scaling.reconcile(at: state, observation, now: now) { "token\(self.nextNumber())" }.commands
         case .archive: return state.surplusJobCount > 0 ? [.job(.archive)] : []
         }
@@ -90,7 +90,9 @@ extension RandomCluster {
         if let trigger = template.files.trigger, dice.oneIn(8) {
             var listing = Listing(of: trigger, handled: state.handledObjects(of: function.id))
             listing.add(
-                ["a", "b"].map { SourceObject(name: $0, version: "\(dice.below(4))", size: dice.bytes, arrived: now) }
+                ["a", "b"].map {
+                    SourceObject(name: $0, version: "\(dice.below(4))", size: dice.bytes, arrivalTime: now)
+                }
             )
             leader.calls[function.id, default: CallPlanner()].receive(listing)
         }

@@ -101,7 +101,7 @@ extension RandomCluster {
 
     func runProvider() throws {
         for machine in state.machines.all where dice.oneIn(2) {
-            let step = MachineStep(machine)
+            let step = MachinePhaseID(machine)
             switch machine.power {
             case .booting where dice.oneIn(5):
                 leader.machines.reports[step] = dice.pick([.refused("quota"), .failed("no host")])
@@ -109,7 +109,7 @@ extension RandomCluster {
                 try propose(.machine(.enrol(machine.name, token: machine.token, key: machine.token, time: now)))
                 try register(machine.name)
             case .draining where state.jobsLeft(on: machine.name).isEmpty:
-                leader.machines.reports[step] = .emptied(keeper: permanentNodes[0])
+                leader.machines.reports[step] = .outputEvacuated(keeper: permanentNodes[0])
             case .stopping:
                 try propose(.node(.nodeLost(node: machine.name, reason: "stopped", time: now)))
                 leader.machines.reports[step] = machine.suspends ? .suspended : .gone

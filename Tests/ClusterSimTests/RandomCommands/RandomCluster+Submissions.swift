@@ -120,9 +120,9 @@ extension RandomCluster {
         var scheduler = Scheduler()
         scheduler.sync(to: state, suspects: silent, now: now)
         // What `job list` asks of the same scheduler; it must not trap.
-        _ = scheduler.reasons(for: state.waitingJobs.map(\.id))
+        _ = scheduler.waitReasons(for: state.waitingJobs.map(\.id))
         let prospect = scheduler.dryRun(of: job, by: submission.submitter, limit: 8)
-        let node = prospect.start?.node ?? prospect.laterNode ?? permanentNodes[0]
+        let node = prospect.start?.node ?? prospect.eventualNode ?? permanentNodes[0]
         let answer = QoSController().admit(
             JobView(id: submission.id, specification: job, submitted: now),
             among: state.jobsLeft(on: node).map {
@@ -132,7 +132,7 @@ extension RandomCluster {
             now: now
         )
         var forecast = SubmissionForecast(AdmissionSummary(answer), prospect)
-        forecast.complete(for: job, by: submission.submitter, in: state, suspects: silent, now: now)
+        forecast.reviseVerdict(for: job, by: submission.submitter, in: state, suspects: silent, now: now)
         var judged = submission
         judged.flow = nil
         judged.admission = forecast.admission

@@ -15,7 +15,7 @@ extension RandomCluster {
                 stored: .mebibytes(1),
                 consumed: job.ledger.total,
                 completedIterations: 0,
-                seal: ImageSeal(key: 1, digest: dice.digest)
+                seal: ImageEncryptionInfo(key: 1, digest: dice.digest)
             )
         }
         return .adoptCheckpoints(CheckpointAdoption(job: job.id, entries: entries, by: admin, time: now))
@@ -23,7 +23,7 @@ extension RandomCluster {
 
     func versionAdoption(of content: DatasetContent, in name: DatasetID) -> DatasetCommand {
         let dataset = state.datasets[name] ?? Dataset(name: name, owner: dice.user, created: now)
-        let note = DatasetNote(content, of: dataset, created: now, sites: dataset.sites)
+        let note = DatasetSidecar(content, of: dataset, created: now, sites: dataset.sites)
         return .adoptDatasetVersion(note, holders: [anyNode], by: admin, time: now)
     }
 

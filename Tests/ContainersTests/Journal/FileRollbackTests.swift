@@ -193,7 +193,7 @@ import Testing
         try await job.checkpoint()
         try await job.run("rm open closed")
         try await job.crash()
-        #expect(job.relative(try job.compare().apply().renumbered) == ["open"])
+        #expect(job.relative(try job.compare().apply().pathsWithNewInode) == ["open"])
     }
 
     @Test("a changed mode is named, and a shared file is kept before the job can overwrite it")

@@ -42,7 +42,7 @@ final class TrackedShell {
         let (shell, stream) = try Self.spawn(["unshare", "--mount", "sh", "-c", script])
         running = (shell, tracker, stream)
         try await run(":")
-        try await channel.ask(.attach(process: shell), timeout: .seconds(60))
+        try await channel.call(.attach(process: shell), timeout: .seconds(60))
     }
 
     /// Runs a command as the job.
@@ -74,7 +74,7 @@ final class TrackedShell {
         let segment = SegmentID.checkpoint(UInt32(checkpoints.count + 1), of: incarnation)
         checkpoints.append(segment)
         let processes = [try #require(running).shell]
-        try await channel.ask(.checkpoint(segment: segment, processes: processes), timeout: .seconds(60))
+        try await channel.call(.checkpoint(segment: segment, processes: processes), timeout: .seconds(60))
         try store["job"].export(segment, to: images("\(checkpoints.count)"), oldest: checkpoints.suffix(2).first)
         // As long as a dump would take at least: file times advance in ticks of the kernel's clock.
         try await outside("sleep 0.02")
@@ -95,7 +95,7 @@ final class TrackedShell {
 
     func migrate() async throws {
         let images = try images("move\(incarnation)")
-        try await channel.ask(.summarize, timeout: .seconds(60))
+        try await channel.call(.summarize, timeout: .seconds(60))
         try store["job"].exportForMigration(to: images)
         try await crash()
         node += 1
@@ -132,7 +132,7 @@ final class TrackedShell {
 
     private func mount(images: String?) throws -> TrackedMount {
         let opened = try TrackedMount(
-            HeldFile(data),
+            PathDescriptor(data),
             target: data,
             otherTargets: [],
             user: user.map { FileCredentials(user: $0, group: $0, groups: []) },

@@ -20,7 +20,7 @@ final class Simulation {
         var work: [Ready] = []
         var proposals: [LogIndex: (term: Term, floor: UInt64)] = [:]
         var reads: [UInt64: (floor: UInt64, mode: ReadMode)] = [:]
-        var waitingReads: [ReadAnswer] = []
+        var waitingReads: [ReadIndexResult] = []
     }
 
     enum Event {
@@ -66,7 +66,7 @@ final class Simulation {
         rests: Bool = false
     ) {
         self.rests = rests
-        (self.seed, self.bugs, self.shellBugs) = (seed, shellBugs.isEmpty ? bugs : bugs.union(.ofShell), shellBugs)
+        (self.seed, self.bugs, self.shellBugs) = (seed, shellBugs.isEmpty ? bugs : bugs.union(.inCaller), shellBugs)
         generator = SeededGenerator(seed: seed)
         profile = Profile(using: &generator, theme: theme)
         var configuration = RaftConfiguration()
@@ -318,7 +318,7 @@ final class Simulation {
 
     private func serveReads(_ number: Int) {
         let machine = members[number].machine
-        var waiting: [ReadAnswer] = []
+        var waiting: [ReadIndexResult] = []
         for answer in members[number].waitingReads {
             guard let index = answer.index else {
                 members[number].reads[answer.context] = nil

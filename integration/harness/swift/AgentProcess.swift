@@ -192,7 +192,7 @@ actor AgentProcess {
     /// Credentials of a new user, by default with the scenario's role.
     nonisolated func credentials(
         _ user: String = ClusterSetup.user,
-        _ right: UserRight? = nil,
+        _ right: AccessRole? = nil,
         of authority: CertificateAuthority? = nil
     ) throws -> Credentials {
         let issuer = authority ?? users
@@ -208,7 +208,7 @@ actor AgentProcess {
     /// A connection; close it.
     nonisolated func connect(
         _ user: String = ClusterSetup.user,
-        _ right: UserRight? = nil,
+        _ right: AccessRole? = nil,
         within limit: Duration = .seconds(5)
     ) async throws -> ControlClient {
         try await ControlClient.connect(

@@ -10,7 +10,7 @@ struct ClusterSetup: Sendable {
     /// All that every release since 0.1.0 can do.
     static let oldest = ClusterSetup(role: .admin, unixUser: nil, enablesNetwork: false, usesInvitations: false)
 
-    var role: UserRight = .submit
+    var role: AccessRole = .submit
     /// As whom the user's jobs with mounts run; nil allows the user no paths.
     ///
     /// A scenario that restores such jobs takes 0, because CRIU needs CAP_SYS_RESOURCE for any other.

@@ -10,7 +10,7 @@ struct ReadToken {
     private let cluster: AgentCluster
 
     /// Creates it with a new certificate of a user.
-    init(of user: String, _ right: UserRight, in cluster: AgentCluster) async throws {
+    init(of user: String, _ right: AccessRole, in cluster: AgentCluster) async throws {
         let agent = cluster.agents[0]
         let key = try TokenKey.random()
         var request = WireTokenCreateRequest()

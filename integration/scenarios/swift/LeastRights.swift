@@ -49,7 +49,7 @@ struct LeastRights: Scenario {
         }
         try await cluster.done("job logs theirs", asking: worker)
         // A read-only token shows what its maker sees: a stranger, the job's owner, and an auditor.
-        for (user, right) in [("bo", UserRight.submit), ("tester", .submit), ("eve", .read)] {
+        for (user, right) in [("bo", AccessRole.submit), ("tester", .submit), ("eve", .read)] {
             let token = try await ReadToken(of: user, right, in: cluster)
             try await token.check(shows: user != "bo", job: "theirs", asking: worker)
         }

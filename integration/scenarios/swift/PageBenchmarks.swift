@@ -28,7 +28,7 @@ struct PageScaleBenchmark: BrowserScenario {
 
     private static let (jobCount, nodeCount, laneCount) = (100_000, 500, 32)
     /// As an agent declares it.
-    private static let join = Method<WireJoinRequest, WireJoinReply>(.join, place: .here, right: .node)
+    private static let join = Method<WireJoinRequest, WireJoinReply>(.join, routing: .local, permission: .node)
 
     /// Half of the jobs wait and half have ended; the other nodes have joined, but have no agents.
     func prepare(_ sites: ThreeSites) async throws {

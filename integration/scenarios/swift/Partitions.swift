@@ -313,7 +313,7 @@ private struct PartitionStory {
             failure = error
             run.note("  \(agent.name) refuses after \(began.duration(to: .now).text): \(failure.message)")
             // Not begun: then it must not be there afterwards; else nobody may rely on either.
-            if !failure.wasNotBegun { await work.mayExist(name) }
+            if !failure.isSafeToRetry { await work.mayExist(name) }
             // It takes a moment to notice, and one that is slow to answer has refused nothing yet.
             try expectInTime(
                 failure.message.contains("knows no leader"),

@@ -15,7 +15,7 @@ struct Schedules: Scenario {
         let (folder, agent) = (run.folder + "/work", try AgentProcess(run))
         try run.makeUserFolder(folder)
         try await agent.start()
-        for (user, role) in [(ClusterSetup.user, UserRight.submit), ("admin", .admin), ("ada", .admin)] {
+        for (user, role) in [(ClusterSetup.user, AccessRole.submit), ("admin", .admin), ("ada", .admin)] {
             try agent.credentials(user, role).identity.save(to: "\(folder)/\(user).pem")
         }
         let words = ["integration/fixtures/workloads/schedules", run.programs, folder, "\(agent.host):\(agent.port)"]

@@ -84,11 +84,11 @@ extension SubmissionFailure {
     fileprivate var rpcFailure: RPCFailure {
         switch self {
         case .invalidDocument(_, let failure), .infeasible(let failure): return failure
-        case .usage(let message): return RPCFailure(.invalid, message, wasNotBegun: true)
+        case .usage(let message): return RPCFailure(.invalid, message, isSafeToRetry: true)
         case .differs(let kind, let differences):
             let names = differences.map(\.rawValue).joined(separator: ", ")
             let message = "the \(kind.rawValue) would behave differently here; change it, or accept \(names)"
-            return RPCFailure(.conflict, message, wasNotBegun: true)
+            return RPCFailure(.conflict, message, isSafeToRetry: true)
         }
     }
 }

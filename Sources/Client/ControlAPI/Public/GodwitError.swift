@@ -82,10 +82,10 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
             case .internal: .internal
             }
         message = failure.message
-        wasNotBegun = failure.wasNotBegun
+        wasNotBegun = failure.isSafeToRetry
         reason = GodwitReason(failure.reason)
         problems = failure.problems.map {
-            Problem(line: $0.place.line, column: $0.place.column, path: $0.path, message: $0.message)
+            Problem(line: $0.position.line, column: $0.position.column, path: $0.path, message: $0.message)
         }
     }
 }

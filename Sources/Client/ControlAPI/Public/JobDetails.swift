@@ -19,7 +19,7 @@ public struct JobDetails: Sendable, Hashable {
         status = JobStatus(wire.job)
         decisions = wire.recentDecisions.map(JobDecision.init)
         members = wire.members.map(JobStatus.init)
-        exit = wire.exit.unlessEmpty
+        exit = wire.exit.nilIfEmpty
         peakMemoryBytes = Int(clamping: wire.memoryPeakBytes)
     }
 }

@@ -45,7 +45,7 @@ public struct JobForecast: Sendable, Hashable {
             case .unspecified, .UNRECOGNIZED: .unknown
             }
         reason = wire.reason
-        self.node = node.unlessEmpty
+        self.node = node.nilIfEmpty
         deadline = Date(unlessZero: wire.deadlineUnixSeconds)
         predictedEnd = Date(unlessZero: wire.predictedEndUnixSeconds)
         requiredCPUs = wire.requiredVcpus
@@ -69,7 +69,7 @@ public struct SubmittedJob: Sendable, Hashable, Identifiable {
     init(_ wire: WireJobSubmitReply, notes: [JobNote] = []) {
         id = wire.id
         name = wire.name
-        waitsFor = wire.waitsFor.unlessEmpty
+        waitsFor = wire.waitsFor.nilIfEmpty
         forecast = JobForecast(wire.admission, node: wire.node, notes: notes)
     }
 }

@@ -84,11 +84,11 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
         user = wire.user
         message = wire.message
         waitReason = Reason(wire.waitReason).map(GodwitReason.init)
-        waitsFor = wire.waitsFor.unlessEmpty
-        node = wire.node.unlessEmpty
+        waitsFor = wire.waitsFor.nilIfEmpty
+        node = wire.node.nilIfEmpty
         memberCount = wire.memberCount > 0 ? Int(wire.memberCount) : nil
         memberNodes = wire.memberNodes
-        outputWarning = wire.outputWarning.unlessEmpty
+        outputWarning = wire.outputWarning.nilIfEmpty
         warnings = wire.warnings.isEmpty ? [wire.outputWarning].filter { !$0.isEmpty } : wire.warnings
         state = State(rawValue: wire.state) ?? .unknown
         condition = Condition(rawValue: wire.condition)

@@ -82,7 +82,7 @@ public struct JobConversionOptions: Sendable, Hashable {
         conversion.sbatchOptions = sbatch
         conversion.qsubOptions = qsub
         conversion.arguments = arguments
-        conversion.accepted = try accepted.map { name in
+        conversion.acceptedDifferences = try accepted.map { name in
             if let difference = Difference(rawValue: name) { return difference }
             let known = Difference.allCases.map(\.rawValue).joined(separator: ", ")
             throw GodwitError(.invalid, "there is no difference '\(name)' to accept; use one of \(known)")

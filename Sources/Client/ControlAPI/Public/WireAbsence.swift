@@ -3,7 +3,7 @@ import FoundationEssentials
 // Wire messages encode a missing value as zero or an empty string. The public types use nil.
 
 extension String {
-    var unlessEmpty: String? { isEmpty ? nil : self }
+    var nilIfEmpty: String? { isEmpty ? nil : self }
 }
 
 extension Date {

@@ -30,9 +30,9 @@ extension Endpoint {
                 .GET,
                 "/events",
                 "Follow changes",
-                calls: [Method.changes.facts],
+                calls: [Method.changes.descriptor],
                 output: .events(WireChangesReply.self),
-                answer: changes
+                handler: streamChanges
             ),
             Endpoint(.GET, "/cluster/members", .clusterMembers, "List members"),
             Endpoint(.GET, "/cluster/voters", .clusterVoters, "List voters"),
@@ -44,7 +44,7 @@ extension Endpoint {
     }
 
     /// Streams cluster changes and a job's log in one response, because browsers allow only six connections per host.
-    private static func changes(_ request: WireEventsRequest, _ call: APICall) throws -> Response {
+    private static func streamChanges(_ request: WireEventsRequest, _ call: APICall) throws -> Response {
         let agent = try call.agent
         let logs = WireJobLogsRequest.with {
             $0.job.nameOrID = request.logs
@@ -154,12 +154,12 @@ extension Endpoint {
                 .POST,
                 "/invitations",
                 "Invite nodes or a user",
-                calls: [Method.invite.facts],
+                calls: [Method.invite.descriptor],
                 body: .json,
                 fields: ["user", "site", "role", "useLimit", "lifetimeSeconds", "isExistingUser"],
                 status: .created,
                 output: .json([WireInviteReply.self]),
-                answer: invite
+                handler: invite
             ),
             Endpoint(.DELETE, "/invitations/{id}", .invitationRevoke, "Revoke an invitation"),
             Endpoint(.GET, "/revocations", .revocationList, "List revoked certificates"),

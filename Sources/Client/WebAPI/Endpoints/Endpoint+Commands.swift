@@ -18,7 +18,7 @@ extension Endpoint {
     )
 
     static var commands: [Endpoint] {
-        let calls = [Method.jobExec.facts]
+        let calls = [Method.jobExec.descriptor]
         return [
             Endpoint(
                 .POST,
@@ -28,7 +28,7 @@ extension Endpoint {
                 body: .json,
                 fields: ["command"],
                 output: .events(WirePortConnectReply.self),
-                answer: execute
+                handler: execute
             ),
             Endpoint(
                 .GET,
@@ -36,7 +36,7 @@ extension Endpoint {
                 "Download a container's files as a tar",
                 calls: calls,
                 output: .file(mediaType: "application/x-tar"),
-                answer: downloadTar
+                handler: downloadTar
             ),
             Endpoint(
                 .PUT,
@@ -46,7 +46,7 @@ extension Endpoint {
                 body: .bytes,
                 fields: ["folder"],
                 output: .json([]),
-                answer: uploadTar
+                handler: uploadTar
             ),
         ]
     }

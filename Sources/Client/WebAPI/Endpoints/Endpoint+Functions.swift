@@ -17,7 +17,7 @@ extension Endpoint {
         ]
         return [
             Endpoint(.GET, "/functions", .functionList, "List functions and job templates"),
-            jobFile("/functions", "Create or update functions", [Method.functionApply.facts]) { file, _ in
+            jobFile("/functions", "Create or update functions", [Method.functionApply.descriptor]) { file, _ in
                 var all = WireFunctionResults()
                 try await file.submission.applyFunctions(allowInfeasible: file.options.allowInfeasible) {
                     all.results.append($0)
@@ -31,23 +31,23 @@ extension Endpoint {
                 .POST,
                 function + "/calls",
                 "Call a function",
-                calls: [Method.functionCall.facts],
+                calls: [Method.functionCall.descriptor],
                 body: .files,
                 output: .pending([WireFunctionCallReply.self]),
-                answer: callFunction
+                handler: callFunction
             ).passingIdempotencyKey(),
             Endpoint(
                 .POST,
                 function + "/events",
                 "Tell a function that files have arrived",
-                calls: [Method.functionNotify.facts],
+                calls: [Method.functionNotify.descriptor],
                 body: .bytes,
                 output: .json([WireFunctionNotifyReply.self])
             ) { (request: WireFunctionNotifyRequest, call) in
                 // An event only makes the cluster scan the function's input location, so its body is discarded.
                 try await call.forEachChunk(limit: 16 << 20) { _ in }
                 return try .json(await call.agent.call(.functionNotify, request))
-            }.acceptingBasicLogin(),
+            }.acceptingBasicAuth(),
         ] + calls
             + actions.map { action, summary in
                 Endpoint(.POST, function + "/" + action, .functionChange, summary, fields: ["calls"]) {
@@ -63,7 +63,7 @@ extension Endpoint {
                 .GET,
                 path,
                 "Show a call",
-                calls: [Method.functionCallShow.facts],
+                calls: [Method.functionCallShow.descriptor],
                 fields: ["waitSeconds"],
                 output: .json([WireFunctionCallReply.self])
             ) {
@@ -78,7 +78,7 @@ extension Endpoint {
                 .GET,
                 path + "/results",
                 "List a call's results",
-                calls: [Method.functionResultList.facts],
+                calls: [Method.functionResultList.descriptor],
                 fields: [],
                 output: .json([WireFunctionResultListReply.self])
             ) {
@@ -90,7 +90,7 @@ extension Endpoint {
                 .GET,
                 path + "/results/{path}",
                 "Download one result",
-                calls: [Method.functionResultFetch.facts],
+                calls: [Method.functionResultFetch.descriptor],
                 fields: [],
                 output: .file(mediaType: "application/octet-stream")
             ) {
@@ -101,7 +101,7 @@ extension Endpoint {
                 .GET,
                 path + "/result",
                 "Download all results",
-                calls: [Method.functionResultFetch.facts],
+                calls: [Method.functionResultFetch.descriptor],
                 fields: [],
                 output: .file(mediaType: "*/*")
             ) {
@@ -153,7 +153,7 @@ extension Endpoint {
         let limit = call.server.settings.uploadLimitBytes
         var paths: [String] = []
         func begin(_ name: String) throws {
-            try files.begin(name)
+            try files.beginFile(name)
             paths.append("/" + name)
         }
         if var form = try MultipartParser(call.request.headers) {

@@ -14,7 +14,12 @@ import Transport
 extension Endpoint {
     static var jobFiles: [Endpoint] {
         [
-            jobFile("/jobs", "Submit a job", [Method.jobSubmit.facts, Method.imageFind.facts], status: .created) {
+            jobFile(
+                "/jobs",
+                "Submit a job",
+                [Method.jobSubmit.descriptor, Method.imageFind.descriptor],
+                status: .created
+            ) {
                 file,
                 call in
                 try await file.submission.submit(
@@ -22,20 +27,22 @@ extension Endpoint {
                     idempotencyKey: call.idempotencyKey
                 )
             }.passingIdempotencyKey(),
-            jobFile("/plan", "Plan a job without submitting it", [Method.jobPlan.facts]) { file, call in
+            jobFile("/plan", "Plan a job without submitting it", [Method.jobPlan.descriptor]) { file, call in
                 try await file.submission.perform(attaching: .digests) { document in
                     try await call.agent.call(.jobPlan, .with { $0.document = document })
                 }
             },
-            jobFile("/graph", "Show the dependencies in a job file", [Method.jobGraph.facts]) { file, call in
+            jobFile("/graph", "Show the dependencies in a job file", [Method.jobGraph.descriptor]) { file, call in
                 try await file.submission.perform(attaching: .variables) { document in
                     try await call.agent.call(.jobGraph, .with { $0.document = document })
                 }
             },
-            jobFile("/services", "Create or update services", [Method.serviceApply.facts]) { file, _ in
+            jobFile("/services", "Create or update services", [Method.serviceApply.descriptor]) { file, _ in
                 try await file.applyServices(isPlan: false)
             },
-            jobFile("/service-plan", "Plan services without applying them", [Method.servicePlan.facts]) { file, _ in
+            jobFile("/service-plan", "Plan services without applying them", [Method.servicePlan.descriptor]) {
+                file,
+                _ in
                 try await file.applyServices(isPlan: true)
             },
             Endpoint(
@@ -55,7 +62,7 @@ extension Endpoint {
     static func jobFile<Reply: Message>(
         _ path: String,
         _ summary: String,
-        _ methods: [MethodFacts],
+        _ methods: [MethodDescriptor],
         status: HTTPResponseStatus = .ok,
         answer: @escaping @Sendable (JobFileUpload, APICall) async throws -> Reply
     ) -> Endpoint {
@@ -135,7 +142,7 @@ final class JobFileUpload {
         conversion.qsubOptions = options.qsub
         conversion.arguments = options.argument
         conversion.volumes = try assignments(options.volume, parameter: "volume")
-        conversion.accepted = try options.accept.flatMap { $0.split(separator: ",") }.map { name in
+        conversion.acceptedDifferences = try options.accept.flatMap { $0.split(separator: ",") }.map { name in
             if let difference = Difference(rawValue: String(name)) { return difference }
             let names = Difference.allCases.map(\.rawValue).joined(separator: ", ")
             throw APIError(.badRequest, "the parameter accept takes \(names)")
@@ -155,7 +162,7 @@ final class JobFileUpload {
                 isJobFile = true
             case .part("attachment", let fileName?):
                 isJobFile = false
-                try attachments.begin(fileName)
+                try attachments.beginFile(fileName)
             case .part:
                 throw APIError(.badRequest, "a form has one part 'file', and parts 'attachment' with file names")
             case .data(let bytes) where isJobFile:

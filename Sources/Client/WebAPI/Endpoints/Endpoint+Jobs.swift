@@ -86,7 +86,7 @@ extension Endpoint {
             isUpdate ? .PATCH : .POST,
             "/jobs/{job=jobs}" + (isUpdate ? "" : "/" + verb),
             summary,
-            calls: [Method.jobSteer.facts],
+            calls: [Method.jobSteer.descriptor],
             body: .json,
             fields: isUpdate ? settings : [],
             output: .json([WireJobSteerReply.self])

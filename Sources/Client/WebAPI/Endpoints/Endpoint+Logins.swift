@@ -52,7 +52,7 @@ extension Endpoint {
         let cookie = call.server.sessions.setCookieHeader(
             "login",
             to: login.state,
-            seconds: Logins.seconds,
+            seconds: Logins.timeoutSeconds,
             for: call.request
         )
         response.headers.add(name: "set-cookie", value: cookie)

@@ -23,22 +23,22 @@ extension Endpoint {
                 .POST,
                 "/session",
                 "Sign in a browser",
-                calls: [Method.sessionOpen.facts],
+                calls: [Method.sessionOpen.descriptor],
                 body: .json,
                 output: output,
-                answer: signIn
+                handler: signIn
             )
             .withoutCredential(),
             Endpoint(.GET, "/session", "Show the caller", calls: [], output: output) { (_: WireEmpty, call) in
                 try .json(await session(of: call.credential, through: call.agent, call.server))
             },
-            Endpoint(.DELETE, "/session", "Sign out a browser", calls: [], output: .json([]), answer: signOut),
+            Endpoint(.DELETE, "/session", "Sign out a browser", calls: [], output: .json([]), handler: signOut),
             Endpoint(.GET, "/tokens", .tokenList, "List tokens"),
             Endpoint(
                 .POST,
                 "/tokens",
                 "Create a token",
-                calls: [Method.tokenCreate.facts],
+                calls: [Method.tokenCreate.descriptor],
                 body: .json,
                 fields: ["name", "role", "lifetimeSeconds", "isLink"],
                 status: .created,
@@ -60,9 +60,9 @@ extension Endpoint {
                 .DELETE,
                 "/tokens/{id}",
                 "Revoke a token",
-                calls: [Method.tokenRevoke.facts],
+                calls: [Method.tokenRevoke.descriptor],
                 output: .json([WireTokenReply.self]),
-                answer: revoke
+                handler: revoke
             ),
             Endpoint(.GET, "/users", .userList, "List users"),
             Endpoint(.GET, "/users/{name}", .userShow, "Show a user"),

@@ -51,19 +51,19 @@ extension Endpoint {
                 .GET,
                 "/outputs/{job}/archive",
                 "Download kept output",
-                calls: [Method.keptFetch.facts],
+                calls: [Method.keptFetch.descriptor],
                 fields: [],
                 output: .file(mediaType: "application/zip"),
-                answer: fetchOutput
+                handler: fetchOutput
             ),
             Endpoint(
                 .POST,
                 "/cluster/backup",
                 "Back up the cluster",
-                calls: [Method.clusterBackup.facts],
+                calls: [Method.clusterBackup.descriptor],
                 body: .bytes,
                 output: .file(mediaType: "application/octet-stream"),
-                answer: backUp
+                handler: backUp
             ),
         ]
     }
@@ -76,8 +76,15 @@ extension Endpoint {
         fields: [String],
         _ answer: @escaping @Sendable (Input, APICall) async throws -> Reply
     ) -> Endpoint {
-        Endpoint(verb, path, summary, calls: [method.facts], body: .bytes, fields: fields, output: .json([Reply.self]))
-        {
+        Endpoint(
+            verb,
+            path,
+            summary,
+            calls: [method.descriptor],
+            body: .bytes,
+            fields: fields,
+            output: .json([Reply.self])
+        ) {
             try .json(await answer($0, $1))
         }
     }
@@ -92,7 +99,7 @@ extension Endpoint {
         bytes: @escaping @Sendable (Reply) -> Data
     ) -> Endpoint {
         let output = Output.file(mediaType: String(type.prefix { $0 != ";" }))
-        return Endpoint(.GET, path, summary, calls: [method.facts], output: output) { (input: Input, call) in
+        return Endpoint(.GET, path, summary, calls: [method.descriptor], output: output) { (input: Input, call) in
             .download(named: name(input), type: type) { write in
                 try await call.agent.forEach(method, input) { try await write(ByteBuffer(bytes: bytes($0))) }
             }

@@ -19,10 +19,10 @@ extension Endpoint {
                 .POST,
                 workspacePath + "/link",
                 "Get a one-time link to a work space",
-                calls: [Method.workspaceShow.facts],
+                calls: [Method.workspaceShow.descriptor],
                 fields: [],
                 output: .json([WireWorkspaceLink.self]),
-                answer: workspaceLink
+                handler: workspaceLink
             ),
             Endpoint(
                 .POST,

@@ -57,7 +57,7 @@ struct OpenAPI {
         members["responses"] = .object(responses)
         members["requestBody"] = body(of: endpoint)
         if endpoint.isPublic { members["security"] = [] }
-        if case .user(let role) = endpoint.methods.first?.right {
+        if case .user(let role) = endpoint.methods.first?.permission {
             members["description"] = "Requires the role `\(role.rawValue)`."
         }
         return .object(members)

@@ -13,7 +13,7 @@ import Transport
 /// Keeps one connection to an agent for each credential in use.
 actor ConnectionPool {
     static let software = "godwit-web \(productVersion)"
-    static let busy = APIError(.tooManyRequests, "too many clients are signing in; try again in a second")
+    static let busyError = APIError(.tooManyRequests, "too many clients are signing in; try again in a second")
     /// The maximum number of pooled connections.
     ///
     /// The least recently used one is evicted, and closes after its last request.
@@ -29,13 +29,13 @@ actor ConnectionPool {
     private var discoveredAgents: [AgentAddress] = []
     private var lastDiscovery: ContinuousClock.Instant?
     /// The index of the agent to try first, which advances after a failure.
-    private var firstAgent = 0
+    private var firstAgentIndex = 0
 
     init(_ settings: WebSettings) { self.settings = settings }
 
     private var agents: [AgentAddress] {
         let all = settings.cluster.agents + discoveredAgents.filter { !settings.cluster.agents.contains($0) }
-        let first = firstAgent % max(all.count, 1)
+        let first = firstAgentIndex % max(all.count, 1)
         return Array(all[first...] + all[..<first])
     }
 
@@ -54,7 +54,7 @@ actor ConnectionPool {
             return client
         }
         if let attempt = connecting[id] { return try await attempt.value }
-        guard connecting.count < Self.connectingLimit else { throw Self.busy }
+        guard connecting.count < Self.connectingLimit else { throw Self.busyError }
         let attempt = Task(name: "web.connect") {
             defer { connecting[id] = nil }
             return try await connect(credential)
@@ -72,13 +72,13 @@ actor ConnectionPool {
     func discard(_ client: ControlClient, of credential: Credential) {
         guard connections[credential.id]?.client === client else { return }
         connections[credential.id] = nil
-        firstAgent += 1
+        firstAgentIndex += 1
     }
 
     /// Drops the credential's connection, so that its next request tries the configured agents first.
     func returnToFirstAgent(_ credential: Credential) {
         connections[credential.id] = nil
-        firstAgent = 0
+        firstAgentIndex = 0
     }
 
     private func connect(_ credential: Credential) async throws -> ControlClient {
@@ -98,12 +98,12 @@ actor ConnectionPool {
         let id = credential.id
         let identity = ObjectIdentifier(client)
         connections[id] = (client, .now)
-        client.rpc.whenClosed { Task(name: "web.closed") { await self.forget(identity, of: id) } }
+        client.rpc.whenClosed { Task(name: "web.closed") { await self.removeConnection(identity, of: id) } }
         discoverAgents(through: client, as: credential)
         return client
     }
 
-    private func forget(_ client: ObjectIdentifier, of id: String) {
+    private func removeConnection(_ client: ObjectIdentifier, of id: String) {
         if (connections[id]?.client).map(ObjectIdentifier.init) == client { connections[id] = nil }
     }
 
@@ -171,7 +171,7 @@ final class PooledConnection: BorrowedConnection {
     func refreshed() async throws -> PooledConnection { try await PooledConnection(credential, from: pool) }
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
-        try await retrying(if: { method.facts.effect == .read }) { try await $0.call(method, request) }
+        try await retrying(if: { method.descriptor.effect == .read }) { try await $0.call(method, request) }
     }
 
     /// Passes each reply to `receive`, with backpressure on the agent.
@@ -181,7 +181,7 @@ final class PooledConnection: BorrowedConnection {
         _ receive: (Reply) async throws -> Void
     ) async throws {
         var hasBegun = false
-        try await retrying(if: { !hasBegun && method.facts.effect == .read }) { client in
+        try await retrying(if: { !hasBegun && method.descriptor.effect == .read }) { client in
             for try await reply in client.stream(method, request) {
                 hasBegun = true
                 try await receive(reply)
@@ -196,7 +196,7 @@ final class PooledConnection: BorrowedConnection {
         let first = client
         do { return try await body(first) } catch let failure as RPCFailure where failure.code == .unavailable {
             await pool.discard(first, of: credential)
-            guard failure.wasNotBegun || isSafeToRetry() else { throw failure }
+            guard failure.isSafeToRetry || isSafeToRetry() else { throw failure }
             let second = try await pool.client(for: credential)
             current.withLock { $0 = second }
             return try await body(second)

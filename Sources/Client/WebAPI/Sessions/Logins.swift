@@ -7,7 +7,7 @@ import Transport
 /// The logins that browsers have begun at OpenID Connect providers.
 actor Logins {
     /// The time that a user has to complete the login at the provider.
-    static let seconds = 600
+    static let timeoutSeconds = 600
     /// The limit on pending logins.
     ///
     /// The oldest are dropped first.
@@ -47,7 +47,7 @@ actor Logins {
         guard let address, let provider = try await providers().first(where: { $0.name == name }) else {
             throw APIError(.notFound, "the cluster has no login provider of that name")
         }
-        guard discoveryCount < Self.discoveryLimit else { throw ConnectionPool.busy }
+        guard discoveryCount < Self.discoveryLimit else { throw ConnectionPool.busyError }
         discoveryCount += 1
         defer { discoveryCount -= 1 }
         let login = try await PendingLogin(
@@ -56,7 +56,8 @@ actor Logins {
             at: pool.cluster,
             software: ConnectionPool.software
         )
-        pending = pending.drop { $0.expiry < .now }.suffix(Self.capacity) + [(login, .now + .seconds(Self.seconds))]
+        pending =
+            pending.drop { $0.expiry < .now }.suffix(Self.capacity) + [(login, .now + .seconds(Self.timeoutSeconds))]
         return login
     }
 

@@ -26,7 +26,7 @@ struct Credential: Sendable {
 /// request forgery, and lets token sessions survive a restart of the server.
 actor Sessions {
     /// The decrypted content of a session cookie.
-    struct Content: Sendable {
+    struct CookieContent: Sendable {
         enum Kind: Character {
             /// A session of the owner of a private (single-user) server; the secret is an entry of `ownerSessions`.
             case owner = "o"
@@ -56,15 +56,15 @@ actor Sessions {
     private static let nonce = [UInt8](repeating: 0, count: AuthenticatedCipher.nonceByteCount)
 
     private let settings: WebSettings
-    private let show: @Sendable (String) -> Void
+    private let showLoginToken: @Sendable (String) -> Void
     private var verificationCount = 0
     private var ownerLink: String?
     private var ownerSessions: [String] = []
     private var finishedLogins: [(link: String, session: String, expiry: ContinuousClock.Instant)] = []
 
-    init(_ settings: WebSettings, show: @escaping @Sendable (String) -> Void) {
+    init(_ settings: WebSettings, showLoginToken: @escaping @Sendable (String) -> Void) {
         self.settings = settings
-        self.show = show
+        self.showLoginToken = showLoginToken
     }
 
     // MARK: Signing in and out
@@ -72,7 +72,7 @@ actor Sessions {
     func issueOwnerLoginToken() throws {
         let link = try base64URL(SecureRandom.bytes(32))
         ownerLink = link
-        show(link)
+        showLoginToken(link)
     }
 
     /// Creates a single-use token for a new session, to keep the session's own secret out of the browser history.
@@ -83,30 +83,30 @@ actor Sessions {
     }
 
     /// Signs in with a single-use login link or an API token.
-    func signIn(with text: String, at cluster: ClusterEndpoint) async throws -> Content {
+    func signIn(with text: String, at cluster: ClusterEndpoint) async throws -> CookieContent {
         if let ownerLink, Self.constantTimeEquals(text, ownerLink) {
             let secret = try base64URL(SecureRandom.bytes(32))
             ownerSessions = ownerSessions.suffix(Self.capacity) + [secret]
             try issueOwnerLoginToken()
-            return Content(kind: .owner, secret: secret)
+            return CookieContent(kind: .owner, secret: secret)
         }
         if let index = finishedLogins.firstIndex(where: { Self.constantTimeEquals(text, $0.link) && $0.expiry > .now })
         {
-            return Content(kind: .session, secret: finishedLogins.remove(at: index).session)
+            return CookieContent(kind: .session, secret: finishedLogins.remove(at: index).session)
         }
         let refusal = APIError(.unauthorized, "this link was used already, has expired or is incomplete; get a new one")
         guard let token = try? AccessToken(text) else { throw refusal }
-        guard token.user == nil else { return Content(kind: .token, secret: text) }
-        guard verificationCount < Self.verificationLimit else { throw ConnectionPool.busy }
+        guard token.user == nil else { return CookieContent(kind: .token, secret: text) }
+        guard verificationCount < Self.verificationLimit else { throw ConnectionPool.busyError }
         verificationCount += 1
         defer { verificationCount -= 1 }
         do {
             let reply = try await cluster.openSession(link: token, software: ConnectionPool.software)
-            return Content(kind: .session, secret: reply.secret)
+            return CookieContent(kind: .session, secret: reply.secret)
         } catch let failure as RPCFailure where failure.code == .forbidden { throw refusal }
     }
 
-    func signOut(_ content: Content) { ownerSessions.removeAll { $0 == content.secret } }
+    func signOut(_ content: CookieContent) { ownerSessions.removeAll { $0 == content.secret } }
 
     // MARK: Requests
 
@@ -116,7 +116,7 @@ actor Sessions {
             guard let content = content(of: call) else { throw Self.notSignedIn }
             return try credential(content)
         }
-        return try credential(Content(kind: .token, secret: String(header.dropFirst(7).drop { $0 == " " })))
+        return try credential(CookieContent(kind: .token, secret: String(header.dropFirst(7).drop { $0 == " " })))
     }
 
     /// Like `credential(of:)`, but also accepts a token as the password of HTTP basic authentication.
@@ -127,10 +127,10 @@ actor Sessions {
         else { return try credential(of: call) }
         let login = Data(base64Encoded: header.dropFirst(6).filter { $0 != " " }) ?? Data()
         let password = login.drop { $0 != UInt8(ascii: ":") }.dropFirst()
-        return try credential(Content(kind: .token, secret: String(decoding: password, as: UTF8.self)))
+        return try credential(CookieContent(kind: .token, secret: String(decoding: password, as: UTF8.self)))
     }
 
-    func credential(_ content: Content) throws -> Credential {
+    func credential(_ content: CookieContent) throws -> Credential {
         guard content.kind != .owner else {
             guard ownerSessions.contains(where: { Self.constantTimeEquals($0, content.secret) }) else {
                 throw Self.notSignedIn
@@ -150,7 +150,7 @@ actor Sessions {
 
     // MARK: Cookies
 
-    nonisolated func content(of call: APICall) -> Content? {
+    nonisolated func content(of call: APICall) -> CookieContent? {
         let text =
             call.request.headers.first(name: "godwit-session-key")
             ?? call.query.first { $0.name == Self.keyParameter }?.value
@@ -160,15 +160,15 @@ actor Sessions {
         for cookie in cookies("session", of: call.request) {
             guard var bytes = [UInt8](base64URL: cookie),
                 cipher.open(&bytes, from: 0, nonce: Self.nonce, additional: []),
-                let kind = bytes.first.flatMap({ Content.Kind(rawValue: Character(Unicode.Scalar($0))) })
+                let kind = bytes.first.flatMap({ CookieContent.Kind(rawValue: Character(Unicode.Scalar($0))) })
             else { continue }
-            return Content(kind: kind, secret: String(decoding: bytes.dropFirst(), as: UTF8.self))
+            return CookieContent(kind: kind, secret: String(decoding: bytes.dropFirst(), as: UTF8.self))
         }
         return nil
     }
 
     /// Encrypts a session with a new random key, and returns the cookie's value and that key.
-    nonisolated func encrypt(_ content: Content) throws -> (cookie: String, key: String) {
+    nonisolated func encrypt(_ content: CookieContent) throws -> (cookie: String, key: String) {
         let key = try SecureRandom.bytes(AuthenticatedCipher.keyByteCount)
         var bytes = Array("\(content.kind.rawValue)\(content.secret)".utf8)
         try AuthenticatedCipher(key: key).seal(&bytes, from: 0, nonce: Self.nonce, additional: [])
@@ -179,19 +179,20 @@ actor Sessions {
     nonisolated func setCookieHeader(_ purpose: String, to value: String, seconds: Int, for request: Request) -> String
     {
         // The login cookie must be Lax: a Strict cookie is not sent when the provider redirects back.
-        "\(name(purpose, request))=\(value); Path=\(settings.basePath)api/; Max-Age=\(seconds); HttpOnly; SameSite="
+        "\(cookieName(purpose, request))=\(value); Path=\(settings.basePath)api/; Max-Age=\(seconds); HttpOnly; "
+            + "SameSite="
             + (purpose == "session" ? "Strict" : "Lax") + (settings.address?.isSecure == true ? "; Secure" : "")
     }
 
     nonisolated func cookies(_ purpose: String, of request: Request) -> [Substring] {
-        let prefix = name(purpose, request) + "="
+        let prefix = cookieName(purpose, request) + "="
         return request.headers["cookie"].flatMap { $0.split(separator: ";") }.map { $0.drop { $0 == " " } }
             .filter { $0.hasPrefix(prefix) }.map { $0.dropFirst(prefix.count) }
     }
 
     /// The cookie's name, which includes the port so that two servers on one host do not overwrite each other's
     /// cookies.
-    private nonisolated func name(_ purpose: String, _ request: Request) -> String {
+    private nonisolated func cookieName(_ purpose: String, _ request: Request) -> String {
         let port = request.host?.split(separator: ":").last.flatMap { UInt16($0) }
         return "godwit-\(purpose)" + (port.map { "-\($0)" } ?? "")
     }

@@ -17,7 +17,7 @@ struct NextflowTask {
     func creates(_ path: String) -> Bool { path.hasPrefix(folder) }
 
     /// Adds the `path_prefix` that the plug-in omits for a pattern without `*` and `?`, such as `a.{bai,csi}`.
-    func completed(_ output: TESTask.Output) -> TESTask.Output {
+    func addingPathPrefix(_ output: TESTask.Output) -> TESTask.Output {
         let name = output.path.dropFirst(folder.count)
         guard output.pathPrefix == nil, output.hasPattern, output.path.hasPrefix(folder),
             output.url.hasSuffix("/\(name)")

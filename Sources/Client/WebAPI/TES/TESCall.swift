@@ -30,7 +30,7 @@ struct TESCall {
     /// How long a request is retried, for example during an election.
     ///
     /// Workflow engines abort after one failed request.
-    private static let retryTime = Duration.seconds(30)
+    private static let retryTimeout = Duration.seconds(30)
     /// The grace period of a cancellation.
     ///
     /// It must be short: the agent replies only when the job has ended, and the py-tes client times out after 10 s.
@@ -40,9 +40,9 @@ struct TESCall {
     let route: Route
     let call: APICall
 
-    func respond() async throws -> Response { Response(.ok, try await answer() + "\n", type: "application/json") }
+    func respond() async throws -> Response { Response(.ok, try await responseBody() + "\n", type: "application/json") }
 
-    private func answer() async throws -> String {
+    private func responseBody() async throws -> String {
         let parts = try route.parts.map { try decoded($0) }
         switch TESOperation.allCases.first(where: { $0.matches(call.request.method, parts) }) {
         case .serviceInfo: return serviceInfo.text
@@ -82,7 +82,7 @@ struct TESCall {
         let request = try RunningDigest.of(text: call.credential.id + task.json)
         let key = await keys.key(for: request, isLegacy: route.isLegacy, now: .now)
         let id = try await submit(task, key: key)
-        if !Task.isCancelled { await keys.answered(key) }
+        if !Task.isCancelled { await keys.markConfirmed(key) }
         return id
     }
 
@@ -176,9 +176,9 @@ struct TESCall {
         var task = job.task(view)
         // If standard output cannot be read, the node is unreachable.
         if view == .full, let count = task.logs?.first?.logs.count, count > 0,
-            let output = await tails(of: job, count: count, isStandardError: false)
+            let output = await outputTails(of: job, count: count, isStandardError: false)
         {
-            let errors = await tails(of: job, count: count, isStandardError: true)
+            let errors = await outputTails(of: job, count: count, isStandardError: true)
             for index in 0..<count {
                 task.logs?[0].logs[index].stdout = output[index]
                 task.logs?[0].logs[index].stderr = errors?[index]
@@ -188,7 +188,7 @@ struct TESCall {
     }
 
     /// The end of each executor's output, or nil if it cannot be read, so that the task's state is still returned.
-    private func tails(of job: TESJob, count: Int, isStandardError: Bool) async -> [String?]? {
+    private func outputTails(of job: TESJob, count: Int, isStandardError: Bool) async -> [String?]? {
         var request = WireJobLogsRequest()
         var tails = [[UInt8]](repeating: [], count: count)
         var lineCount = 0
@@ -218,7 +218,7 @@ struct TESCall {
             return [.unavailable, .deadlineExceeded].contains(failure.code)
                 || failure.reason.code.rawValue == "rateLimited"
         }
-        return try await withRetries(.constant(.milliseconds(500)), within: Self.retryTime, if: isTransient) {
+        return try await withRetries(.constant(.milliseconds(500)), within: Self.retryTimeout, if: isTransient) {
             try await call.agent.refreshed().call(method, input)
         }
     }

@@ -249,7 +249,7 @@ struct TESConversion {
     private mutating func convertOutputs() throws {
         var entries: [JSON] = []
         for (index, given) in (task.outputs ?? []).enumerated() {
-            let output = nextflow?.completed(given) ?? given
+            let output = nextflow?.addingPathPrefix(given) ?? given
             let field = "outputs[\(index)]"
             var entry = try location(output.url, as: "to", field: field + ".url")
             entry["from"] = .string(output.path)

@@ -32,7 +32,7 @@ struct TESJob {
     }
 
     /// The task as submitted, without private values.
-    let submitted: TESTask
+    let submittedTask: TESTask
     private let reply: WireJobShowReply
     private let specification: Specification
 
@@ -46,7 +46,7 @@ struct TESJob {
         else { return nil }
         self.reply = reply
         self.specification = specification
-        submitted = task
+        submittedTask = task
     }
 
     var id: String { reply.job.id }
@@ -64,11 +64,11 @@ struct TESJob {
         case "cancelled": return .canceled
         case "failed":
             guard let exitCode, exitCode != 0 else { return .systemError }
-            let executor = submitted.executors?.prefix(max(1, reply.steps.count)).last
+            let executor = submittedTask.executors?.prefix(max(1, reply.steps.count)).last
             guard executor?.ignoreError == true else { return .executorError }
             // A step's ignored error does not fail its job, so something else has.
             if hasSeveralExecutors { return .systemError }
-            return (submitted.outputs ?? []).isEmpty || stagedOutput != nil ? .complete : .systemError
+            return (submittedTask.outputs ?? []).isEmpty || stagedOutput != nil ? .complete : .systemError
         case "queued" where reply.job.startedUnixSeconds == 0: return .queued
         case "starting" where reply.job.startedUnixSeconds == 0: return .initializing
         default: return .running
@@ -87,7 +87,7 @@ struct TESJob {
     /// The task in the requested view, without the executor's output, which needs a separate request.
     func task(_ view: View) -> TESTask {
         guard view != .minimal else { return TESTask(id: id, state: state) }
-        var task = submitted
+        var task = submittedTask
         task.id = id
         task.state = state
         task.creationTime = Self.time(reply.job.submittedUnixSeconds)
@@ -99,9 +99,9 @@ struct TESJob {
         let currentMessages = (reply.job.allWarnings + [reply.job.waitsFor]).filter {
             !$0.isEmpty && !history.contains($0)
         }
-        task.logs?[0].systemLogs = (submitted.logs?.first?.systemLogs ?? []) + history + currentMessages
+        task.logs?[0].systemLogs = (submittedTask.logs?.first?.systemLogs ?? []) + history + currentMessages
         let texts = Dictionary((specification.files ?? []).map { ($0.to, $0.text ?? "") }) { $1 }
-        for (index, input) in (submitted.inputs ?? []).enumerated() where input.url == nil {
+        for (index, input) in (submittedTask.inputs ?? []).enumerated() where input.url == nil {
             task.inputs?[index].content = texts[absolute(input.path, from: "/")]
         }
         return task
@@ -125,7 +125,7 @@ struct TESJob {
             log.logs.append(TESTask.ExecutorLog(startTime: lastStart, endTime: end, exitCode: exitCode))
         }
         guard let files = stagedOutput?.reason else { return log }
-        let hasFileURLs = (submitted.outputs ?? []).contains { $0.url.hasPrefix("file:") }
+        let hasFileURLs = (submittedTask.outputs ?? []).contains { $0.url.hasPrefix("file:") }
         log.outputs = files.names.sorted { $0.key < $1.key }.map { place, path in
             var url = place
             if hasFileURLs, place.hasPrefix("/") { url = "file://" + percentEncoded(place).replacing("%2F", with: "/") }

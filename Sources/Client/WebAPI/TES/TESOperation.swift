@@ -9,14 +9,14 @@ enum TESOperation: CaseIterable {
     case serviceInfo, legacyServiceInfo, list, create, show, cancel
 
     /// The HTTP method, the path under `/ga4gh/tes/v1`, and the RPC method that determines the required role.
-    var declaration: (verb: HTTPMethod, path: String, method: MethodFacts?) {
+    var declaration: (verb: HTTPMethod, path: String, method: MethodDescriptor?) {
         switch self {
         case .serviceInfo: (.GET, "/service-info", nil)
         case .legacyServiceInfo: (.GET, "/tasks/service-info", nil)
-        case .list: (.GET, "/tasks", Method.jobSearch.facts)
-        case .create: (.POST, "/tasks", Method.jobSubmit.facts)
-        case .show: (.GET, "/tasks/{id}", Method.jobShow.facts)
-        case .cancel: (.POST, "/tasks/{id}:cancel", Method.jobCancel.facts)
+        case .list: (.GET, "/tasks", Method.jobSearch.descriptor)
+        case .create: (.POST, "/tasks", Method.jobSubmit.descriptor)
+        case .show: (.GET, "/tasks/{id}", Method.jobShow.descriptor)
+        case .cancel: (.POST, "/tasks/{id}:cancel", Method.jobCancel.descriptor)
         }
     }
 

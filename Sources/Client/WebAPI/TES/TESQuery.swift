@@ -66,8 +66,8 @@ struct TESQuery {
     }
 
     func matches(_ job: TESJob) -> Bool {
-        let tags = (job.submitted.tags ?? [:]).mapValues { $0 ?? "" }
-        return (job.submitted.name ?? "").hasPrefix(namePrefix) && (state == nil || state == job.state)
+        let tags = (job.submittedTask.tags ?? [:]).mapValues { $0 ?? "" }
+        return (job.submittedTask.name ?? "").hasPrefix(namePrefix) && (state == nil || state == job.state)
             && zip(tagKeys, tagValues).allSatisfy { key, value in value.isEmpty ? tags[key] != nil : tags[key] == value
             }
     }

@@ -19,5 +19,5 @@ actor TESSubmissionKeys {
         return key
     }
 
-    func answered(_ key: String) { unconfirmedKeys.removeAll { $0.key == key } }
+    func markConfirmed(_ key: String) { unconfirmedKeys.removeAll { $0.key == key } }
 }

@@ -18,7 +18,7 @@ final class UploadSpace: Sendable {
         self.limitBytes = limitBytes
     }
 
-    func take(_ count: Int) throws {
+    func reserve(_ count: Int) throws {
         try usedBytes.withLock { used in
             guard used + count <= limitBytes else {
                 throw APIError(.tooManyRequests, "the server's upload space is full; try again later")
@@ -65,13 +65,13 @@ final class UploadedFiles: SubmitterFiles {
     }
 
     /// Creates the file to which ``append(_:)`` writes.
-    func begin(_ name: String) throws {
+    func beginFile(_ name: String) throws {
         guard let parts = Self.parts(of: name), (1...32).contains(parts.count) else {
             throw APIError(.badRequest, "an uploaded file needs a relative name without '..'")
         }
         // Charge one 4 KiB block per path component, because empty files and folders use disk space too.
         let overhead = parts.count * 4096
-        try space.take(overhead)
+        try space.reserve(overhead)
         state.withLock { $0.byteCount += overhead }
         let newRoot = try space.folder + "/godwit-web-" + base64URL(SecureRandom.bytes(16))
         let root = state.withLock { state in
@@ -90,7 +90,7 @@ final class UploadedFiles: SubmitterFiles {
     }
 
     func append(_ bytes: [UInt8]) throws {
-        try space.take(bytes.count)
+        try space.reserve(bytes.count)
         let (path, isFirst) = state.withLock { state in
             state.byteCount += bytes.count
             return (state.current ?? "", FileSystem.status(state.current ?? "")?.size == .zero)

@@ -14,7 +14,7 @@ struct ProxyExchange: Sendable {
     private static let transferBytes = 1 << 20
 
     let request: Request
-    let connection: WorkspacePasses.Connection
+    let connection: WorkspaceConnector.Connection
     /// The connection to an agent that serves only this exchange, if there is one.
     let dedicatedClient: ControlClient?
     let isSignedIn: @Sendable () -> Bool

@@ -21,7 +21,7 @@ final class WorkspaceProxy: Sendable {
     private let settings: WebSettings
     private let pool: ConnectionPool
     private let pages: PageFiles
-    private let passes = WorkspacePasses()
+    private let connector = WorkspaceConnector()
     private let sessions = Mutex(WorkspaceSessions())
     private let hostSecret = "\(UInt128.random(in: .min ... .max))"
 
@@ -78,13 +78,13 @@ final class WorkspaceProxy: Sendable {
 
     func signOut(_ credential: Credential) { sessions.withLock { $0.signOut(credential) } }
 
-    private func enter(_ request: Request) throws -> Response {
+    private func redeemTicket(_ request: Request) throws -> Response {
         let host = host(of: request)
         guard let session = sessions.withLock({ $0.session(.ticket, request.query, at: host) }) else {
             throw Sessions.notSignedIn
         }
         let cookie = try sessions.withLock { try $0.issue(.cookie, for: session) }
-        var response = Response.redirect(to: scheme + host + session.path).secured()
+        var response = Response.redirect(to: scheme + host + session.path).withSecurityHeaders()
         let attributes = "Path=/; HttpOnly; SameSite=Lax" + (isSecure ? "; Secure" : "")
         response.headers.add(name: "set-cookie", value: "\(cookieName)=\(cookie); \(attributes)")
         return response
@@ -101,12 +101,12 @@ final class WorkspaceProxy: Sendable {
         let host = host(of: request)
         let port = port(of: request)
         let label = String(host.prefix { $0 != "." })
-        guard let domain, isLabel(label), host == "\(label).\(domain)\(port)", host != settings.address?.host else {
+        guard let domain, isDNSLabel(label), host == "\(label).\(domain)\(port)", host != settings.address?.host else {
             return nil
         }
         do { return try await route(request, at: host) } catch {
             let problem = APIError(error)
-            guard ProxyRules.isNavigation(request) else { return problem.response.secured() }
+            guard ProxyRules.isNavigation(request) else { return problem.response.withSecurityHeaders() }
             let page = settings.address?.text ?? "http://127.0.0.1\(port)/"
             return Self.page(for: problem, signIn: "\(page)#/workspaces/\(label.prefix { $0 != "-" })")
         }
@@ -116,7 +116,7 @@ final class WorkspaceProxy: Sendable {
         guard ProxyRules.isAllowed(request, origin: scheme + host) else {
             throw APIError(.forbidden, "requests from other sites' pages are refused", code: .foreignOrigin)
         }
-        if request.path == [ProxyRules.reservedPath, "enter"] { return try enter(request) }
+        if request.path == [ProxyRules.reservedPath, "enter"] { return try redeemTicket(request) }
         let prefix = cookieName + "="
         let cookies = ProxyRules.cookies(of: request).filter { $0.hasPrefix(prefix) }.map {
             String($0.dropFirst(prefix.count))
@@ -130,10 +130,11 @@ final class WorkspaceProxy: Sendable {
         case [ProxyRules.reservedPath, "workspace-tab.js"]:
             return try pages.response(for: [request.path[1]], to: request)
         case [ProxyRules.reservedPath, "state"]:
-            return Response(.ok, try await Self.state(session, agent, isUsed: request.method == .POST)).secured()
+            return Response(.ok, try await Self.state(session, agent, isUsed: request.method == .POST))
+                .withSecurityHeaders()
         case [ProxyRules.reservedPath, "wake"]:
             try await Self.wake(session, agent)
-            return Response(.noContent).secured()
+            return Response(.noContent).withSecurityHeaders()
         default:
             if ProxyRules.isNavigation(request) { try await Self.wake(session, agent) }
             return try await forward(request, session, agent) { self.session(cookie, at: host) != nil }
@@ -198,7 +199,7 @@ final class WorkspaceProxy: Sendable {
         do {
             let exchange = ProxyExchange(
                 request: request,
-                connection: try await passes.connect(
+                connection: try await connector.connect(
                     to: session.workspace,
                     through: agent,
                     dedicatedClient: dedicatedClient
@@ -228,7 +229,7 @@ final class WorkspaceProxy: Sendable {
             : problem.details.detail.replacing("&", with: "&amp;").replacing("<", with: "&lt;")
         let head =
             #"<!doctype html><html lang="en"><meta name="color-scheme" content="light dark"><title>Godwit</title>"#
-        var response = Response(status, "\(head)<p>\(text)</p>\n", type: "text/html").secured()
+        var response = Response(status, "\(head)<p>\(text)</p>\n", type: "text/html").withSecurityHeaders()
         if status == .serviceUnavailable { response.headers.add(name: "refresh", value: "1") }
         return response
     }

@@ -8,13 +8,13 @@ package enum FileAttachment: Sendable, Equatable {
 
 extension JobSpecification {
     /// The purpose for which a job refers to a file on the submitting machine.
-    package enum Need: Sendable, Hashable {
+    package enum LocalFileKind: Sendable, Hashable {
         case input, image, variables
     }
 
     /// The paths that the client must upload; it uploads an image only if the nodes lack it.
-    package var needs: [(need: Need, path: String)] {
-        var needs = (files.environmentFiles ?? []).map { (Need.variables, $0) }
+    package var localFiles: [(need: LocalFileKind, path: String)] {
+        var needs = (files.environmentFiles ?? []).map { (LocalFileKind.variables, $0) }
         for input in (files.inputs ?? []) + (files.samples ?? []) {
             if case .upload(let path) = input.source { needs.append((.input, path)) }
         }
@@ -38,7 +38,7 @@ extension JobSpecification {
     /// Merges the client's attachments into the job.
     ///
     /// Later environment files override earlier ones, and `env` overrides them all.
-    package mutating func attach(_ attached: (Need, String) -> FileAttachment?) {
+    package mutating func attach(_ attached: (LocalFileKind, String) -> FileAttachment?) {
         var files = files
         var values = [String: String]()
         let unresolvedFiles = (files.environmentFiles ?? []).filter { path in
@@ -62,7 +62,7 @@ extension JobSpecification {
         }
         files.inputs = files.inputs?.map(completed)
         files.samples = files.samples?.map(completed)
-        if files.imageDigest == nil, case (.image, let path)? = needs.last,
+        if files.imageDigest == nil, case (.image, let path)? = localFiles.last,
             case .upload(let digest, _, _) = attached(.image, path)
         {
             files.imageDigest = digest

@@ -3,7 +3,7 @@ import ClusterModel
 /// A job's input files, secrets, pull policy and output.
 package struct JobFiles: Sendable, Codable, Equatable {
     /// The pull policy, which says when the registry is asked to resolve a tag.
-    package enum Pull: String, Sendable, Codable, CaseIterable {
+    package enum PullPolicy: String, Sendable, Codable, CaseIterable {
         /// Checks the registry at the job's first start, and uses a cached image if the registry does not answer.
         case newer
         /// Checks the registry at the job's first start, and fails if the registry does not answer.
@@ -30,7 +30,7 @@ package struct JobFiles: Sendable, Codable, Equatable {
     /// Stored since state format 10.
     package var stageOut: [StagedOutput]?
     /// The pull policy; nil is `newer`.
-    package var pull: Pull?
+    package var pull: PullPolicy?
     /// The secret with `USER:PASSWORD` for the registry.
     package var registryLogin: String?
     /// SHA-256 of the image's archive, when that was sent from the submitting machine.
@@ -64,16 +64,16 @@ package struct JobFiles: Sendable, Codable, Equatable {
     }
 
     /// The digests of the files uploaded from the submitting machine.
-    package var uploads: [String] {
-        (inputs ?? []).filter(\.isUpload).compactMap(\.digest) + otherUploads
+    package var uploadDigests: [String] {
+        (inputs ?? []).filter(\.isUpload).compactMap(\.digest) + otherUploadDigests
     }
 
-    private var otherUploads: [String] {
+    private var otherUploadDigests: [String] {
         ([imageDigest] + (samples ?? []).map(\.digest) + (call?.inputs ?? []).map(\.digest)).compactMap(\.self)
     }
 
     /// The digests of all uploaded files, and of the downloaded files for which a digest is known.
-    package var digests: [String] { (inputs ?? []).compactMap(\.digest) + otherUploads }
+    package var digests: [String] { (inputs ?? []).compactMap(\.digest) + otherUploadDigests }
 
     /// Whether a text is a SHA-256 in lower-case hexadecimal digits.
     package static func isDigest(_ text: String) -> Bool {
@@ -134,12 +134,15 @@ package struct InputFile: Sendable, Codable, Equatable {
 
     /// Whether the content is pinned by a digest, so that checkpoints can omit the file and any node can fetch it
     /// again.
-    package var isFixed: Bool { digest != nil && !isTemplate }
+    package var isPinnedByDigest: Bool { digest != nil && !isTemplate }
 
     /// A template with `${NAME}` replaced by the variable, and `$${` by `${`.
     ///
     /// - Throws: ``TemplateError`` if a variable is not set or the result exceeds 16 MiB.
-    package static func filled(_ template: [UInt8], with variables: [String: String]) throws(TemplateError) -> [UInt8] {
+    package static func expandTemplate(
+        _ template: [UInt8],
+        with variables: [String: String]
+    ) throws(TemplateError) -> [UInt8] {
         var result = [UInt8]()
         var rest = template[...]
         while let byte = rest.popFirst() {
@@ -234,7 +237,7 @@ package struct SecretUse: Sendable, Codable, Equatable {
     }
 
     /// Whether a text can name a secret: up to 128 letters, digits and `-_.`, the first of them a letter or digit.
-    package static func isName(_ text: String) -> Bool {
+    package static func isValidName(_ text: String) -> Bool {
         text.utf8.count <= 128 && text.first.map { $0.isLetter || $0.isNumber } == true
             && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
     }

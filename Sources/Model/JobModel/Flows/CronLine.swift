@@ -83,7 +83,8 @@ struct CronLine: Sendable {
                     let clock: Int64 = day * 86400 + hour * 3600 + minute * 60
                     guard clock > earliest else { continue }
                     if let best, clock > best.clock + offsets[1] - offsets[0] { return best.moment }
-                    for found in isFixedTime ? [zone.moment(reaching: clock)] : zone.moments(showing: clock)
+                    for found in isFixedTime
+                        ? [zone.firstUnixTime(reaching: clock)] : zone.unixTimes(forLocalTime: clock)
                     where found > moment && found < best?.moment ?? .max {
                         best = (found, clock)
                     }

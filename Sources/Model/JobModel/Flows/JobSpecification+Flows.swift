@@ -14,12 +14,12 @@ extension JobSpecification {
     /// Runs the job repeatedly, like a CronJob of Kubernetes.
     package struct Schedule: Sendable, Codable, Equatable {
         /// The catch-up policy, which says how many missed runs are started late: none, one or all.
-        package enum Missed: String, Sendable, Codable, CaseIterable {
+        package enum MissedRunPolicy: String, Sendable, Codable, CaseIterable {
             case skip, once, all
         }
 
         /// The concurrency policy, which applies to a run that is due before the previous one has ended.
-        package enum Overlap: String, Sendable, Codable, CaseIterable {
+        package enum OverlapPolicy: String, Sendable, Codable, CaseIterable {
             case skip, wait, allow, replace
         }
 
@@ -27,10 +27,10 @@ extension JobSpecification {
         package var when: String
         /// The IANA name of the time zone; nil is UTC.
         package var zone: String?
-        package var missed = Missed.once
+        package var missed = MissedRunPolicy.once
         /// How late a run may be before it counts as missed.
         package var missedAfter = Duration.seconds(60)
-        package var overlap = Overlap.skip
+        package var overlap = OverlapPolicy.skip
 
         package init(when: String) { self.when = when }
     }
@@ -61,7 +61,7 @@ extension JobSpecification {
     }
 
     /// What a job does when one of its dependencies can no longer be met.
-    package enum IfNever: String, Sendable, Codable, CaseIterable {
+    package enum UnmetDependencyPolicy: String, Sendable, Codable, CaseIterable {
         case cancel, wait
     }
 

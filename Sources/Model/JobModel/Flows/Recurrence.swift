@@ -57,7 +57,7 @@ private struct RepeatingInterval {
                 "'\(parts[1])' is not a valid start time; write 2027-01-01T02:30:00Z, or nothing for now"
             )
         }
-        if let begin = start?.moment, let end = Timestamp(text: parts[2]), end - begin >= .seconds(1) {
+        if let begin = start?.timestamp, let end = Timestamp(text: parts[2]), end - begin >= .seconds(1) {
             seconds = end.wholeSeconds - begin.wholeSeconds
         } else if !read(period: parts[2]) {
             throw QuantityTextError(
@@ -93,9 +93,9 @@ private struct RepeatingInterval {
 
     func next(after moment: Int64, submitted: Timestamp, in zone: ZoneRules?) -> Int64? {
         let zone = zone ?? ZoneRules(offset: start?.offset ?? 0)
-        let absoluteStart = (start == nil ? submitted : start?.moment)?.wholeSeconds
-        let clock = absoluteStart.map { $0 + zone.offset(at: $0) } ?? start?.clock.wholeSeconds ?? 0
-        let first = absoluteStart ?? zone.moment(reaching: clock)
+        let absoluteStart = (start == nil ? submitted : start?.timestamp)?.wholeSeconds
+        let clock = absoluteStart.map { $0 + zone.offset(at: $0) } ?? start?.localTime.wholeSeconds ?? 0
+        let first = absoluteStart ?? zone.firstUnixTime(reaching: clock)
         let date = CivilDate(daysSinceEpoch: clock / 86400)
         // Each occurrence is computed from the start, so a schedule on the 31st returns to it after a short month.
         func occurrence(_ number: Int64) -> Int64 {
@@ -103,7 +103,7 @@ private struct RepeatingInterval {
             let month = date.month + number * months
             let last = CivilDate.days(toYear: date.year, month: month + 1) - 1
             let day = min(CivilDate.days(toYear: date.year, month: month) + date.day - 1, last) + number * days
-            return zone.moment(reaching: day * 86400 + clock % 86400) + number * seconds
+            return zone.firstUnixTime(reaching: day * 86400 + clock % 86400) + number * seconds
         }
         let shortestPeriod: Int64 = (months * 28 + days) * 86400 + seconds
         let number = (0..<(max(0, moment - first) / shortestPeriod + 2)).firstSortedIndex { occurrence($0) > moment }

@@ -16,7 +16,7 @@ package struct TimeOfDay: Sendable, Equatable {
         }
         self.text = text
         offset = parsed.offset
-        secondsAfterMidnight = parsed.clock.rawValue / 1_000_000_000
+        secondsAfterMidnight = parsed.localTime.rawValue / 1_000_000_000
     }
 
     /// The first occurrence of this time of day after `moment`.
@@ -26,8 +26,8 @@ package struct TimeOfDay: Sendable, Equatable {
         let rules = offset.map { ZoneRules(offset: $0) } ?? zone ?? ZoneRules()
         let seconds = moment.rawValue / 1_000_000_000
         let localTime = (seconds + rules.offset(at: seconds)) / 86400 * 86400 + secondsAfterMidnight
-        let today = rules.moment(reaching: localTime)
-        return .epoch + .seconds(today > seconds ? today : rules.moment(reaching: localTime + 86400))
+        let today = rules.firstUnixTime(reaching: localTime)
+        return .epoch + .seconds(today > seconds ? today : rules.firstUnixTime(reaching: localTime + 86400))
     }
 }
 
@@ -42,7 +42,7 @@ extension JobSpecification {
     }
 
     /// Sets the time from the submission to the deadline, and keeps any declared work.
-    package mutating func setDeadline(frame: Duration) {
+    package mutating func setDeadline(after frame: Duration) {
         switch objective {
         case .cpuTime(let amount, _): objective = .cpuTime(amount: amount, frame: frame)
         case .iterations(let count, let expected, let overhead, _):

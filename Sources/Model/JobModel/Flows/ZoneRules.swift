@@ -3,13 +3,13 @@
 /// All numbers are seconds. A *moment* is a Unix time, a *clock* is a local time, and offsets count east of Greenwich.
 /// This type exists because the C library has one zone for a whole process, and Foundation's zones need all of ICU.
 package struct ZoneRules: Sendable, Codable, Equatable {
-    private struct Change: Sendable, Codable, Equatable {
+    private struct OffsetChange: Sendable, Codable, Equatable {
         var moment: Int64
         var offset: Int64
     }
 
     /// An offset change that recurs every year, such as on the second Sunday of March; week 5 means the month's last.
-    private struct Yearly: Sendable, Codable, Equatable {
+    private struct YearlyRule: Sendable, Codable, Equatable {
         var month: Int64
         var week: Int64
         var weekday: Int64
@@ -17,18 +17,18 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         var time: Int64
         var offset: Int64
 
-        func change(in year: Int64) -> Change {
+        func change(in year: Int64) -> OffsetChange {
             let first = CivilDate.days(toYear: year, month: month)
             var day = first + (weekday - CivilDate.weekday(ofDay: first)).flooredRemainder(by: 7) + (week - 1) * 7
             if day >= CivilDate.days(toYear: year, month: month + 1) { day -= 7 }
-            return Change(moment: day * 86400 + time, offset: offset)
+            return OffsetChange(moment: day * 86400 + time, offset: offset)
         }
     }
 
     private var firstOffset: Int64
-    private var changes: [Change] = []
+    private var changes: [OffsetChange] = []
     /// The rules that apply after the last of `changes`.
-    private var yearly: [Yearly] = []
+    private var yearly: [YearlyRule] = []
 
     /// A zone with a fixed offset.
     package init(offset: Int64 = 0) { firstOffset = offset }
@@ -56,11 +56,11 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         for position in 0..<block64.changes {
             let type = Int(bytes[times + 8 * block64.changes + position])
             guard type < block64.types else { return nil }
-            let change = Change(moment: number(times + 8 * position, 8), offset: number(types + 6 * type, 4))
+            let change = OffsetChange(moment: number(times + 8 * position, 8), offset: number(types + 6 * type, 4))
             if change.moment < 0 { firstOffset = change.offset } else { changes.append(change) }
         }
         guard
-            let rule = Self.yearly(
+            let rule = Self.parseYearlyRules(
                 String(decoding: bytes[block64.end...].filter { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
             )
         else {
@@ -73,7 +73,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
     }
 
     /// Parses a POSIX TZ string such as `CET-1CEST,M3.5.0,M10.5.0/3`, whose offsets are positive west of Greenwich.
-    private static func yearly(_ footer: String) -> [Yearly]? {
+    private static func parseYearlyRules(_ footer: String) -> [YearlyRule]? {
         func seconds(_ text: Substring) -> Int64 {
             let parts = text.split(separator: ":").map { abs(Int64(Int16($0) ?? 0)) }
             return zip(parts, [3600, 60, 1]).map(*).reduce(0, +) * (text.first == "-" ? -1 : 1)
@@ -84,7 +84,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
             .map { -seconds($0) }
         guard let standardOffset = offsets.first else { return nil }
         let daylightOffset = offsets.count > 1 ? offsets[1] : standardOffset + 3600
-        var result: [Yearly] = []
+        var result: [YearlyRule] = []
         for (text, before, after) in [
             (parts[1], standardOffset, daylightOffset), (parts[2], daylightOffset, standardOffset),
         ] {
@@ -93,7 +93,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
             guard text.first == "M", date.count == 3 else { return nil }
             // By POSIX, a change without a time happens at 02:00 local time (7200 s).
             let time = (halves.count > 1 ? seconds(halves[1]) : 7200) - before
-            result.append(Yearly(month: date[0], week: date[1], weekday: date[2], time: time, offset: after))
+            result.append(YearlyRule(month: date[0], week: date[1], weekday: date[2], time: time, offset: after))
         }
         return result
     }
@@ -101,7 +101,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
     /// The offset at a moment.
     package func offset(at moment: Int64) -> Int64 {
         let past = changes.firstSortedIndex { $0.moment > moment }
-        var last = past > 0 ? changes[past - 1] : Change(moment: .min, offset: firstOffset)
+        var last = past > 0 ? changes[past - 1] : OffsetChange(moment: .min, offset: firstOffset)
         guard past == changes.count else { return last.offset }
         let year = CivilDate(daysSinceEpoch: moment / 86400).year
         for change in yearly.flatMap({ [$0.change(in: year - 1), $0.change(in: year)] })
@@ -114,14 +114,14 @@ package struct ZoneRules: Sendable, Codable, Equatable {
     /// The Unix times at which the local time is `clock`.
     ///
     /// There are none if a daylight saving change skips that local time, and two if a change repeats it.
-    func moments(showing clock: Int64) -> [Int64] {
+    func unixTimes(forLocalTime clock: Int64) -> [Int64] {
         Set([clock - 86400, clock + 86400].map { clock - offset(at: $0) }).filter { $0 + offset(at: $0) == clock }
             .sorted()
     }
 
     /// The first moment at which the local time reaches or skips this value.
-    func moment(reaching clock: Int64) -> Int64 {
-        if let first = moments(showing: clock).first { return first }
+    func firstUnixTime(reaching clock: Int64) -> Int64 {
+        if let first = unixTimes(forLocalTime: clock).first { return first }
         let around = (clock - 86400)..<(clock + 86400)
         return around.firstSortedIndex { $0 + offset(at: $0) >= clock }
     }

@@ -20,7 +20,7 @@ package struct FunctionCall: Sendable, Codable, Equatable {
         }
 
         /// Whether `text` is a relative path within the length limits, with no empty, `.` or `..` component.
-        package static func isName(_ text: String) -> Bool {
+        package static func isValidName(_ text: String) -> Bool {
             let parts = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
             return text.utf8.count <= 1024 && !text.utf8.contains(0)
                 && parts.allSatisfy { $0.count <= 255 && ($0.count > 2 || !$0.allSatisfy(".".utf8.contains)) }

@@ -3,14 +3,14 @@
 /// Its trigger and samples are stored in ``JobFiles``.
 package struct FunctionSettings: Sendable, Codable, Equatable {
     /// Whether a direct call must include an input file.
-    package enum Input: String, Sendable, Codable, CaseIterable {
+    package enum InputRequirement: String, Sendable, Codable, CaseIterable {
         case required, optional
         /// The function is a job template: a call has only parameters.
         case none
     }
 
     /// Where in `output.to` the results of a call go.
-    package enum Results: String, Sendable, Codable, CaseIterable {
+    package enum ResultLayout: String, Sendable, Codable, CaseIterable {
         /// Into a folder with the name of the input.
         case byInput
         /// Into `output.to` itself; the program must choose names that differ.
@@ -18,7 +18,7 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
     }
 
     /// The range of ``atOnce``.
-    package static let atOnceRange = 1...1000
+    package static let concurrencyRange = 1...1000
     /// The entry in ``callers`` that allows all users who may submit jobs.
     package static let everyone = "*"
 
@@ -28,8 +28,8 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
     package var batchFiles = 1
     /// How long the first file of a batch waits for the others.
     package var batchWait = Duration.zero
-    package var results = Results.byInput
-    package var input = Input.required
+    package var results = ResultLayout.byInput
+    package var input = InputRequirement.required
     /// The accounts whose users may call the function, in addition to its owner.
     package var callers: [String] = []
     /// The owner's service to which each file is posted instead of starting a container.

@@ -23,7 +23,7 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     }
 
     /// What happens to the files that are there when the trigger is created.
-    package enum Existing: String, Sendable, Codable, CaseIterable {
+    package enum ExistingFilePolicy: String, Sendable, Codable, CaseIterable {
         case process, skip
     }
 
@@ -32,7 +32,7 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     package var login: String?
     /// The file name suffixes that start a call; an empty list accepts all names.
     package var suffixes: [String] = []
-    package var existing = Existing.process
+    package var existing = ExistingFilePolicy.process
     /// The time between two listings when no event arrives.
     package var interval = Duration.seconds(10)
     /// How long a file in a folder or a DICOMweb study must be unchanged, unless its writer is known to have finished.
@@ -60,7 +60,7 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     }
 
     /// Whether results that are stored at a destination could appear in this trigger's listing.
-    package func sees(_ destination: JobOutput.Destination) -> Bool { destination.overlaps(source.description) }
+    package func watches(_ destination: JobOutput.Destination) -> Bool { destination.overlaps(source.description) }
 }
 
 extension JobOutput.Destination {
@@ -85,17 +85,17 @@ package struct SourceObject: Sendable, Equatable {
     /// The object's size; 0 if it is unknown.
     package var size: ByteCount
     /// When this version appeared, by the clock of the source.
-    package var arrived: Timestamp
+    package var arrivalTime: Timestamp
     /// The file's creation time.
     ///
     /// It is set only if the creation time is known and the modification time is unreliable, because that time may have
     /// been copied from another file.
-    package var created: Timestamp?
+    package var creationTime: Timestamp?
 
-    package init(name: String, version: String, size: ByteCount, arrived: Timestamp) {
+    package init(name: String, version: String, size: ByteCount, arrivalTime: Timestamp) {
         self.name = name
         self.version = version
         self.size = size
-        self.arrived = arrived
+        self.arrivalTime = arrivalTime
     }
 }

@@ -91,7 +91,7 @@ package struct BoundedRegex: Sendable {
                     guard position < text.count, isAccepted[Int(text[position])] else { return false }
                     position += 1
                 case .anchor(let anchor):
-                    guard anchor.holds(at: position, in: text) else { return false }
+                    guard anchor.matches(at: position, in: text) else { return false }
                 case .branch(let first, let second):
                     stack.append(.resume(instruction: next + second, position: position))
                     offset = first

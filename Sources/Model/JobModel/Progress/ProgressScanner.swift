@@ -16,7 +16,7 @@ package struct ProgressScanner: Sendable {
     package init(_ format: ProgressFormat) { self.format = format }
 
     /// Consumes the next output bytes, and returns the last progress fraction in the lines that these bytes complete.
-    package mutating func take(_ bytes: [UInt8]) -> Double? {
+    package mutating func scan(_ bytes: [UInt8]) -> Double? {
         var lines = bytes.split(omittingEmptySubsequences: false, whereSeparator: Self.endsLine)
         lines[0] = (unfinishedLine + lines[0].prefix(Self.lineLimit))[...]
         unfinishedLine = Array(lines.removeLast().prefix(Self.lineLimit))
@@ -39,7 +39,7 @@ package struct ProgressScanner: Sendable {
         if case .tqdm = format {
             var newest: Double?
             for line in lines where !line.isEmpty {
-                newest = bars.take(TerminalLine(line.prefix(Self.lineLimit))) ?? newest
+                newest = bars.scan(TerminalLine(line.prefix(Self.lineLimit))) ?? newest
             }
             return newest
         }

@@ -19,7 +19,7 @@ struct RegexParser {
     enum Anchor: Sendable {
         case start, end, wordBoundary
 
-        func holds(at position: Int, in text: [UInt8]) -> Bool {
+        func matches(at position: Int, in text: [UInt8]) -> Bool {
             func isWord(_ index: Int) -> Bool { text.indices.contains(index) && RegexParser.word.contains(text[index]) }
             return switch self {
             case .start: position == 0
@@ -37,27 +37,29 @@ struct RegexParser {
     private static let spaces = Set(" \t".utf8)
     private static let word = digits.union("_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ".utf8)
 
-    private var rest: ArraySlice<Unicode.Scalar>
+    private var remainingInput: ArraySlice<Unicode.Scalar>
     private(set) var groupCount = 0
 
-    init(_ pattern: String) { rest = ArraySlice(pattern.unicodeScalars) }
+    init(_ pattern: String) { remainingInput = ArraySlice(pattern.unicodeScalars) }
 
     mutating func parse() throws(PatternError) -> Node {
-        guard rest.count <= Self.lengthLimit else {
+        guard remainingInput.count <= Self.lengthLimit else {
             throw PatternError(
                 "the pattern has more than \(Self.lengthLimit) characters; match only a part of the line"
             )
         }
         let node = try alternatives(depth: 0)
-        if take(")") { throw error(#"no group is open; write \) for a parenthesis"#) }
+        if consume(")") { throw error(#"no group is open; write \) for a parenthesis"#) }
         return node
     }
 
-    private func error(_ text: String) -> PatternError { PatternError("at character \(rest.startIndex): \(text)") }
+    private func error(_ text: String) -> PatternError {
+        PatternError("at character \(remainingInput.startIndex): \(text)")
+    }
 
-    private mutating func take(_ text: String) -> Bool {
-        guard rest.starts(with: text.unicodeScalars) else { return false }
-        rest = rest.dropFirst(text.unicodeScalars.count)
+    private mutating func consume(_ text: String) -> Bool {
+        guard remainingInput.starts(with: text.unicodeScalars) else { return false }
+        remainingInput = remainingInput.dropFirst(text.unicodeScalars.count)
         return true
     }
 
@@ -65,13 +67,13 @@ struct RegexParser {
         var choices: [Node] = []
         repeat {
             var nodes: [Node] = []
-            while let next = rest.first, next != "|", next != ")" {
-                rest = rest.dropFirst()
+            while let next = remainingInput.first, next != "|", next != ")" {
+                remainingInput = remainingInput.dropFirst()
                 let node = try atom(next, depth: depth)
                 nodes.append(try repetition(of: node))
             }
             choices.append(.sequence(nodes))
-        } while take("|")
+        } while consume("|")
         return .alternatives(choices)
     }
 
@@ -82,7 +84,7 @@ struct RegexParser {
         case ".": return .bytes(Self.all)
         case "^": return .anchor(.start)
         case "$": return .anchor(.end)
-        case "\\": return take("b") ? .anchor(.wordBoundary) : .bytes(try escape())
+        case "\\": return consume("b") ? .anchor(.wordBoundary) : .bytes(try escape())
         case "*", "+", "?": throw error("there is nothing to repeat; write \\\(first) for the character")
         default: return .sequence(first.utf8.map { .bytes([$0]) })
         }
@@ -90,52 +92,52 @@ struct RegexParser {
 
     private mutating func group(depth: Int) throws(PatternError) -> Node {
         guard depth <= Self.depthLimit else { throw error("too many groups are nested; remove some") }
-        let index = take("?:") ? nil : groupCount
-        if take("?") { throw error("flags, names and lookaround are not supported; write (...) or (?:...)") }
+        let index = consume("?:") ? nil : groupCount
+        if consume("?") { throw error("flags, names and lookaround are not supported; write (...) or (?:...)") }
         if index != nil { groupCount += 1 }
         let node = try alternatives(depth: depth)
-        guard take(")") else { throw error(#"a group is not closed; add ), or write \( for a parenthesis"#) }
+        guard consume(")") else { throw error(#"a group is not closed; add ), or write \( for a parenthesis"#) }
         return index.map { .group($0, node) } ?? node
     }
 
     private mutating func repetition(of node: Node) throws(PatternError) -> Node {
-        if take("*") { return .repeated(node, minimum: 0, maximum: nil, isLazy: take("?")) }
-        if take("+") { return .repeated(node, minimum: 1, maximum: nil, isLazy: take("?")) }
-        if take("?") { return .repeated(node, minimum: 0, maximum: 1, isLazy: take("?")) }
-        guard take("{") else { return node }
+        if consume("*") { return .repeated(node, minimum: 0, maximum: nil, isLazy: consume("?")) }
+        if consume("+") { return .repeated(node, minimum: 1, maximum: nil, isLazy: consume("?")) }
+        if consume("?") { return .repeated(node, minimum: 0, maximum: 1, isLazy: consume("?")) }
+        guard consume("{") else { return node }
         let minimum = count()
-        let maximum = take(",") ? count() : minimum
-        guard take("}"), let minimum, minimum <= maximum ?? minimum, maximum ?? minimum <= Self.countLimit else {
+        let maximum = consume(",") ? count() : minimum
+        guard consume("}"), let minimum, minimum <= maximum ?? minimum, maximum ?? minimum <= Self.countLimit else {
             throw error("write a count up to \(Self.countLimit) such as {2} or {1,3}, or \\{ for a brace")
         }
-        return .repeated(node, minimum: minimum, maximum: maximum, isLazy: take("?"))
+        return .repeated(node, minimum: minimum, maximum: maximum, isLazy: consume("?"))
     }
 
     private mutating func count() -> Int? {
-        let digits = rest.prefix(4).prefix { $0 >= "0" && $0 <= "9" }
-        rest = rest.dropFirst(digits.count)
+        let digits = remainingInput.prefix(4).prefix { $0 >= "0" && $0 <= "9" }
+        remainingInput = remainingInput.dropFirst(digits.count)
         return Int(String(String.UnicodeScalarView(digits)))
     }
 
     private mutating func characterClass() throws(PatternError) -> Set<UInt8> {
-        let isNegated = take("^")
+        let isNegated = consume("^")
         var bytes: Set<UInt8> = []
         repeat {
             let member = try classMember()
             bytes.formUnion(member)
-            guard member.count == 1, !rest.starts(with: "-]".unicodeScalars), take("-") else { continue }
+            guard member.count == 1, !remainingInput.starts(with: "-]".unicodeScalars), consume("-") else { continue }
             let end = try classMember()
             guard end.count == 1, let low = member.first, let high = end.first, low <= high else {
                 throw error(#"write a range such as 0-9, or \- for a dash"#)
             }
             bytes.formUnion(low...high)
-        } while !take("]")
+        } while !consume("]")
         return isNegated ? Self.all.subtracting(bytes) : bytes
     }
 
     private mutating func classMember() throws(PatternError) -> Set<UInt8> {
-        if take("[:") { throw error(#"named classes are not supported; write \d, \s, \w or a range"#) }
-        guard let next = rest.popFirst() else {
+        if consume("[:") { throw error(#"named classes are not supported; write \d, \s, \w or a range"#) }
+        guard let next = remainingInput.popFirst() else {
             throw error(#"a class is not closed; add ], or write \[ for a bracket"#)
         }
         guard next.isASCII else { throw error("a class has only ASCII characters; write others as (?:a|b)") }
@@ -143,7 +145,7 @@ struct RegexParser {
     }
 
     private mutating func escape() throws(PatternError) -> Set<UInt8> {
-        switch rest.popFirst() {
+        switch remainingInput.popFirst() {
         case "d": return Self.digits
         case "D": return Self.all.subtracting(Self.digits)
         case "s": return Self.spaces

@@ -31,7 +31,7 @@ struct TqdmBars: Sendable {
     private var innerTotals: [Int: [UInt8]] = [:]
 
     /// Takes the next line; returns the fraction of the outer bar if the line shows it.
-    mutating func take(_ line: TerminalLine) -> Double? {
+    mutating func scan(_ line: TerminalLine) -> Double? {
         let bar = Bar(line.text)
         guard line.cursorUpCount == 0 else {
             innerTotals[min(line.cursorUpCount, Self.depthLimit)] = bar?.total

@@ -7,7 +7,7 @@ extension ServiceRoute {
     /// Whether the text is a DNS name in lower case, without a wildcard or a final dot.
     package static func isHost(_ text: String) -> Bool {
         text.utf8.count <= 253
-            && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { isLabel(String($0)) }
+            && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { isDNSLabel(String($0)) }
     }
 
     /// Whether the text is `/`, or segments of unreserved URL characters without a final slash.

@@ -94,16 +94,16 @@ struct EstimateAdmission: Sendable {
         var withoutJob = state
         _ = withoutJob.apply(.job(.requestCancel(job: job.id, grace: nil, by: job.submitter, time: now)))
         var specification = job.specification
-        specification.setDeadline(frame: timeLeft)
+        specification.setDeadline(after: timeLeft)
         specification.after = nil
         specification.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
         scheduler.sync(to: withoutJob, suspects: suspects, now: now)
-        let trial = scheduler.dryRun(of: specification, by: job.submitter, limit: Scheduler.submissionLimit)
+        let trial = scheduler.dryRun(of: specification, by: job.submitter, limit: Scheduler.submissionQueueLimit)
         let view = JobView(id: job.id, specification: specification, submitted: now)
-        let node = trial.start?.node ?? trial.laterNode
-        let onNode = Self.verdict(on: view, node: node, beside: trial.competitors, in: withoutJob, now: now)
+        let node = trial.start?.node ?? trial.eventualNode
+        let onNode = Self.verdict(on: view, node: node, beside: trial.competingJobs, in: withoutJob, now: now)
         var forecast = SubmissionForecast(onNode, trial)
-        forecast.complete(for: specification, by: job.submitter, in: withoutJob, suspects: suspects, now: now)
+        forecast.reviseVerdict(for: specification, by: job.submitter, in: withoutJob, suspects: suspects, now: now)
         return forecast.admission
     }
 

@@ -26,9 +26,9 @@ package struct EstimatePlan: Sendable {
     package mutating func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         nextUpdates = nextUpdates.filter { $0.value > now }
         nextChecks = nextChecks.filter { $0.value > now }
-        let jobs = Array(state.jobs(in: .bareDeadlines, after: cursor).prefix(Self.jobLimit))
+        let jobs = Array(state.jobs(in: .deadlinesWithoutWork, after: cursor).prefix(Self.jobLimit))
         cursor = jobs.count == Self.jobLimit ? jobs.last?.sortKey : nil
-        lazy var gate = FairShareGate(state, now: now)
+        lazy var gate = FairShareAdmission(state, now: now)
         var planned = state
         var commands: [Command] = []
         var checkCount = 0
@@ -39,7 +39,8 @@ package struct EstimatePlan: Sendable {
             var update = EstimateUpdate(job: job.id, estimate: isNew ? latest : stored, time: now)
             // Wait 2 % of the job's age before its next update, but at least 2 s and at most 60 s.
             var delay = min(.seconds(60), max(.seconds(2), (now - job.submitted) / 50))
-            if job.awaitsFirstPlacement, !state.isDeadlineAdmitted(of: job), !gate.isOpen(to: job.shareAccount) {
+            if job.awaitsFirstPlacement, !state.isDeadlineAdmitted(of: job), !gate.grantsAdmission(to: job.shareAccount)
+            {
                 update.estimate = nil
                 delay = Self.retryInterval
             } else if needsCheck(job, with: update) {
@@ -54,7 +55,7 @@ package struct EstimatePlan: Sendable {
                 }
             }
             if update.estimate != stored || update.admission != nil {
-                let command = Command.job(.estimate(Self.explained(update, for: job)))
+                let command = Command.job(.estimate(Self.addingMessages(update, for: job)))
                 if planned.apply(command).refusal == nil { commands.append(command) }
                 nextUpdates[job.id] = now + delay
             }
@@ -101,10 +102,10 @@ package struct EstimatePlan: Sendable {
     /// Adds the user-facing messages to an update.
     ///
     /// Only a new verdict, a new source of the estimate or a change of more than 25 % is recorded in the job's history.
-    private static func explained(_ update: EstimateUpdate, for job: JobRecord) -> EstimateUpdate {
+    private static func addingMessages(_ update: EstimateUpdate, for job: JobRecord) -> EstimateUpdate {
         guard let estimate = update.estimate else { return update }
         var result = update
-        var sentence = estimate.sentence(about: job.specification)
+        var sentence = estimate.message(about: job.specification)
         var isNotable =
             job.specification.estimate.map {
                 $0.source != estimate.source || abs(estimate.cpuTime.expected / $0.cpuTime.expected - 1) > 0.25

@@ -22,8 +22,8 @@ package enum GPUMismatch: Sendable, Equatable {
             self = .unlisted
             return
         }
-        guard devices.count(where: request.suits) < request.count else { return nil }
-        self = request.savedModels.map(Self.model) ?? (request.needsCheckpoints ? .noCheckpoints : .slices)
+        guard devices.count(where: request.isSatisfiedBy) < request.count else { return nil }
+        self = request.checkpointModels.map(Self.model) ?? (request.needsCheckpoints ? .noCheckpoints : .slices)
     }
 
     var isTransient: Bool {
@@ -36,7 +36,7 @@ package enum GPUMismatch: Sendable, Equatable {
     var code: String { self == .unhealthy ? "gpuHealth" : isTransient ? "gpus" : "gpuKind" }
 
     /// What the node lacks, as a noun phrase for messages.
-    var missing: String {
+    var missingResourceText: String {
         switch self {
         case .unlisted: "a list of its GPUs, which an upgraded agent reports"
         case .slices: "enough GPUs that are not MIG slices"

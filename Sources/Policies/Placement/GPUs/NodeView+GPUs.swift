@@ -9,7 +9,7 @@ extension NodeView {
 
     /// The GPUs that a job holds on this node, or would be given.
     func claims(of job: PlacementCandidate) -> [GPUClaim] {
-        job.heldGPUs[record.node] ?? job.claims(on: freeGPUs(for: job).prefix(job.devices).map(\.id))
+        job.heldGPUs[record.node] ?? job.claims(on: freeGPUs(for: job).prefix(job.gpuCount).map(\.id))
     }
 
     /// Whether a request for part of a GPU would be placed on a GPU that is still completely free.
@@ -27,7 +27,7 @@ extension NodeView {
         }
         let free = freeGPUs(for: job).count
         guard free < request.count else { return nil }
-        let healthy = devices.filter { $0.fault == nil && request.suits($0) }
+        let healthy = devices.filter { $0.fault == nil && request.isSatisfiedBy($0) }
         guard healthy.count >= request.count else { return .gpu(.unhealthy) }
         guard let share = request.share else {
             return .devices(free: free, total: healthy.count, wanted: request.count)
@@ -54,13 +54,13 @@ extension NodeView {
     /// A minimal set of `candidates` to evict so that a job gets its GPUs, sparing later candidates first.
     ///
     /// Returns nil if evicting all of them is not enough.
-    func holders(
-        ofGPUsFor job: PlacementCandidate,
+    func jobsToEvict(
+        freeingGPUsFor job: PlacementCandidate,
         among candidates: [JobID],
         of present: [PlacementCandidate]
     ) -> Set<JobID>? {
-        guard job.devices > 0 else { return [] }
-        let holders = present.filter { $0.devices > 0 }
+        guard job.gpuCount > 0 else { return [] }
+        let holders = present.filter { $0.gpuCount > 0 }
         func isEnough(_ victims: Set<JobID>) -> Bool {
             var view = withoutJobs
             for other in holders where !victims.contains(other.id) { view.add(other) }

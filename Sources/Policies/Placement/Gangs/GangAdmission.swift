@@ -34,7 +34,7 @@ struct GangAdmission {
         guard let projection = simulation.projection(ofJob: submission.id),
             projection.start < now.seconds + QueueEntry.unknownDuration / 4
         else {
-            summary.reason = Self.unknownWait(of: job)
+            summary.reason = Self.unknownWaitMessage(of: job)
             return summary
         }
         let end = Timestamp(seconds: projection.end)
@@ -46,7 +46,7 @@ struct GangAdmission {
             )
             summary.reason = "\(plan). With a margin for its start it needs a deadline of at least \(needed.text)."
         } else if admittedJob(delayedIn: after, among: waitingAdmittedJobs) != nil {
-            summary.reason = Self.conflict
+            summary.reason = Self.conflictMessage
         } else {
             let machines = startedMachines.compactMap { machine in
                 projection.lastUse[machine].map { (machine, $0 - now.seconds) }
@@ -58,19 +58,19 @@ struct GangAdmission {
         return summary
     }
 
-    private static func unknownWait(of job: JobSpecification) -> String {
+    private static func unknownWaitMessage(of job: JobSpecification) -> String {
         if job.resources.licences != nil { return "It is not known when its licences and nodes will be free for it." }
         if job.gang != nil { return "It is not known when enough nodes will be free for it." }
-        if job.resources.gpus > 0 { return unknownGPUWait }
+        if job.resources.gpus > 0 { return unknownGPUWaitMessage }
         return "Its start cannot be guaranteed: with `objective.runTime` it waits for vCPUs of its own, and jobs "
             + "without a time limit may never free theirs. To share vCPUs with them instead, declare "
             + "`objective.cpuTime`, or give only the deadline."
     }
 
-    static let unknownGPUWait = "It is not known when a node and its GPUs will be free for it."
+    static let unknownGPUWaitMessage = "It is not known when a node and its GPUs will be free for it."
 
     /// The message for a deadline that is refused because it would delay a job with an admitted deadline.
-    static let conflict = "The admitted deadline of a waiting job needs the capacity that it would take."
+    static let conflictMessage = "The admitted deadline of a waiting job needs the capacity that it would take."
 
     /// Whether a new job, started on `node` or left waiting, would endanger a waiting gang's admitted deadline.
     func isGangDelayed(by submission: Submission, on node: NodeID?) -> Bool {

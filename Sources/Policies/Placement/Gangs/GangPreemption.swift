@@ -10,7 +10,7 @@ struct GangPreemption {
     /// The victims, smallest first.
     let gangs: [JobRecord]
     /// How long the job waits for the victims' checkpoints.
-    let pause: Duration
+    let preemptionDelay: Duration
 
     /// Fails if the job needs no preemption, or would be late even with all eligible gangs preempted.
     ///
@@ -21,10 +21,10 @@ struct GangPreemption {
         guard job.demand != nil, state.count(of: .placedGangs) > 0 else { return nil }
         let otherJobs = state.jobsLeft(on: name).filter { $0.id != job.id }
         let candidates = Set(otherJobs.compactMap(\.gangID)).compactMap(state.job)
-            .filter { Self.mayPreempt($0, to: job, in: state) }
+            .filter { Self.mayPreempt($0, for: job, in: state) }
             .sorted { ($0.specification.memberCount, $1.sortKey) < ($1.specification.memberCount, $0.sortKey) }
         func isEnough(_ gangs: [JobRecord]) -> Bool {
-            let pause = isAlreadyAdmitted ? .zero : Self.pause(of: gangs)
+            let pause = isAlreadyAdmitted ? .zero : Self.estimatedDelay(of: gangs)
             var view = node.withoutJobs
             for other in otherJobs where !gangs.contains(where: { $0.id == other.parent }) {
                 guard other.hasAdmittedDeadline || other.deadline == nil || !isAlreadyAdmitted else {
@@ -36,7 +36,7 @@ struct GangPreemption {
             }
             guard let delayedJob = job.paused(for: pause), view.meetsDeadline(of: delayedJob) else { return false }
             return state.job(job.id)?.occupiedNodes == [name]
-                || UnschedulableReason.first(to: delayedJob, on: view) == nil
+                || UnschedulableReason.firstBlocker(for: delayedJob, on: view) == nil
         }
         guard !candidates.isEmpty, isEnough(candidates) else { return nil }
         var victims = candidates
@@ -45,7 +45,7 @@ struct GangPreemption {
         }
         guard !victims.isEmpty else { return nil }
         gangs = victims
-        pause = Self.pause(of: victims)
+        preemptionDelay = Self.estimatedDelay(of: victims)
     }
 
     /// The node on which preemption stops the fewest members.
@@ -64,7 +64,7 @@ struct GangPreemption {
     /// The preemptions that have not been requested yet.
     func steps(for job: JobRecord, on node: NodeID, in state: ClusterState) -> [RescuePlan.Step] {
         gangs.filter { $0.state == .running && $0.request == nil }.map { gang in
-            let cause = state.mayName(job, to: gang) ? "\(job.specification.name) (\(job.id))" : "Another job"
+            let cause = state.mayDisclose(job, to: gang) ? "\(job.specification.name) (\(job.id))" : "Another job"
             return RescuePlan.Step(
                 job: gang.id,
                 action: .preempt(for: job.id),
@@ -74,7 +74,7 @@ struct GangPreemption {
         }
     }
 
-    private static func mayPreempt(_ gang: JobRecord, to job: PlacementCandidate, in state: ClusterState) -> Bool {
+    private static func mayPreempt(_ gang: JobRecord, for job: PlacementCandidate, in state: ClusterState) -> Bool {
         if gang.request?.isEviction == true { return true }
         let gangSpecification = gang.specification
         return gang.plannedDeadline == nil && gangSpecification.weight <= job.specification.weight
@@ -90,7 +90,7 @@ struct GangPreemption {
     }
 
     /// The estimated time to preempt the gangs: 10 s for the leader to act, plus a memory dump at 50 MiB/s.
-    private static func pause(of gangs: [JobRecord]) -> Duration {
+    private static func estimatedDelay(of gangs: [JobRecord]) -> Duration {
         let bytes = gangs.reduce(0) { $0 + Double(($1.memoryLimit ?? .gibibytes(1)).rawValue) }
         return gangs.isEmpty ? .zero : .seconds(10 + bytes / Double(50 << 20))
     }

@@ -3,35 +3,36 @@ import ClusterState
 
 /// How many members of a gang (multi-node job) fit on the nodes, compared with how many it needs.
 package struct MemberShortage: Sendable {
-    private let needed: Int
-    private let fitting: Int
+    private let neededCount: Int
+    private let fittingCount: Int
     private let spansSites: Bool
     /// Whether the gang would fit if all nodes were empty.
     ///
     /// If false, `fittingCount` counts the members that fit on empty nodes.
-    let isPossible: Bool
+    let fitsEmptyCluster: Bool
 
-    init(_ job: JobSpecification, fitting: Int, isPossible: Bool) {
-        needed = job.memberCount
+    init(_ job: JobSpecification, fittingCount: Int, fitsEmptyCluster: Bool) {
+        neededCount = job.memberCount
         spansSites = job.gang?.spansSites == true
-        self.fitting = fitting
-        self.isPossible = isPossible
+        self.fittingCount = fittingCount
+        self.fitsEmptyCluster = fitsEmptyCluster
     }
 
-    var missing: Int { needed - fitting }
+    var missingCount: Int { neededCount - fittingCount }
 
     var explanation: String {
         let fit =
-            "\(fitting) of its \(needed) members \(fitting == 1 ? "fits" : "fit")\(spansSites ? "" : " in one site")"
-        guard !isPossible else { return "\(fit) now, and all start together." }
+            "\(fittingCount) of its \(neededCount) members "
+            + "\(fittingCount == 1 ? "fits" : "fit")\(spansSites ? "" : " in one site")"
+        guard !fitsEmptyCluster else { return "\(fit) now, and all start together." }
         return "only \(fit), even on empty nodes. Ask for fewer or smaller members"
             + (spansSites ? ", or add nodes." : ", add nodes, or set `nodes.severalSites`.")
     }
 
     var reason: Reason {
         Reason(
-            isPossible ? .insufficientNodes : .tooFewNodes,
-            numbers: ["neededMembers": Double(needed), "fittingMembers": Double(fitting)]
+            fitsEmptyCluster ? .insufficientNodes : .tooFewNodes,
+            numbers: ["neededMembers": Double(neededCount), "fittingMembers": Double(fittingCount)]
         )
     }
 }

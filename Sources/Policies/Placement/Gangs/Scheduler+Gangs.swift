@@ -24,7 +24,7 @@ extension Scheduler {
     }
 
     /// The member whose queue entry holds the gang's licences, which is the first one that still has a node.
-    func memberWithLicences(beside member: JobRecord) -> JobID? {
+    func memberWithLicences(inGangOf member: JobRecord) -> JobID? {
         guard member.specification.resources.licences != nil, let gang = member.gangID else { return nil }
         let number = (0..<member.specification.memberCount).first {
             state.job(gang.child($0))?.occupiedNodes.isEmpty == false
@@ -64,15 +64,15 @@ extension Scheduler {
     mutating func choose(
         forGang record: JobRecord,
         _ offer: SchedulingPass.Offer,
-        beside booked: [SchedulingPass.Booked]
-    ) -> Start? {
+        beside booked: [SchedulingPass.BackfillBooking]
+    ) -> PlannedAssignment? {
         let placed = state.members(of: record.id)
         let count = record.specification.memberCount
         let members =
             placed.isEmpty
             ? Array(repeating: PlacementCandidate(record.newMember(0), now: now), count: count)
             : placed.map { PlacementCandidate($0, now: now) }
-        var choices = ([offer.nodes] + offer.alternatives).map { $0.map { nodeCache.queueNodes[$0].view } }
+        var choices = ([offer.nodes] + offer.alternatives).map { $0.map { nodeCache.queueNodes[$0].viewIndex } }
         nodeCache.refresh(Set(choices.joined()).sorted(), for: members[0], state, now: now)
         var first = members[0]
         // Ignore site preferences while a gang with an admitted deadline waits, because its admission assumed the
@@ -93,7 +93,7 @@ extension Scheduler {
                 "Goes to \(list)\(names.count > 8 ? " and \(names.count - 8) more nodes" : "")."
                 + (names.count < count ? " Its \(count) members share nodes, since too few suit it." : "")
             let sites: String = state.node(nodes[0]).map { first.explanation(ofSite: $0.site) } ?? ""
-            return Start(job: record.id, node: nodes[0], reason: reason + sites, memberNodes: nodes)
+            return PlannedAssignment(job: record.id, node: nodes[0], reason: reason + sites, memberNodes: nodes)
         }
         return nil
     }
@@ -110,7 +110,7 @@ extension Scheduler {
     private func match(
         _ members: [PlacementCandidate],
         to slots: [Int],
-        beside booked: [SchedulingPass.Booked]
+        beside booked: [SchedulingPass.BackfillBooking]
     ) -> [NodeID]? {
         var views = nodeCache.views
         var free = slots
@@ -124,12 +124,12 @@ extension Scheduler {
                 let isBusy =
                     prefersIdleNodes
                     && capacity.committedVCPUs + capacity.bestEffortVCPUs + member.parallelism > capacity.vcpus + 1e-9
-                let distance = member.checkpoint?.distance(to: views[view].record) ?? 0
+                let distance = member.checkpoint?.restoreCost(on: views[view].record) ?? 0
                 return (views[view].jobCount - nodeCache.views[view].jobCount, distance, isBusy ? 1 : 0)
             }
             let ranks = free.map(rank)
             let best = free.indices.sorted { ranks[$0] < ranks[$1] }.first {
-                UnschedulableReason.first(to: member, on: views[free[$0]]) == nil
+                UnschedulableReason.firstBlocker(for: member, on: views[free[$0]]) == nil
                     && !endangersAdmittedDeadlines(member, on: free[$0], as: views[free[$0]], booked)
             }
             guard let best else { return nil }

@@ -123,7 +123,7 @@ extension Placement {
         now: Timestamp
     ) -> JobRecord? {
         let shared = SharedAdmission(state: old, suspects: suspects, now: now)
-        if let owner = shared.owner(lateIn: new, except: excludedIDs) { return owner }
+        if let owner = shared.firstOwner(lateIn: new, except: excludedIDs) { return owner }
         let arrays = old.admittedArrays(at: now).filter { !excludedIDs.contains($0.id) }
         guard !arrays.isEmpty else { return nil }
         var before = ScalingSimulation(old, suspects: suspects, now: now)

@@ -16,9 +16,9 @@ struct ArrayDeadlines: Sendable {
     /// The message about the latest failure or delay.
     private var cause = ""
     /// The arrays that have not been simulated since the latest failure or delay, with the earliest deadline last.
-    private var unchecked = [JobID]()
+    private var uncheckedArrays = [JobID]()
     /// The arrays that have been warned already.
-    private var warned: Set<JobID> = []
+    private var warnedArrays: Set<JobID> = []
 
     /// The commands that warn late arrays or withdraw their guarantees after a pass.
     ///
@@ -27,17 +27,19 @@ struct ArrayDeadlines: Sendable {
         let state = pass.inventory.state
         let now = pass.inventory.now
         let failure = pass.failures.min { $0.key < $1.key }?.value
-        if let newCause = failure ?? (now >= nextCheck && unchecked.isEmpty ? Self.delay(in: pass.inventory) : nil) {
-            warned.formIntersection(arrays)
-            let due = arrays.filter { !warned.contains($0) }.compactMap { id in
+        if let newCause = failure
+            ?? (now >= nextCheck && uncheckedArrays.isEmpty ? Self.delayMessage(in: pass.inventory) : nil)
+        {
+            warnedArrays.formIntersection(arrays)
+            let due = arrays.filter { !warnedArrays.contains($0) }.compactMap { id in
                 state.job(id)?.deadlineOfTasks.map { (deadline: $0, id: id) }
             }
             cause = newCause
-            unchecked = due.sorted { $0 > $1 }.map(\.id)
+            uncheckedArrays = due.sorted { $0 > $1 }.map(\.id)
             nextCheck = now + Self.period
         }
-        let batch = unchecked.suffix(Self.limit).compactMap(state.job)
-        unchecked = unchecked.dropLast(Self.limit)
+        let batch = uncheckedArrays.suffix(Self.limit).compactMap(state.job)
+        uncheckedArrays = uncheckedArrays.dropLast(Self.limit)
         return batch.compactMap { warning(for: $0, demand, pass.inventory) } + withdrawals(demand, pass.inventory)
     }
 
@@ -68,13 +70,13 @@ struct ArrayDeadlines: Sendable {
         guard let deadline = array.deadlineOfTasks, deadline > inventory.now,
             let end = inventory.projection(of: array, demand)?.end, end > deadline.seconds
         else { return nil }
-        warned.insert(array.id)
+        warnedArrays.insert(array.id)
         // A timestamp cannot represent much more than 9e9 seconds.
         let event = JobEvent.arrayLate(end: end < 9e9 ? Timestamp(seconds: end) : nil, deadline: deadline, after: cause)
         return .job(.note([event.decision(for: array.id, at: inventory.now)]))
     }
 
-    private static func delay(in inventory: MachineInventory) -> String? {
+    private static func delayMessage(in inventory: MachineInventory) -> String? {
         let now = inventory.now.seconds
         return inventory.records.indices.first {
             inventory.records[$0].power == .booting && inventory.fleet.readyTime(of: $0, now: now) < now
@@ -110,7 +112,7 @@ extension MachineInventory {
             let count = machines.count
             let cost = settings.price * machines.reduce(0) { $0 + $1.seconds } / 3600
             return "\(count <= numberNames.count ? numberNames[count - 1] : "\(count)") more `\(settings.name)`"
-                + (cost > 0 ? ", about \(settings.money(cost))" : "")
+                + (cost > 0 ? ", about \(settings.formatMoney(cost))" : "")
         }.joined(separator: " and ")
     }
 }

@@ -21,21 +21,21 @@ struct DeadlineProvisioner {
     static let limit = 256
 
     private let inventory: MachineInventory
-    @Boxed private var hypothetical: ClusterState
+    @Boxed private var hypotheticalState: ClusterState
     private(set) var existingNodes: [NodeView]
     /// A view of each planned machine, with the jobs that count on it.
     private var plannedViews: [Int: NodeView] = [:]
     private var startableCounts: [Int]
 
-    init(_ inventory: MachineInventory, hypothetical: ClusterState, suspects: Set<NodeID>) {
+    init(_ inventory: MachineInventory, hypotheticalState: ClusterState, suspects: Set<NodeID>) {
         self.inventory = inventory
-        self.hypothetical = hypothetical
+        self.hypotheticalState = hypotheticalState
         existingNodes = NodeView.all(of: inventory.state, suspects: suspects, now: inventory.now)
         startableCounts = inventory.classes.indices.map(inventory.fleet.startableCount)
     }
 
     /// The jobs whose deadlines were admitted on condition that a machine is started, and that wait for nothing else.
-    static func waiting(in state: ClusterState, now: Timestamp) -> [JobRecord] {
+    static func waitingJobs(in state: ClusterState, now: Timestamp) -> [JobRecord] {
         let all = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
             $0.awaitsMachine && RescuePlan.lacksOnlyCapacity($0, state, now: now)
         }
@@ -58,14 +58,14 @@ struct DeadlineProvisioner {
             return .node(existingNodes[found.index].record.node)
         }
         for number in candidates() {
-            let wait = wait(for: number)
+            let wait = secondsUntilReady(for: number)
             guard var view = view(of: number), let delayedJob = job.paused(for: .seconds(saturating: margin(wait))),
-                UnschedulableReason.first(to: delayedJob, on: view) == nil, view.meetsDeadline(of: delayedJob)
+                UnschedulableReason.firstBlocker(for: delayedJob, on: view) == nil, view.meetsDeadline(of: delayedJob)
             else { continue }
             let isNew = isNew(number)
             view.add(delayedJob)
             plannedViews[number] = view
-            if isNew, !inventory.fleet.machines[number].power.isPaid {
+            if isNew, !inventory.fleet.machines[number].power.isBilled {
                 startableCounts[inventory.fleet.machines[number].classIndex] -= 1
             }
             return .machine(number, wait: wait, isNew: isNew)
@@ -75,29 +75,34 @@ struct DeadlineProvisioner {
 
     /// Seconds until a job would finish on the best existing node, or nil if none can take it.
     func timeWithoutMachines(of job: PlacementCandidate) -> Double? {
-        existingNodes.filter { UnschedulableReason.first(to: job, on: $0)?.isTransient ?? true }.compactMap {
-            $0.time(for: job)
+        existingNodes.filter { UnschedulableReason.firstBlocker(for: job, on: $0)?.isTransient ?? true }.compactMap {
+            $0.secondsToFinish(for: job)
         }.min()
     }
 
     /// The booting machine that would finish a job first, and the seconds until then.
     func fastestBootingMachine(for job: PlacementCandidate) -> (machine: Int, time: Double)? {
         inventory.records.indices.filter { inventory.fleet.machines[$0].power == .booting }.compactMap { number in
-            guard let view = view(of: number), UnschedulableReason.first(to: job, on: view) == nil else { return nil }
-            return view.time(for: job).map { (machine: number, time: wait(for: number) + $0) }
+            guard let view = view(of: number), UnschedulableReason.firstBlocker(for: job, on: view) == nil else {
+                return nil
+            }
+            return view.secondsToFinish(for: job).map { (machine: number, time: secondsUntilReady(for: number) + $0) }
         }.min { $0.time < $1.time }
     }
 
     /// Seconds until a job finishes on the machine planned for it.
-    func time(of job: PlacementCandidate, on number: Int) -> Double {
+    func secondsToFinish(of job: PlacementCandidate, on number: Int) -> Double {
         guard let demand = job.demand, let view = plannedViews[number] else { return 0 }
         let vcpus = view.record.vcpus.rawValue
         let work = view.demands.reduce(0) { $0 + $1.work }
-        return min(demand.deadline, wait(for: number) + max(demand.work / min(demand.limit, vcpus), work / vcpus))
+        return min(
+            demand.deadline,
+            secondsUntilReady(for: number) + max(demand.work / min(demand.maximumVCPUs, vcpus), work / vcpus)
+        )
     }
 
     private func view(of number: Int) -> NodeView? {
-        plannedViews[number] ?? hypothetical.node(inventory.records[number].name).map { NodeView($0) }
+        plannedViews[number] ?? hypotheticalState.node(inventory.records[number].name).map { NodeView($0) }
     }
 
     private func isNew(_ number: Int) -> Bool {
@@ -123,17 +128,18 @@ struct DeadlineProvisioner {
             let settings = fleet.classes[machine.classIndex]
             guard
                 machine.power == .stopping
-                    ? settings.isAvailable && !settings.isFrozen : startableCounts[machine.classIndex] > 0
+                    ? settings.isAvailable && !settings.isPaused : startableCounts[machine.classIndex] > 0
             else { return false }
             // New machines of a class are identical, so one of them is enough to try.
             return !inventory.classes[machine.classIndex].nodes.isEmpty
-                || tried.insert([machine.classIndex, Int(saturating: wait(for: number))]).inserted
+                || tried.insert([machine.classIndex, Int(saturating: secondsUntilReady(for: number))]).inserted
         }
         func rank(_ number: Int) -> (Int, Double, Double, Int) {
             let classIndex = fleet.machines[number].classIndex
-            guard isNew(number) else { return (0, 0, wait(for: number), number) }
+            guard isNew(number) else { return (0, 0, secondsUntilReady(for: number), number) }
             return (
-                fleet.isBackingOff(classIndex, now: now) ? 2 : 1, fleet.classes[classIndex].price, wait(for: number),
+                fleet.isBackingOff(classIndex, now: now) ? 2 : 1, fleet.classes[classIndex].price,
+                secondsUntilReady(for: number),
                 number
             )
         }
@@ -141,7 +147,7 @@ struct DeadlineProvisioner {
     }
 
     /// Seconds until a machine can take a job.
-    private func wait(for number: Int) -> Double {
+    private func secondsUntilReady(for number: Int) -> Double {
         let machine = inventory.fleet.machines[number]
         let now = inventory.now.seconds
         let bootTime = max(0, inventory.fleet.readyTime(of: number, now: now) - now)
@@ -158,10 +164,13 @@ struct DeadlineProvisioner {
 
 extension NodeView {
     /// Seconds until a job would finish here after all committed work, or nil if it has no deadline.
-    fileprivate func time(for job: PlacementCandidate) -> Double? {
-        let free = record.vcpus.rawValue - pinned
+    fileprivate func secondsToFinish(for job: PlacementCandidate) -> Double? {
+        let free = record.vcpus.rawValue - pinnedVCPUs
         guard let demand = job.demand, free > 0 else { return nil }
-        let time = max(demand.work / min(demand.limit, free), demands.reduce(demand.work) { $0 + $1.work } / free)
+        let time = max(
+            demand.work / min(demand.maximumVCPUs, free),
+            demands.reduce(demand.work) { $0 + $1.work } / free
+        )
         // Jobs with fixed CPU allocations may leave so little CPU that the predicted end would overflow a timestamp.
         return time < 1e9 ? time : nil
     }
@@ -183,17 +192,17 @@ extension Placement {
         let inventory = MachineInventory(state, now: now)
         var provisioner = DeadlineProvisioner(
             inventory,
-            hypothetical: inventory.stateWithAllMachines(),
+            hypotheticalState: inventory.stateWithAllMachines(),
             suspects: suspects
         )
-        let waiting = DeadlineProvisioner.waiting(in: state, now: now)
+        let waiting = DeadlineProvisioner.waitingJobs(in: state, now: now)
         guard waiting.count < DeadlineProvisioner.limit else { return nil }
         for record in waiting { _ = provisioner.place(PlacementCandidate(record, now: now)) }
         guard let deadline = job.deadline,
             case .machine(let number, _, let isNew) = provisioner.place(job, margin: MachineInventory.withSafetyMargin)
         else { return nil }
         let settings = inventory.settings(of: number)
-        let time = provisioner.time(of: job, on: number)
+        let time = provisioner.secondsToFinish(of: job, on: number)
         let plan =
             isNew
             ? inventory.costSummary([(number, time)])

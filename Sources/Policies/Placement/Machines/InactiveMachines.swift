@@ -25,10 +25,12 @@ struct InactiveMachines: Sendable {
 
     /// The machine classes that a job waits for; nil if no class suits it, or an existing node will have capacity
     /// later.
-    func reason(for job: PlacementCandidate, beside existingNodes: [NodeView]) -> WaitReason? {
+    func reason(for job: PlacementCandidate, given existingNodes: [NodeView]) -> WaitReason? {
         let classes = classes(for: job)
         let isTemporarilyFull = { (view: NodeView) in
-            UnschedulableReason.first(to: job, on: view).flatMap { Shortage($0, on: view.record.node)?.isTransient }
+            UnschedulableReason.firstBlocker(for: job, on: view).flatMap {
+                Shortage($0, on: view.record.node)?.isTransient
+            }
         }
         guard !classes.isEmpty, !existingNodes.contains(where: { isTemporarilyFull($0) == true }) else { return nil }
         return .machine(classes: classes, status: Array(classes.compactMap { status[$0] }.prefix(3)))
@@ -36,16 +38,16 @@ struct InactiveMachines: Sendable {
 
     /// The wait reason of a gang that is too large for the existing nodes, naming the classes that could add enough.
     func reason(for job: PlacementCandidate, lacking shortage: MemberShortage) -> WaitReason {
-        let count = machines.count { UnschedulableReason.first(to: job, on: $0.view) == nil }
-        return (count >= shortage.missing ? reason(for: job, beside: []) : nil) ?? .members(shortage)
+        let count = machines.count { UnschedulableReason.firstBlocker(for: job, on: $0.view) == nil }
+        return (count >= shortage.missingCount ? reason(for: job, given: []) : nil) ?? .members(shortage)
     }
 
     /// Returns a planned pilot (a node that runs as a batch job) whose allocation would be too short for the job.
     ///
     /// The result is empty if a running pilot is also too short for the job, because that already explains the wait.
-    func pilots(tooShortFor job: PlacementCandidate, beside existingNodes: [NodeView]) -> [NodeView] {
+    func pilots(tooShortFor job: PlacementCandidate, given existingNodes: [NodeView]) -> [NodeView] {
         let isTooShort = { (view: NodeView) in
-            view.capacity.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds
+            view.capacity.isPilot && UnschedulableReason.firstBlocker(for: job, on: view) == .allocationEnds
         }
         return existingNodes.contains(where: isTooShort)
             ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
@@ -60,7 +62,8 @@ struct InactiveMachines: Sendable {
     }
 
     private func classes(for job: PlacementCandidate) -> [String] {
-        Set(machines.filter { UnschedulableReason.first(to: job, on: $0.view) == nil }.map(\.className)).sorted()
+        Set(machines.filter { UnschedulableReason.firstBlocker(for: job, on: $0.view) == nil }.map(\.className))
+            .sorted()
     }
 }
 
@@ -109,12 +112,14 @@ extension MachineInventory {
         let settings = classes[classIndex]
         guard let (left, needed) = fleet.shortfall(of: classIndex) else { return nil }
         return
-            "Class \(settings.name) starts no \(hasPaidMachine(classIndex) ? "further " : "")machine: \(settings.money(left)) of its "
-            + "budget is left, and a start needs \(settings.money(needed)). Raise the budget with `godwit scale set \(settings.name)`."
+            "Class \(settings.name) starts no \(hasPaidMachine(classIndex) ? "further " : "")machine: "
+            + "\(settings.formatMoney(left)) of its "
+            + "budget is left, and a start needs \(settings.formatMoney(needed)). "
+            + "Raise the budget with `godwit scale set \(settings.name)`."
     }
 
     fileprivate func hasPaidMachine(_ classIndex: Int) -> Bool {
-        fleet.machines(of: classIndex).contains { records[$0].power.isPaid }
+        fleet.machines(of: classIndex).contains { records[$0].power.isBilled }
     }
 }
 

@@ -44,7 +44,9 @@ struct MachineInventory {
             var effectiveRecord = record
             if record.power == .on || record.power == .draining { effectiveRecord.power = mustStop ? .draining : .on }
             let isRenewing =
-                node?.renewal.map { $0 <= now && now < record.since + settings(of: number).effectiveBootLimit } ?? false
+                node?.certificateRenewalTime.map {
+                    $0 <= now && now < record.since + settings(of: number).effectiveBootTimeout
+                } ?? false
             let isNameInUse = record.power == .off && settings(of: number).nodes.isEmpty && node?.state.isLive == true
             fleet.restore(
                 effectiveRecord,
@@ -58,7 +60,7 @@ struct MachineInventory {
             // A node may get jobs before a pass notices that its machine is on.
             guard node?.state.isLive == true else { continue }
             for job in state.jobsLeft(on: record.name) where !state.runsOnEveryNode(job) {
-                fleet.hold(ResourceVector(job.demand), on: number, now: now.seconds)
+                fleet.recordAllocation(ResourceVector(job.demand), on: number, now: now.seconds)
             }
         }
         fleet.charge(until: now.seconds)
@@ -67,7 +69,7 @@ struct MachineInventory {
     func settings(of number: Int) -> ClassSettings { classes[fleet.machines[number].classIndex] }
 
     /// Why a machine must stop regardless of demand, or nil if it need not.
-    func forcedReason(toStop number: Int) -> Order.Reason? {
+    func forcedReason(toStop number: Int) -> ScalingOrder.Reason? {
         if records[number].reclaimed != nil { return .reclaimed }
         // Report `maximum` even if the machine was also stopped manually. A manual stop may only suspend the machine,
         // and a suspended machine would keep its class in use.
@@ -194,20 +196,20 @@ extension MachineClass {
             name: settings.name,
             capacity: ResourceVector(amounts),
             maximum: settings.maximum,
-            boot: settings.boot.inSeconds
+            bootSeconds: settings.boot.inSeconds
         )
         names = state.machines.machineNames(of: settings).map(\.rawValue)
         isAvailable = state.blocker(to: settings) == nil
-        isFrozen = settings.isPaused && mayFreeze
+        isPaused = settings.isPaused && mayFreeze
         minimum = settings.minimum
-        spare = settings.spare
+        spareMachines = settings.spare
         spareMilliCPUs = Int64(saturating: settings.spareVCPUs.rawValue * 1000)
-        idle = settings.idle?.inSeconds
-        wake = settings.suspends ? boot : nil
-        bootLimit = settings.effectiveBootLimit.inSeconds
-        shutdownLimit = settings.shutdownLimit.inSeconds
+        idleTimeout = settings.idle?.inSeconds
+        wakeSeconds = settings.suspends ? bootSeconds : nil
+        bootTimeout = settings.effectiveBootTimeout.inSeconds
+        shutdownTimeout = settings.shutdownLimit.inSeconds
         hasPilots = settings.timeLimit != nil
-        pause = settings.pause.inSeconds
+        initialBackoff = settings.pause.inSeconds
         price = settings.price
         currency = settings.currency.isEmpty ? "" : " \(settings.currency)"
         budgets = [

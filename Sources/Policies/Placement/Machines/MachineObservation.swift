@@ -4,13 +4,14 @@ package import ClusterState
 /// The leader's volatile knowledge of machines, which is not in the replicated state.
 package struct MachineObservation: Sendable {
     /// The time since each node last renewed its lease, for the nodes that have done so in this term.
-    package var silences: [NodeID: Duration] = [:]
+    package var heartbeatAges: [NodeID: Duration] = [:]
     /// Unresponsive nodes, which get no new jobs.
     package var suspects: Set<NodeID> = []
     /// The Raft voters, which must not be stopped.
     package var voters: Set<NodeID> = []
-    /// The providers' reports, each valid only while its machine remains in the same lifecycle phase (`MachineStep`).
-    package var reports: [MachineStep: MachineReport] = [:]
+    /// The providers' reports, each valid only while its machine remains in the same lifecycle phase
+    /// (`MachinePhaseID`).
+    package var reports: [MachinePhaseID: MachineReport] = [:]
 
     /// Whether to decide as if no class were paused, to see what would be done.
     package var ignoresPauses = false
@@ -19,13 +20,13 @@ package struct MachineObservation: Sendable {
 }
 
 /// Identifies one phase of one machine's lifecycle, so that a stale report cannot apply to a later phase.
-package struct MachineStep: Sendable, Hashable {
+package struct MachinePhaseID: Sendable, Hashable {
     /// The machine's name.
     package let name: NodeID
     private let token: String
     private let power: PowerState
     private let since: Timestamp
-    private let drained: Timestamp?
+    private let drainedAt: Timestamp?
 
     /// The current step of a machine.
     package init(_ record: MachineRecord) {
@@ -33,7 +34,7 @@ package struct MachineStep: Sendable, Hashable {
         token = record.token
         power = record.power
         since = record.since
-        drained = record.drained
+        drainedAt = record.drained
     }
 }
 
@@ -49,5 +50,5 @@ package enum MachineReport: Sendable, Equatable {
     /// The machine does not exist at the provider.
     case gone
     /// The output of the machine's jobs was moved to the node `keeper`; nil means that the output could not be fetched.
-    case emptied(keeper: NodeID?)
+    case outputEvacuated(keeper: NodeID?)
 }

@@ -25,14 +25,16 @@ enum PilotAllocation {
     }
 
     /// Whether a job can be checkpointed on a node and resumed elsewhere.
-    static func canLeave(_ specification: JobSpecification, _ node: NodeRecord) -> Bool {
+    static func canResumeElsewhere(_ specification: JobSpecification, _ node: NodeRecord) -> Bool {
         specification.checkpoint.recovery == .restore && !specification.resources.hasUnsavableGPUs
             && node.canCheckpoint(specification)
     }
 
     /// A blocker if the job neither ends within the allocation nor can be checkpointed.
     static func blocker(to job: PlacementCandidate, on node: NodeRecord) -> UnschedulableReason? {
-        guard let left = timeLeft(on: node, at: job.now), !canLeave(job.specification, node) else { return nil }
+        guard let left = timeLeft(on: node, at: job.now), !canResumeElsewhere(job.specification, node) else {
+            return nil
+        }
         return job.maximumRunTime.map { $0 <= left } == true ? nil : .allocationEnds
     }
 }

@@ -25,9 +25,9 @@ struct ScalingPass {
     /// The structured reason for each of `messages`.
     private var reasons: [Reason] = []
     private var histories: [ClassHistory]
-    private var keepers: [OutputKeeper] = []
+    private var outputCopies: [OutputCopyRecord] = []
     /// The machines that this pass has decided to drain or stop.
-    private var leaving: Set<Int> = []
+    private var stoppingMachines: Set<Int> = []
 
     private var state: ClusterState { inventory.state }
     private var now: Timestamp { inventory.now }
@@ -44,9 +44,9 @@ struct ScalingPass {
     mutating func applyObservations(of number: Int) {
         let record = inventory.records[number]
         let node = state.node(inventory.records[number].name)
-        let timeSinceHeartbeat = node?.state == .active ? observation.silences[record.name] : nil
+        let timeSinceHeartbeat = node?.state == .active ? observation.heartbeatAges[record.name] : nil
         let isReachable = timeSinceHeartbeat.map { $0 < Self.heartbeatTimeout } ?? false
-        switch (record.power, observation.reports[MachineStep(record)]) {
+        switch (record.power, observation.reports[MachinePhaseID(record)]) {
         case (.booting, _) where isReachable && timeSinceHeartbeat ?? .zero < now - record.since:
             let classIndex = inventory.fleet.machines[number].classIndex
             histories[classIndex].vcpus = node?.vcpus
@@ -78,7 +78,7 @@ struct ScalingPass {
                     || state.sites[inventory.settings(of: number).site].cutOffSince != nil)
             guard node?.state.isLive != true, !mayBeUnreachable else { return }
             failures[record.name] = "Machine \(record.name) is lost."
-            keepers.append(OutputKeeper(machine: record.name, keeper: record.name, until: now))
+            outputCopies.append(OutputCopyRecord(machine: record.name, keeper: record.name, until: now))
             if let order = inventory.fleet.receive(.lost, of: number, now: now.seconds) { apply(order) }
         case (.suspended, .gone) where inventory.settings(of: number).nodes.isEmpty:
             transition(number, as: .off, "Machine \(record.name) was removed at its provider.")
@@ -117,7 +117,7 @@ struct ScalingPass {
     }
 
     private mutating func transition(_ number: Int, as power: PowerState, _ message: String) {
-        inventory.fleet.change(number, to: power, now: now.seconds)
+        inventory.fleet.setPowerState(number, to: power, now: now.seconds)
         inventory.records[number].power = power
         inventory.records[number].since = now
         // Clear the token that identifies the machine at the provider. This pass may request a new machine of the same
@@ -145,14 +145,14 @@ struct ScalingPass {
         let nowSeconds = now.seconds
         guard let reason = inventory.forcedReason(toStop: number) else {
             let settings = inventory.fleet.classes[machine.classIndex]
-            guard !machine.power.isPaid, !machine.isScaleUpDisabled || record.manualOverride == .started,
+            guard !machine.power.isBilled, !machine.isScaleUpDisabled || record.manualOverride == .started,
                 settings.isAvailable,
                 !inventory.fleet.isBackingOff(machine.classIndex, now: nowSeconds),
                 inventory.fleet.isBelowMaximum(machine.classIndex)
             else { return }
             if record.manualOverride == .started {
                 apply(inventory.fleet.start(number, because: .asked, now: nowSeconds))
-            } else if machine.power == .suspended, !settings.isFrozen, isDueForRenewal(number) {
+            } else if machine.power == .suspended, !settings.isPaused, isDueForRenewal(number) {
                 apply(inventory.fleet.start(number, because: .renewal, now: nowSeconds))
             }
             return
@@ -160,7 +160,8 @@ struct ScalingPass {
         let settings = inventory.settings(of: number)
         let keepsDisk = reason == .asked && settings.suspends || reason == .maximum && !settings.nodes.isEmpty
         switch machine.power {
-        case .on, .draining: apply(Order(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
+        case .on, .draining:
+            apply(ScalingOrder(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
         // A booting machine whose disk is to be kept is suspended after it has joined.
         case .booting where !(keepsDisk && record.suspends), .suspended where reason == .maximum:
             apply(inventory.fleet.destroy(number, because: reason, now: nowSeconds))
@@ -175,7 +176,9 @@ struct ScalingPass {
     private func isDueForRenewal(_ number: Int) -> Bool {
         let record = inventory.records[number]
         let settings = inventory.settings(of: number)
-        guard let due = state.node(record.name)?.renewal, due < now, !state.issuers(for: settings).isEmpty else {
+        guard let due = state.node(record.name)?.certificateRenewalTime, due < now,
+            !state.issuers(for: settings).isEmpty
+        else {
             return false
         }
         return record.since < due || state.machines[record.name] == nil
@@ -185,7 +188,7 @@ struct ScalingPass {
     // MARK: Orders
 
     /// Writes an order into the machine's record; a stop order for a running machine becomes a drain first.
-    mutating func apply(_ order: Order) {
+    mutating func apply(_ order: ScalingOrder) {
         let number = order.machine
         var record = inventory.records[number]
         var order = order
@@ -196,7 +199,7 @@ struct ScalingPass {
             record.since = now
             record.suspends = order.action == .wake
         case .drain, .suspend, .destroy:
-            leaving.insert(number)
+            stoppingMachines.insert(number)
             if record.power == .on, order.reason != .lost {
                 record.power = .draining
                 record.drained = now
@@ -247,10 +250,10 @@ struct ScalingPass {
         if keepsOutput, !state.has(.keptOutputTransfer) {
             return blocked("the output that it could not store is taken from its folder kept-output")
         }
-        guard case .emptied(let keeper) = observation.reports[MachineStep(record)] else {
+        guard case .outputEvacuated(let keeper) = observation.reports[MachinePhaseID(record)] else {
             return blocked("the output of its jobs is fetched")
         }
-        keepers.append(OutputKeeper(machine: record.name, keeper: keeper ?? record.name, until: now))
+        outputCopies.append(OutputCopyRecord(machine: record.name, keeper: keeper ?? record.name, until: now))
         if keeper == nil { audit(record, "The output of the jobs on \(record.name) could not be fetched.") }
         if keeper == nil, keepsOutput { audit(record, "That includes results which could not be stored.") }
         return true
@@ -273,23 +276,23 @@ struct ScalingPass {
     mutating func decision(warnings: [BudgetWarning], token: () throws -> String) rethrows -> MachineDecision? {
         var decision = MachineDecision(revision: state.machines.revision, time: now)
         for (number, var record) in inventory.records.enumerated() {
-            if record.power == .draining, !leaving.contains(number) {
+            if record.power == .draining, !stoppingMachines.contains(number) {
                 record.power = .on
                 record.reason = "Keep \(record.name): it is needed again."
                 audit(record, record.reason)
             }
-            if record.power.isPaid, record.token.isEmpty { record.token = try token() }
+            if record.power.isBilled, record.token.isEmpty { record.token = try token() }
             if record != state.machines.record(record.name, of: inventory.settings(of: number), at: now) {
                 decision.machines.append(record)
             }
         }
         decision.sentences = messages + warnings.map { "Class \($0.message)" }
-        decision.keepers = keepers
+        decision.keepers = outputCopies
         decision.reasons = reasons + warnings.map { Reason(.budgetWarning, names: ["class": $0.className]) }
         for (classIndex, settings) in inventory.classes.enumerated() {
             let isPaid =
                 settings.price > 0
-                && inventory.fleet.machines(of: classIndex).contains { inventory.records[$0].power.isPaid }
+                && inventory.fleet.machines(of: classIndex).contains { inventory.records[$0].power.isBilled }
             let isDue = isPaid && now.seconds - (histories[classIndex].chargedUntil ?? 0) >= Self.chargePeriod
             guard isDue || !warnings.isEmpty || decision.machines.contains(where: { $0.className == settings.name })
             else { continue }

@@ -56,19 +56,19 @@ package struct ScalingPlan: Sendable {
         let initialInventory = pass.inventory
         for number in numbers { pass.applyObservations(of: number) }
         for number in numbers { pass.applyForcedActions(number) }
-        var limits = Plan()
-        pass.inventory.fleet.enforceLimits(&limits, now: now.seconds)
+        var limits = FleetPlan()
+        pass.inventory.fleet.enforceTimeouts(&limits, now: now.seconds)
         for order in limits.orders { pass.apply(order) }
 
         var outcome = Outcome()
         provisionForDeadlines(&pass, hypothetical: hypothetical, &outcome)
-        let expiringPilots = PilotSuccession.plan(&pass, hypothetical: hypothetical)
+        let expiringPilots = PilotReplacement.plan(&pass, hypothetical: hypothetical)
         outcome.commands += expiringPilots.map { .machine(.reclaim($0, time: now)) }
         let demand = scheduler.demand(on: initialInventory, hypothetical: hypothetical, suspects: observation.suspects)
         let plan = pass.inventory.fleet.reconcile(at: demand, now: now.seconds)
         for order in plan.orders { pass.apply(order) }
-        outcome.commands += arrays.warnings(for: scheduler.arrays.keys, demand, pass)
-        outcome.nextPass = min(limits.deadline, plan.deadline)
+        outcome.commands += arrays.warnings(for: scheduler.arrayRunTimes.keys, demand, pass)
+        outcome.nextPass = min(limits.nextPassTime, plan.nextPassTime)
 
         lastUsed = [:]
         for number in numbers where [.booting, .on, .draining].contains(pass.inventory.records[number].power) {
@@ -92,7 +92,7 @@ package struct ScalingPlan: Sendable {
     ) {
         let state = pass.inventory.state
         let now = pass.inventory.now
-        let waiting = DeadlineProvisioner.waiting(in: state, now: now)
+        let waiting = DeadlineProvisioner.waitingJobs(in: state, now: now)
         let before = awaitedMachines
         awaitedMachines = [:]
         guard !waiting.isEmpty || state.activeJobs.contains(where: { $0.deadline != nil }) else {
@@ -100,7 +100,7 @@ package struct ScalingPlan: Sendable {
         }
         var provisioner = DeadlineProvisioner(
             pass.inventory,
-            hypothetical: hypothetical,
+            hypotheticalState: hypothetical,
             suspects: pass.observation.suspects
         )
         for record in waiting {
@@ -114,7 +114,7 @@ package struct ScalingPlan: Sendable {
             provision(target, for: record, &pass)
             if case .machine(let number, _, _) = target {
                 let name = pass.inventory.records[number].name
-                let end = now + .seconds(saturating: provisioner.time(of: job, on: number))
+                let end = now + .seconds(saturating: provisioner.secondsToFinish(of: job, on: number))
                 awaitedMachines[record.id] = (name, old?.isLate ?? false)
                 outcome.explanations.append(
                     "Job '\(record.specification.name)' waits for \(name), to meet its deadline."
@@ -152,12 +152,14 @@ package struct ScalingPlan: Sendable {
         for view in provisioner.existingNodes
         where !view.isSuspect && view.record.state == .active && !view.demands.isEmpty {
             let node = view.record.node
-            var jobs = state.jobsLeft(on: node).map { ($0, PlacementCandidate($0, now: now).leaving(view.record)) }
-            guard RescuePlan.excess(jobs.map(\.1), on: view) > 0 else { continue }
+            var jobs = state.jobsLeft(on: node).map {
+                ($0, PlacementCandidate($0, now: now).migratingFrom(view.record))
+            }
+            guard RescuePlan.cpuShortfall(jobs.map(\.1), on: view) > 0 else { continue }
             overloadedSince[node] = before[node] ?? now
             guard now - (before[node] ?? now) >= Self.overloadDelay else { continue }
             for (record, job) in jobs.sorted(by: { $0.1.rate > $1.1.rate })
-            where MigrationPlan.blocker(to: record) == nil && RescuePlan.excess(jobs.map(\.1), on: view) > 0 {
+            where MigrationPlan.blocker(to: record) == nil && RescuePlan.cpuShortfall(jobs.map(\.1), on: view) > 0 {
                 guard let target = provisioner.place(job, except: node) else { continue }
                 provision(target, for: record, &pass)
                 jobs.removeAll { $0.0.id == record.id }
@@ -176,9 +178,9 @@ package struct ScalingPlan: Sendable {
             }
         guard let number else { return }
         let machine = pass.inventory.fleet.machines[number]
-        if machine.power == .on { pass.inventory.fleet.hold(ResourceVector(), on: number, now: now) }
+        if machine.power == .on { pass.inventory.fleet.recordAllocation(ResourceVector(), on: number, now: now) }
         if machine.power == .booting { pass.inventory.fleet.markNeeded(number, now: now) }
-        guard case .machine(_, let wait, _) = target, !machine.power.isPaid,
+        guard case .machine(_, let wait, _) = target, !machine.power.isBilled,
             !pass.inventory.fleet.isBackingOff(machine.classIndex, now: now)
         else { return }
         pass.apply(
@@ -196,7 +198,8 @@ package struct ScalingPlan: Sendable {
         let end = node.allocationEnd
         guard now - since >= (end == nil ? Self.migrationTimeout : Self.pilotMigrationTimeout) else { return [] }
         return state.jobsLeft(on: record.name).filter {
-            $0.canEvictWithCheckpoint(at: now) && (end == nil || PilotAllocation.canLeave($0.specification, node))
+            $0.canEvictWithCheckpoint(at: now)
+                && (end == nil || PilotAllocation.canResumeElsewhere($0.specification, node))
         }.map {
             .migration(.evictWithCheckpoint(job: $0.id, time: now))
         }
@@ -213,7 +216,7 @@ package struct ScalingPlan: Sendable {
             let end = fleet.idleDeadline(of: number)
             let settings = inventory.settings(of: number)
             if record.power == .booting {
-                let limit = text(until: (record.since + settings.effectiveBootLimit).seconds)
+                let limit = text(until: (record.since + settings.effectiveBootTimeout).seconds)
                 let ready = text(until: fleet.readyTime(of: number, now: now))
                 lines.append("Machine \(record.name) is expected in \(ready), and times out in \(limit).")
             } else if record.power == .on, end > now, end < .infinity, !settings.isPaused {

@@ -15,7 +15,7 @@ extension Scheduler {
         let absent = machines.indices.filter(inventory.isHypothetical).map { machines[$0] }
         sync(to: hypothetical, suspects: suspects.subtracting(absent), now: inventory.now)
         // Create the entries before copying the queue, because creating them may add accounts and pools to the queue.
-        let backlogs = backlogs()
+        let backlogs = arrayBacklogs()
         let end = now + .seconds(saturating: inventory.fleet.lookahead)
         var upcoming = delayedJobs().filter { $0.moment <= end }.map { (entry: $0.entry, time: $0.moment.seconds) }
         for schedule in state.jobs(in: .scheduled) where schedule.nextRunNeedsCapacity {
@@ -38,7 +38,7 @@ extension Scheduler {
         var demand = Demand(
             queue: admittedArrays.isEmpty && !waitingGangs.values.contains(true) ? queue : pessimisticQueue(),
             pools: [],
-            upcoming: upcoming
+            upcomingJobs: upcoming
         )
         demand.queue.usesFirstFit = true
         demand.backlogs = backlogs

@@ -78,14 +78,14 @@ extension Scheduler {
     }
 
     /// Marks a job that has become ready as at risk if no existing node could ever run it.
-    mutating func noteIfUnschedulable(_ record: JobRecord) {
+    mutating func markIfUnschedulable(_ record: JobRecord) {
         guard awaitsAdmission(record), atRiskJobs.count < 1000, RescuePlan.lacksOnlyCapacity(record, state, now: now)
         else {
             return
         }
         let job = PlacementCandidate(record, now: now)
-        let hasEligibleNode = nodeCache.present.contains {
-            UnschedulableReason.first(to: job, on: nodeCache.views[$0])?.isTransient ?? true
+        let hasEligibleNode = nodeCache.activeViewIndices.contains {
+            UnschedulableReason.firstBlocker(for: job, on: nodeCache.views[$0])?.isTransient ?? true
         }
         if !hasEligibleNode { atRiskJobs.insert(record.id) }
     }

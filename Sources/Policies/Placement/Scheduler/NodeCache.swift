@@ -10,7 +10,7 @@ import Queueing
 struct NodeCache: Sendable {
     /// A node as the queue sees it: a cluster node, or the part of one that belongs to a reservation.
     struct QueueNode: Hashable {
-        var view: Int
+        var viewIndex: Int
         var reservation: ReservationID?
     }
 
@@ -29,13 +29,13 @@ struct NodeCache: Sendable {
         var features: [NodeFeature]
         var disk: ByteCount?
         var requiredCPUs: VCPUCount?
-        var pinned: VCPUCount?
+        var pinnedVCPUs: VCPUCount?
         var network: [String?]?
         /// Identifies the checkpoint to restore, which gives such a job a pool of its own.
         var checkpoint: [String]?
         /// The users whose personal nodes accept the job.
         var owners: [UserID]
-        var avoided: [NodeID]
+        var avoidedNodes: [NodeID]
         /// The job's mounts that are unavailable on some node.
         var mounts: [MountKey]
         var usesClusterResources: Bool
@@ -63,13 +63,13 @@ struct NodeCache: Sendable {
     /// A view of every node seen so far, whose jobs are current only after `refresh`.
     private(set) var views: [NodeView] = []
     /// The indices in `views` of the nodes that have not left, sorted by name.
-    private(set) var present: [Int] = []
+    private(set) var activeViewIndices: [Int] = []
     private var freshUntil: [Timestamp] = []
     private var jobs: [[PlacedJob]] = []
     private var viewsByJob: [JobID: [Int]] = [:]
-    private var viewNumbers: [NodeID: Int] = [:]
-    private var siteNumbers: [SiteID: Int] = [:]
-    private var queueNodeNumbers: [QueueNode: Int] = [:]
+    private var viewIndices: [NodeID: Int] = [:]
+    private var siteIndices: [SiteID: Int] = [:]
+    private var queueNodeIndices: [QueueNode: Int] = [:]
     private var pools: [PoolKey: (number: Int, job: PlacementCandidate)] = [:]
     private var shares = ShareTable()
     /// The users who own nodes, sorted by name.
@@ -97,34 +97,34 @@ struct NodeCache: Sendable {
         owners = Self.owners(among: nodes)
         faultyMounts = Self.faultyMounts(among: nodes)
         largestGPUMemory = Self.largestGPUMemory(among: nodes)
-        present = []
+        activeViewIndices = []
         queue.capacity = ResourceVector()
         largestVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
         // Permanent nodes get the lowest indices, then machines by rank, because first fit fills them in that order.
         let machines = nodes.filter { $0.machineRank != nil }.sorted { $0.machineRank ?? 0 < $1.machineRank ?? 0 }
         for record in nodes.filter({ $0.machineRank == nil }) + machines where record.state != .left {
-            let number = viewNumbers[record.node] ?? views.count
+            let number = viewIndices[record.node] ?? views.count
             let view = NodeView(record, isSuspect: suspects.contains(record.node))
             if number == views.count {
-                viewNumbers[record.node] = number
+                viewIndices[record.node] = number
                 views.append(view)
                 jobs.append([])
             }
             views[number] = view
-            present.append(number)
+            activeViewIndices.append(number)
             var nodeCapacity = ResourceVector(record.amounts)
             nodeCapacity.jobs = Int64(record.containerLimit)
             // Nodes that belong to one user are not shared, so they do not count for fair share.
             if record.state.isLive, record.owner == nil { queue.capacity += nodeCapacity }
             setQueueNodes(of: number, nodeCapacity, queue: &queue, now: now)
         }
-        if !machines.isEmpty { present.sort { [views] in views[$0].record.node < views[$1].record.node } }
+        if !machines.isEmpty { activeViewIndices.sort { [views] in views[$0].record.node < views[$1].record.node } }
         freshUntil = views.map { _ in .epoch }
         for (key, var pool) in pools {
             pool.job.now = now
             queue.setPool(pool.number, nodes: eligibleNodes(key, pool.job))
         }
-        let hasPilots = present.contains { views[$0].capacity.isPilot && views[$0].capacity.isSchedulable }
+        let hasPilots = activeViewIndices.contains { views[$0].capacity.isPilot && views[$0].capacity.isSchedulable }
         poolsValidUntil = hasPilots ? now + .seconds(2) : Timestamp(rawValue: .max)
     }
 
@@ -135,12 +135,12 @@ struct NodeCache: Sendable {
         now: Timestamp
     ) {
         let reservations = shares.reservations.filter { $0.nodes.contains(views[view].record.node) }
-        let site = siteNumbers[views[view].record.site] ?? siteNumbers.count
-        siteNumbers[views[view].record.site] = site
+        let site = siteIndices[views[view].record.site] ?? siteIndices.count
+        siteIndices[views[view].record.site] = site
         for ownReservation in [nil] + reservations {
-            let queueNode = QueueNode(view: view, reservation: ownReservation?.name)
-            if queueNodeNumbers[queueNode] == nil {
-                queueNodeNumbers[queueNode] = queueNodes.count
+            let queueNode = QueueNode(viewIndex: view, reservation: ownReservation?.name)
+            if queueNodeIndices[queueNode] == nil {
+                queueNodeIndices[queueNode] = queueNodes.count
                 queueNodes.append(queueNode)
             }
             var capacity = ownReservation?.each.map(ResourceVector.init) ?? nodeCapacity
@@ -156,10 +156,10 @@ struct NodeCache: Sendable {
                     isDistant: $0.start - now > ReservationPlan.horizon
                 )
             }
-            queue.setNode(queueNodeNumbers[queueNode] ?? 0, capacity: capacity, site: site, reserved: bookings)
+            queue.setNode(queueNodeIndices[queueNode] ?? 0, capacity: capacity, site: site, reserved: bookings)
             queue.setGPUs(
                 views[view].record.gpuDevices,
-                of: queueNodeNumbers[queueNode] ?? 0,
+                of: queueNodeIndices[queueNode] ?? 0,
                 machine: view,
                 reserved: bookings
             )
@@ -206,14 +206,14 @@ struct NodeCache: Sendable {
             features: NodeFeature.allCases.filter(record.specification.needs),
             disk: record.specification.container.disk,
             requiredCPUs: record.specification.requiredCPUs,
-            pinned: isWaiting ? record.fixedAllocation : nil,
+            pinnedVCPUs: isWaiting ? record.fixedAllocation : nil,
             network: isWaiting
                 ? record.specification.network.map {
                     [$0.text, record.address?.description, record.specification.isIsolated ? "isolated" : nil]
                 } : nil,
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
             owners: owners.filter { $0.admits(record.specification, of: record.submitter) }.map(\.user),
-            avoided: nodes,
+            avoidedNodes: nodes,
             mounts: record.mounts(among: faultyMounts).map(\.key),
             usesClusterResources: record.specification.execution.usesClusterResources,
             pilot: mayHavePilots && isWaiting
@@ -239,16 +239,16 @@ struct NodeCache: Sendable {
 
     private func eligibleNodes(_ key: PoolKey, _ job: PlacementCandidate) -> [Int] {
         guard key.queue.flatMap(shares.queue)?.isStopped != true else { return [] }
-        return present.filter { view in
+        return activeViewIndices.filter { view in
             let node = views[view].record
-            guard node.deviceCount >= key.gpus?.count ?? 0, !key.avoided.contains(node.node) else { return false }
-            switch UnschedulableReason.first(to: job, on: views[view]) {
+            guard node.deviceCount >= key.gpus?.count ?? 0, !key.avoidedNodes.contains(node.node) else { return false }
+            switch UnschedulableReason.firstBlocker(for: job, on: views[view]) {
             case nil, .memory, .devices, .gpu(.memory), .addresses, .exclusive:
                 return views[view].capacity.isSchedulable
             case .disk(_, let total, let wanted): return wanted <= total && views[view].capacity.isSchedulable
             default: return false
             }
-        }.compactMap { queueNodeNumbers[QueueNode(view: $0, reservation: key.reservation)] }
+        }.compactMap { queueNodeIndices[QueueNode(viewIndex: $0, reservation: key.reservation)] }
     }
 
     // MARK: Jobs
@@ -263,7 +263,7 @@ struct NodeCache: Sendable {
         in state: ClusterState,
         now: Timestamp
     ) -> [Int] {
-        let numbers = nodes.compactMap { viewNumbers[$0] }
+        let numbers = nodes.compactMap { viewIndices[$0] }
         var job = PlacementCandidate(record, in: state, now: now)
         viewsByJob[record.id] = numbers
         return numbers.enumerated().compactMap { position, view in
@@ -273,8 +273,8 @@ struct NodeCache: Sendable {
             views[view].add(placed.job)
             if placed.job.deadline != nil { freshUntil[view] = min(freshUntil[view], now + .seconds(1)) }
             let reservation = record.specification.scheduling.reservation
-            return queueNodeNumbers[QueueNode(view: view, reservation: reservation)]
-                ?? queueNodeNumbers[QueueNode(view: view)]
+            return queueNodeIndices[QueueNode(viewIndex: view, reservation: reservation)]
+                ?? queueNodeIndices[QueueNode(viewIndex: view)]
         }
     }
 
@@ -310,9 +310,9 @@ struct NodeCache: Sendable {
     }
 
     /// The queue index of a node's unreserved part.
-    func queueNode(of node: NodeID) -> Int? { viewNumbers[node].flatMap { queueNodeNumbers[QueueNode(view: $0)] } }
+    func queueNode(of node: NodeID) -> Int? { viewIndices[node].flatMap { queueNodeIndices[QueueNode(viewIndex: $0)] } }
 
-    func node(_ queueNode: Int) -> NodeID { views[queueNodes[queueNode].view].record.node }
+    func node(_ queueNode: Int) -> NodeID { views[queueNodes[queueNode].viewIndex].record.node }
 }
 
 extension NodeRecord {

@@ -5,14 +5,14 @@ package import Queueing
 /// The scheduler's predicted handling of a job, if it were submitted now.
 package struct DryRun: Sendable {
     /// The placement, if the job would start at once.
-    package var start: Scheduler.Start?
+    package var start: Scheduler.PlannedAssignment?
     /// Whether the job must wait for the leader's scheduling pass, because concurrent submissions could claim the same
     /// capacity.
-    package var needsPass: Bool
+    package var needsSchedulingPass: Bool
     /// Why the job would wait, or nil if it would start at once.
     package var reason: WaitReason?
     /// A node that may take the job later without intervention.
-    package var laterNode: NodeID?
+    package var eventualNode: NodeID?
     /// The start estimate, or nil if the job would start at once.
     package var estimate: Estimate?
     /// When the job would end after waiting, unless the estimate is rough.
@@ -22,7 +22,7 @@ package struct DryRun: Sendable {
     /// Whether more nodes would end the wait, because no quota, licence or reservation of its own blocks the job.
     package var lacksOnlyNodes = false
     /// The waiting jobs with deadlines that will need CPU on the same node.
-    package var competitors: [JobRecord] = []
+    package var competingJobs: [JobRecord] = []
     /// The expected run time in seconds.
     var runSeconds = 0.0
 
@@ -30,10 +30,10 @@ package struct DryRun: Sendable {
     /// see.
     ///
     /// If no node could ever take the job, its existing wait reason is kept.
-    package mutating func hold(because blocker: WaitReason) {
-        guard let node = start?.node ?? laterNode else { return }
+    package mutating func markBlocked(because blocker: WaitReason) {
+        guard let node = start?.node ?? eventualNode else { return }
         start = nil
-        laterNode = node
+        eventualNode = node
         reason = blocker
         estimate = nil
         end = nil
@@ -42,31 +42,31 @@ package struct DryRun: Sendable {
 
 extension Scheduler {
     /// The longest queue ahead of a new job for which the reply to its submission includes a simulated start estimate.
-    package static let submissionLimit = 1000
+    package static let submissionQueueLimit = 1000
 
     /// Creates a simulator from the queue as of the last sync.
     package mutating func makeSimulator() -> QueueSimulator {
         // Create the entries before copying the queue, because creating them may add accounts and pools to the queue.
-        let backlogs = backlogs()
+        let backlogs = arrayBacklogs()
         let delayedJobs = delayedJobs()
         var simulator = QueueSimulator(queue, now: now.seconds)
-        for (entry, moment) in delayedJobs { simulator.expect(entry, at: moment.seconds) }
-        for backlog in backlogs { simulator.expect(backlog.count, like: backlog.entry, allowed: backlog.allowed) }
+        for (entry, moment) in delayedJobs { simulator.scheduleArrival(entry, at: moment.seconds) }
+        for backlog in backlogs { simulator.addBacklog(backlog.count, like: backlog.entry, allowed: backlog.allowed) }
         for reservation in state.shares.reservations { simulator.schedulePass(at: reservation.end.seconds) }
         return simulator
     }
 
     /// The jobs that are ready except for their earliest start time.
     mutating func delayedJobs() -> [(entry: QueueEntry, moment: Timestamp)] {
-        timers.keys.sorted().compactMap(record).compactMap { record in
+        reloadTimers.keys.sorted().compactMap(record).compactMap { record in
             isReady(record) && !queue.isRunning(record.id)
                 ? earliestStart(of: record).map { (makeEntry(for: record), $0) } : nil
         }
     }
 
     /// The tasks and calls that are not in the queue yet, and how many of each array may be added now.
-    mutating func backlogs() -> [(entry: QueueEntry, count: Int, allowed: Int)] {
-        arrays.keys.sorted().compactMap(state.job).compactMap { array in
+    mutating func arrayBacklogs() -> [(entry: QueueEntry, count: Int, allowed: Int)] {
+        arrayRunTimes.keys.sorted().compactMap(state.job).compactMap { array in
             guard array.mayQueueChildren, earliestStart(of: array) == nil, array.specification.hasContainer else {
                 return nil
             }
@@ -82,24 +82,24 @@ extension Scheduler {
     }
 
     /// The wait reason of each job, or of an array's first waiting task; nil if it is not queued or is about to start.
-    package func reasons(for ids: [JobID]) -> [WaitReason?] {
+    package func waitReasons(for ids: [JobID]) -> [WaitReason?] {
         var copy = self
-        let booked = copy.pass(limit: 512).booked
+        let booked = copy.runPass(limit: 512).booked
         return ids.map { id in
             let record =
                 state.job(id)?.tasks == nil
                 ? state.job(id)
                 : state.jobs(in: .queuedChildren(of: id)).first { copy.queue.waitingEntry($0.id) != nil }
             guard let record, copy.queue.waitingEntry(record.id) != nil else { return nil }
-            return copy.reason(for: record, booked)
+            return copy.waitReason(for: record, booked)
         }
     }
 
     /// Whether a node may take a job later without intervention.
     ///
     /// Stopped and booting machines do not count, because autoscaling decides whether and when they join.
-    private func mayTakeLater(_ job: PlacementCandidate, _ view: NodeView) -> Bool {
-        guard let blocker = UnschedulableReason.first(to: job, on: view) else { return true }
+    private func mayFitLater(_ job: PlacementCandidate, _ view: NodeView) -> Bool {
+        guard let blocker = UnschedulableReason.firstBlocker(for: job, on: view) else { return true }
         if case .absent = blocker, let machine = state.machines[view.record.node] { return machine.power == .on }
         return blocker.isTransient
     }
@@ -114,30 +114,30 @@ extension Scheduler {
         // Fill the caches before copying the scheduler, so that the next dry run can reuse the pool and the views.
         let entry = makeEntry(for: record)
         let job = PlacementCandidate(record, now: now)
-        nodeCache.refresh(nodeCache.present, for: job, state, now: now)
+        nodeCache.refresh(nodeCache.activeViewIndices, for: job, state, now: now)
         var copy = self
         copy.dryRunJob = record
         copy.reload(id, record)
         copy.updateHeldCPUs()
         var beforePass = copy
-        let (starts, booked) = copy.pass(limit: 512)
-        var dryRun = DryRun(start: starts.first { $0.job == id }, needsPass: takesCPUOrQuota(record))
+        let (starts, booked) = copy.runPass(limit: 512)
+        var dryRun = DryRun(start: starts.first { $0.job == id }, needsSchedulingPass: takesCPUOrQuota(record))
         dryRun.runSeconds = entry.expectedDuration
-        if dryRun.start?.gpus != nil { dryRun.needsPass = true }
+        if dryRun.start?.gpus != nil { dryRun.needsSchedulingPass = true }
         if dryRun.start == nil {
-            dryRun.reason = copy.reason(for: record, booked)
-            dryRun.laterNode =
+            dryRun.reason = copy.waitReason(for: record, booked)
+            dryRun.eventualNode =
                 booked.first { $0.job == id }.map { nodeCache.node($0.node) }
-                ?? nodeCache.present.first { mayTakeLater(job, nodeCache.views[$0]) }.map {
+                ?? nodeCache.activeViewIndices.first { mayFitLater(job, nodeCache.views[$0]) }.map {
                     nodeCache.views[$0].record.node
                 }
             if case .members(_, isPossible: false) = copy.queue.blocker(to: entry, now: now.seconds) {
-                dryRun.laterNode = nil
+                dryRun.eventualNode = nil
             }
             dryRun.isHardBlocked = copy.queue.blocker(to: entry, now: now.seconds) != .nodes
             dryRun.lacksOnlyNodes = RescuePlan.lacksOnlyCapacity(record, state, now: now)
             // Call `backlogs()` before reading `queue`, because the call may add accounts and pools to the queue.
-            let backlogs = backlogs().map { ($0.entry, $0.count) }
+            let backlogs = arrayBacklogs().map { ($0.entry, $0.count) }
             var estimate = queue.roughEstimate(for: entry, backlogs: backlogs, now: now.seconds)
             if estimate.position <= limit, estimate.start != nil {
                 estimate = Forecast(beforePass.makeSimulator(), limit: 2 * limit, until: id)[id] ?? estimate
@@ -148,7 +148,7 @@ extension Scheduler {
             }
         }
         let others = booked.map { ($0.job, nodeCache.node($0.node)) } + starts.map { ($0.job, $0.node) }
-        dryRun.competitors = others.filter { $1 == dryRun.start?.node ?? dryRun.laterNode }.compactMap {
+        dryRun.competingJobs = others.filter { $1 == dryRun.start?.node ?? dryRun.eventualNode }.compactMap {
             state.job($0.0)
         }
         .filter { $0.plannedDeadline != nil }

@@ -11,7 +11,7 @@ extension ClusterState {
     ///
     /// Such a job needs more CPU than it was admitted with, and other jobs may have been admitted in its place. A job
     /// keeps its guarantee if no other job in the cluster has a guarantee.
-    package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
+    package func guaranteeWithdrawals(forResumed returning: [JobID], now: Timestamp) -> [Command] {
         let affected = returning.compactMap(job).filter {
             $0.hasAdmittedDeadline && !$0.sharesDeadline && !$0.state.isFinal
         }
@@ -46,8 +46,8 @@ extension Scheduler {
         let owners = changed.map { new.deadlineOwner(of: $0).id }
         let affected = Set(changed.map(\.id) + changed.compactMap(\.parent) + owners)
         admittedJobs.removeAll { affected.contains($0.id) || $0.arrayID.map(affected.contains) == true }
-        if let (admittedJob, node) = running(admittedJobs, lateIn: new)
-            ?? waiting(admittedJobs, lateIn: new, by: changed)
+        if let (admittedJob, node) = firstRunningJob(admittedJobs, lateIn: new)
+            ?? firstWaitingJob(admittedJobs, lateIn: new, by: changed)
         {
             return (admittedJob, changed.first { $0.occupiedNodes.contains(node) } ?? first)
         }
@@ -56,7 +56,7 @@ extension Scheduler {
     }
 
     /// The admitted job with the earliest deadline on a node that the change overloads.
-    private func running(_ admittedJobs: [JobRecord], lateIn new: ClusterState) -> (JobRecord, NodeID)? {
+    private func firstRunningJob(_ admittedJobs: [JobRecord], lateIn new: ClusterState) -> (JobRecord, NodeID)? {
         func views(of state: ClusterState) -> [NodeView] { NodeView.all(of: state, suspects: [], now: now) }
         for (before, after) in zip(views(of: state), views(of: new)) where after.breaksGuarantees(since: before) {
             let jobsOnNode = admittedJobs.filter { occupiedNodes($0).contains(after.record.node) }
@@ -68,7 +68,7 @@ extension Scheduler {
     }
 
     /// A waiting admitted job that the change makes late, and the node that it would have had.
-    private func waiting(
+    private func firstWaitingJob(
         _ admittedJobs: [JobRecord],
         lateIn new: ClusterState,
         by changed: [JobRecord]
@@ -88,8 +88,8 @@ extension Scheduler {
                 after.assumeRunsIndefinitely(record)
             }
         }
-        let onTimeBefore = before.nodes(keeping: waiting)
-        let onTimeAfter = after.nodes(keeping: waiting)
+        let onTimeBefore = before.onTimePlacements(of: waiting)
+        let onTimeAfter = after.onTimePlacements(of: waiting)
         return waiting.lazy.compactMap { job in
             onTimeAfter[job.id] == nil ? onTimeBefore[job.id].map { (job, $0) } : nil
         }.first
@@ -125,13 +125,13 @@ extension Scheduler {
         queue.remove(record.id)
         nodeCache.remove(record.id)
         let queueNodes = nodeCache.add(record, to: occupiedNodes(record), in: state, now: now)
-        queue.run(entry, on: queueNodes, gpus: heldGPUs(of: record, on: queueNodes), since: now.seconds)
+        queue.markRunning(entry, on: queueNodes, gpus: heldGPUs(of: record, on: queueNodes), since: now.seconds)
     }
 
     /// Simulates the queue, and returns the node of each of `admittedJobs` that meets its deadline.
     ///
     /// A job is assumed to get only the vCPUs that are not pinned to other jobs.
-    private mutating func nodes(keeping admittedJobs: [JobRecord]) -> [JobID: NodeID] {
+    private mutating func onTimePlacements(of admittedJobs: [JobRecord]) -> [JobID: NodeID] {
         var unstartedJobs = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in
             first
         }
@@ -143,7 +143,7 @@ extension Scheduler {
             count += starts.count
             for start in starts {
                 guard let job = unstartedJobs.removeValue(forKey: start.entry.id), let work = job.work else { continue }
-                let node = nodeCache.views[nodeCache.queueNodes[start.node].view].record
+                let node = nodeCache.views[nodeCache.queueNodes[start.node].viewIndex].record
                 let held = pinned.filter {
                     $0.id != job.id && simulator.queue.isRunning($0.id) && occupiedNodes($0).contains(node.node)
                 }

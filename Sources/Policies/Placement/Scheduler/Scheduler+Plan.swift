@@ -18,7 +18,7 @@ extension Placement {
 
 extension Scheduler {
     /// The assignment of a job to a node.
-    package struct Start: Sendable {
+    package struct PlannedAssignment: Sendable {
         package var job: JobID
         package var node: NodeID
         /// A sentence that explains the choice of node.
@@ -35,7 +35,7 @@ extension Scheduler {
     }
 
     /// The maximum number of exact deadline feasibility checks in one scheduling pass.
-    private static let exactBudget = 500
+    private static let exactTestLimit = 500
 
     /// Runs a scheduling pass on the synced state, and returns the commands for the leader to propose.
     ///
@@ -44,12 +44,12 @@ extension Scheduler {
     /// becomes ready rather than at submission. Commands beyond `limit` follow after the next sync. The plan is empty
     /// if nothing has changed.
     package mutating func plan(limit: Int = 512) -> [Command] {
-        guard !nodeCache.present.isEmpty else { return [] }
-        let guarantees = paceSharedDeadlines().map { [$0] } ?? []
+        guard !nodeCache.activeViewIndices.isEmpty else { return [] }
+        let guarantees = updateTaskGuarantees().map { [$0] } ?? []
         let array = admissionOfArray()
         // An admitted array's tasks move to the front of the queue, which takes effect at the next sync.
         if let array, array.isAdmitted { return guarantees + [array.command] }
-        let (starts, booked) = pass(limit: limit) { [arraysAwaitingAdmission] in
+        let (starts, booked) = runPass(limit: limit) { [arraysAwaitingAdmission] in
             $0.parent.map(arraysAwaitingAdmission.contains) != true
         }
         var commands = guarantees + (array.map { [$0.command] } ?? [])
@@ -58,7 +58,7 @@ extension Scheduler {
         guard verdicts.isEmpty else { return commands + verdicts }
         // Report wait reasons only once every job that fits has been placed, so that they are stable.
         guard starts.count < limit else { return commands }
-        for (record, reason) in reasons(booked) {
+        for (record, reason) in takeUnreportedReasons(booked) {
             guard let command = command(reporting: record, reason) else { continue }
             dirtyJobs.append(record.id)
             if commands.count < limit { commands.append(command) }
@@ -67,18 +67,18 @@ extension Scheduler {
     }
 
     /// Visits waiting jobs in queue order, chooses a node for each, and returns the starts and backfill reservations.
-    mutating func pass(
+    mutating func runPass(
         limit: Int,
         accepts: (JobRecord) -> Bool = { _ in true }
-    ) -> (starts: [Start], booked: [SchedulingPass.Booked]) {
+    ) -> (starts: [PlannedAssignment], booked: [SchedulingPass.BackfillBooking]) {
         var pass = queue.beginPass(now: now.seconds)
-        var starts = [Start]()
-        var budget = Self.exactBudget
+        var starts = [PlannedAssignment]()
+        var budget = Self.exactTestLimit
         var upcoming: [JobID: ArraySlice<JobID>] = [:]
         var awaitingAdmission = 0
         while starts.count < limit, awaitingAdmission < admissionLimit, let offer = queue.next(in: &pass) {
             guard let record = record(offer.entry.id),
-                var start = choose(for: record, offer, beside: pass.booked, budget: &budget),
+                var start = chooseNodes(for: record, offer, bookings: pass.bookings, budget: &budget),
                 accepts(record)
             else {
                 queue.decline(in: &pass)
@@ -86,7 +86,7 @@ extension Scheduler {
             }
             let nodes = start.memberNodes ?? [start.node]
             start.gpus = gpus(of: offer, on: nodes)
-            run(record, on: nodes, gpus: start.gpus)
+            markRunning(record, on: nodes, gpus: start.gpus)
             dirtyJobs.append(record.id)
             // A job that would miss its deadline here holds its capacity in this pass, but does not start until late
             // admission has decided whether to start a machine for it.
@@ -112,8 +112,8 @@ extension Scheduler {
             queue.add(entry)
             dirtyJobs.append(next)
         }
-        queue.end(pass)
-        return (starts, pass.booked)
+        queue.endPass(pass)
+        return (starts, pass.bookings)
     }
 
     private func gpus(of offer: SchedulingPass.Offer, on nodes: [NodeID]) -> [[String]]? {
@@ -126,29 +126,30 @@ extension Scheduler {
 
     func record(_ id: JobID) -> JobRecord? { id == dryRunJob?.id ? dryRunJob : state.job(id) ?? state.implicitTask(id) }
 
-    private mutating func choose(
+    private mutating func chooseNodes(
         for record: JobRecord,
         _ offer: SchedulingPass.Offer,
-        beside booked: [SchedulingPass.Booked],
+        bookings booked: [SchedulingPass.BackfillBooking],
         budget: inout Int
-    ) -> Start? {
+    ) -> PlannedAssignment? {
         if record.specification.type.isCoscheduled { return choose(forGang: record, offer, beside: booked) }
         var job = PlacementCandidate(record, in: state, now: now)
         job.siteRanking = SiteRanking(for: record, in: state, now: now)
-        let offered = offer.nodes.map { nodeCache.queueNodes[$0].view }
-        nodeCache.refresh(job.spread == .sites ? nodeCache.present : offered, for: job, state, now: now)
-        let views = job.pinned == nil ? offered : offered.filter { !endangersAdmittedDeadlines(job, on: $0, booked) }
+        let offered = offer.nodes.map { nodeCache.queueNodes[$0].viewIndex }
+        nodeCache.refresh(job.spread == .sites ? nodeCache.activeViewIndices : offered, for: job, state, now: now)
+        let views =
+            job.pinnedVCPUs == nil ? offered : offered.filter { !endangersAdmittedDeadlines(job, on: $0, booked) }
         let selection = Placement.select(job, among: nodeCache.views, only: views, exactBudget: &budget)
         if record.awaitsMachine, selection?.meetsDeadline == false { return nil }
         if selection?.meetsDeadline == false, record.hasAdmittedDeadline,
             let (node, _) = GangPreemption.cheapest(for: job, among: views.map { nodeCache.views[$0] }, in: state)
         {
             let reason = "Goes to \(node), where a job on several nodes is preempted for its deadline."
-            return Start(job: record.id, node: node, reason: reason)
+            return PlannedAssignment(job: record.id, node: node, reason: reason)
         }
         if selection?.meetsDeadline == false, awaitsAdmission(record) { atRiskJobs.insert(record.id) }
         return selection.map {
-            Start(
+            PlannedAssignment(
                 job: record.id,
                 node: nodeCache.views[$0.index].record.node,
                 reason: Placement.message(job, $0, among: nodeCache.views)
@@ -161,11 +162,11 @@ extension Scheduler {
         _ job: PlacementCandidate,
         on number: Int,
         as view: NodeView? = nil,
-        _ booked: [SchedulingPass.Booked]
+        _ booked: [SchedulingPass.BackfillBooking]
     ) -> Bool {
-        guard job.pinned != nil else { return false }
+        guard job.pinnedVCPUs != nil else { return false }
         var before = view ?? nodeCache.views[number]
-        for booking in booked where nodeCache.queueNodes[booking.node].view == number && booking.job != job.id {
+        for booking in booked where nodeCache.queueNodes[booking.node].viewIndex == number && booking.job != job.id {
             guard let other = record(booking.job), other.hasAdmittedDeadline, other.role.hasOwnAdmission,
                 !other.role.isGang
             else { continue }
@@ -181,13 +182,15 @@ extension Scheduler {
 
     // MARK: Why a job waits
 
-    private mutating func reasons(_ booked: [SchedulingPass.Booked]) -> [(record: JobRecord, reason: WaitReason)] {
+    private mutating func takeUnreportedReasons(
+        _ booked: [SchedulingPass.BackfillBooking]
+    ) -> [(record: JobRecord, reason: WaitReason)] {
         guard !unreportedJobs.isEmpty else { return [] }
         let records = unreportedJobs.intersection(explainedJobs).filter { !queue.isRunning($0) }.compactMap(state.job)
         unreportedJobs = []
         // Skip jobs in retry backoff, whose wait reason was recorded when the backoff began.
         return records.filter { $0.notBefore ?? now <= now }.sorted { $0.sortKey < $1.sortKey }.map {
-            ($0, reason(for: $0, booked))
+            ($0, waitReason(for: $0, booked))
         }
     }
 
@@ -214,7 +217,7 @@ extension Scheduler {
             || ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) != .unlimited
     }
 
-    mutating func reason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
+    mutating func waitReason(for record: JobRecord, _ booked: [SchedulingPass.BackfillBooking]) -> WaitReason {
         var wait = directReason(for: record, booked)
         if wait.lacksCapacity || [.quotaReached, .insufficientLicences].contains(wait.reason.code) {
             let entry = makeEntry(for: record)
@@ -227,17 +230,18 @@ extension Scheduler {
         else {
             return wait
         }
-        return machines().explaining(wait, of: PlacementCandidate(record, now: now))
+        return cachedInactiveMachines().explaining(wait, of: PlacementCandidate(record, now: now))
     }
 
-    private mutating func machines() -> InactiveMachines {
+    private mutating func cachedInactiveMachines() -> InactiveMachines {
         let machines = inactiveMachines ?? InactiveMachines(in: state, now: now)
         inactiveMachines = machines
         return machines
     }
 
     /// Translates the queue's blocker, or else the node filters, into a wait reason.
-    private mutating func directReason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
+    private mutating func directReason(for record: JobRecord, _ booked: [SchedulingPass.BackfillBooking]) -> WaitReason
+    {
         let scheduling = record.specification.scheduling
         let ownReservation = scheduling.reservation.flatMap(state.shares.reservation).flatMap {
             $0.end > now ? $0 : nil
@@ -261,7 +265,8 @@ extension Scheduler {
                 gpus: Double(total.gpus) / Double(GPURequest.unitsPerDevice),
                 jobs: Double(total.jobs)
             )
-            let limit = state.shares.effectiveSettings(of: record.shareAccount).quota.exceeded(by: amounts) ?? "no more"
+            let limit =
+                state.shares.effectiveSettings(of: record.shareAccount).quota.limitExceeded(by: amounts) ?? "no more"
             return .quota(record.shareAccount, limit: limit)
         case .licence(let need): return .licence(need.name, needed: need.count, total: need.total)
         case .vcpus(let node, let free):
@@ -273,9 +278,9 @@ extension Scheduler {
             return state.jobsLeft(on: node).contains(where: \.specification.isExclusive)
                 ? .exclusiveJob(node) : .jobLimit(node)
         case .members(let count, let isPossible):
-            let shortage = MemberShortage(record.specification, fitting: count, isPossible: isPossible)
+            let shortage = MemberShortage(record.specification, fittingCount: count, fitsEmptyCluster: isPossible)
             return isPossible || ownReservation != nil
-                ? .members(shortage) : machines().reason(for: job, lacking: shortage)
+                ? .members(shortage) : cachedInactiveMachines().reason(for: job, lacking: shortage)
         case .reservation(let queueNode, let from):
             let node = nodeCache.node(queueNode)
             let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
@@ -283,26 +288,26 @@ extension Scheduler {
             return .nodeReserved(node, by: other.name, start: other.start > now ? other.start : nil, end: other.end)
         case .nodes, .priority: break
         }
-        nodeCache.refresh(nodeCache.present, for: job, state, now: now)
-        let views = nodeCache.present.map { nodeCache.views[$0] }.filter {
+        nodeCache.refresh(nodeCache.activeViewIndices, for: job, state, now: now)
+        let views = nodeCache.activeViewIndices.map { nodeCache.views[$0] }.filter {
             ownReservation?.nodes.contains($0.record.node) ?? true
         }
-        guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
+        guard views.contains(where: { UnschedulableReason.firstBlocker(for: job, on: $0) == nil }) else {
             if let nodes = IncompatibleNodes(for: job, of: representative(of: record), among: views) {
                 return .incompatibleNodes(nodes)
             }
             guard ownReservation == nil else { return .rejections(NodeRejections(to: job, among: views)) }
-            let absent = machines()
-            return absent.reason(for: job, beside: views)
-                ?? .rejections(NodeRejections(to: job, among: views + absent.pilots(tooShortFor: job, beside: views)))
+            let absent = cachedInactiveMachines()
+            return absent.reason(for: job, given: views)
+                ?? .rejections(NodeRejections(to: job, among: views + absent.pilots(tooShortFor: job, given: views)))
         }
-        let fittingNodes = nodeCache.present.filter {
-            UnschedulableReason.first(to: job, on: nodeCache.views[$0]) == nil
+        let fittingNodes = nodeCache.activeViewIndices.filter {
+            UnschedulableReason.firstBlocker(for: job, on: nodeCache.views[$0]) == nil
         }
         if fittingNodes.allSatisfy({ endangersAdmittedDeadlines(job, on: $0, booked) }) { return .guaranteedVCPUs }
         guard case .priority(let nodes) = blocker else { return .reservationFull }
         guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job),
-            state.mayName(other, to: record)
+            state.mayDisclose(other, to: record)
         else {
             return .priority(keptFor: nil)
         }

@@ -16,7 +16,7 @@ package struct Scheduler: Sendable {
     ///
     /// Computing a reason scans every node, so the limit allows about 4000 node checks. The reasons of other jobs are
     /// computed on request.
-    private var explainedLimit: Int { min(64, 1 + 4000 / max(1, nodeCache.present.count)) }
+    private var explainedJobLimit: Int { min(64, 1 + 4000 / max(1, nodeCache.activeViewIndices.count)) }
 
     @Boxed private(set) var state = ClusterState()
     private(set) var now = Timestamp.epoch
@@ -24,14 +24,14 @@ package struct Scheduler: Sendable {
     var nodeCache = NodeCache()
     /// The job of a dry run, which is not in the state.
     @BoxedOptional var dryRunJob: JobRecord?
-    private(set) var accounts: [AccountID: Int] = [:]
+    private(set) var accountIndices: [AccountID: Int] = [:]
     /// The jobs whose queue entries may differ from their records, to be reloaded at the next sync.
     var dirtyJobs: [JobID] = []
     /// When to reload each job: at the end of a retry backoff, the start of a reservation, or a deadline.
-    private(set) var timers: [JobID: Timestamp] = [:]
+    private(set) var reloadTimers: [JobID: Timestamp] = [:]
     private var nextTimer = Timestamp(rawValue: .max)
     /// The unfinished arrays and functions, with the average seconds that a task or call has taken.
-    private(set) var arrays: [JobID: Double?] = [:]
+    private(set) var arrayRunTimes: [JobID: Double?] = [:]
     /// The arrays whose deadlines were admitted.
     private(set) var admittedArrays: Set<JobID> = []
     /// The arrays that have become ready, and whose deadlines still need an admission check (late admission).
@@ -102,8 +102,8 @@ package struct Scheduler: Sendable {
             }
         }
         if nextTimer <= now {
-            changed += timers.filter { $0.value <= now }.keys.sorted()
-            nextTimer = timers.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
+            changed += reloadTimers.filter { $0.value <= now }.keys.sorted()
+            nextTimer = reloadTimers.values.filter { $0 > now }.min() ?? Timestamp(rawValue: .max)
         }
         if !changed.isEmpty, now - lastReport > .seconds(10) {
             unreportedJobs = explainedJobs
@@ -121,7 +121,7 @@ package struct Scheduler: Sendable {
         for record in deadlineJobs.sorted(by: { $0.sortKey < $1.sortKey }) { reload(record.id, record) }
         updateHeldCPUs()
         queue.halfLife = new.usage.halfLife.inSeconds
-        if accounts.count > 1 { for (account, number) in accounts { readUsage(of: account, number) } }
+        if accountIndices.count > 1 { for (account, number) in accountIndices { readUsage(of: account, number) } }
     }
 
     /// Updates `guaranteesHoldCPUs`, and reloads the affected running jobs if it changes.
@@ -149,22 +149,22 @@ package struct Scheduler: Sendable {
         nodeCache.remove(id)
         explainedJobs.remove(id)
         admittedArrays.remove(id)
-        timers[id] = nil
+        reloadTimers[id] = nil
         waitingGangs[id] = nil
         guard let record, !record.state.isFinal else {
-            arrays.removeValue(forKey: id)
+            arrayRunTimes.removeValue(forKey: id)
             return
         }
-        if record.role.queuesChildren, arrays[id] == nil { arrays[id] = .some(nil) }
+        if record.role.queuesChildren, arrayRunTimes[id] == nil { arrayRunTimes[id] = .some(nil) }
         if record.tasks != nil, record.hasAdmittedDeadline { admittedArrays.insert(id) }
         if record.tasks != nil, awaitsAdmission(record) { arraysAwaitingAdmission.insert(id) }
         if let deadline = record.deadline, deadline > now { setTimer(id, at: deadline) }
-        guard nodes.isEmpty else { return run(record, on: nodes) }
+        guard nodes.isEmpty else { return markRunning(record, on: nodes) }
         guard isReady(record) else { return }
         if record.role.isGang || record.hasAdmittedDeadline && record.specification.hasFixedCPUs {
             waitingGangs[id] = record.hasAdmittedDeadline
         }
-        if record.assignment != nil || !record.role.isSummarizedByParent && explainedJobs.count < explainedLimit {
+        if record.assignment != nil || !record.role.isSummarizedByParent && explainedJobs.count < explainedJobLimit {
             explainedJobs.insert(id)
             unreportedJobs.insert(id)
         }
@@ -177,15 +177,20 @@ package struct Scheduler: Sendable {
         // booking.
         if record.isGuaranteed { entry.duration = entry.expectedDuration }
         queue.add(entry, like: before)
-        noteIfUnschedulable(record)
+        markIfUnschedulable(record)
     }
 
     /// Records a job as running, in both the queue and the node cache.
-    mutating func run(_ record: JobRecord, on nodes: [NodeID], gpus: [[String]]? = nil) {
+    mutating func markRunning(_ record: JobRecord, on nodes: [NodeID], gpus: [[String]]? = nil) {
         let entry = holdingGuaranteedCPUs(makeEntry(for: record), of: record)
         let since = entry.duration != QueueEntry.unknownDuration ? now : record.incarnationStarted ?? now
         let queueNodes = nodeCache.add(record, to: nodes, gpus: gpus, in: state, now: now)
-        queue.run(entry, on: queueNodes, gpus: gpus ?? heldGPUs(of: record, on: queueNodes), since: since.seconds)
+        queue.markRunning(
+            entry,
+            on: queueNodes,
+            gpus: gpus ?? heldGPUs(of: record, on: queueNodes),
+            since: since.seconds
+        )
     }
 
     /// The GPUs that a placed job holds on each node; all of a node's GPUs until the node reports which it chose.
@@ -200,8 +205,10 @@ package struct Scheduler: Sendable {
     ///
     /// A job whose checkpoint is on a lost node is not ready; it got its wait reason when the node was lost.
     func isReady(_ record: JobRecord) -> Bool {
-        record.state == .queued && !record.isGated && !record.isOnHold && state.absentHolders(for: record).isEmpty
-            && (!record.role.isGang || state.members(of: record.id).allSatisfy { state.absentHolders(for: $0).isEmpty })
+        record.state == .queued && !record.isGated && !record.isOnHold
+            && state.unavailableCheckpointNodes(for: record).isEmpty
+            && (!record.role.isGang
+                || state.members(of: record.id).allSatisfy { state.unavailableCheckpointNodes(for: $0).isEmpty })
     }
 
     /// The end of a job's retry backoff or the start of its reservation, if that is in the future.
@@ -212,7 +219,7 @@ package struct Scheduler: Sendable {
     }
 
     private mutating func setTimer(_ id: JobID, at moment: Timestamp) {
-        timers[id] = moment
+        reloadTimers[id] = moment
         nextTimer = min(nextTimer, moment)
     }
 
@@ -240,7 +247,7 @@ package struct Scheduler: Sendable {
         }
         entry.array = record.arrayID ?? record.specification.array.map { _ in record.id }
         if record.specification.function != nil { entry.array = record.parent ?? record.id }
-        entry.account = number(of: record.shareAccount)
+        entry.account = accountIndex(of: record.shareAccount)
         entry.pool = nodeCache.pool(
             of: representative(of: record),
             avoiding: state.exhaustedNodes(for: record),
@@ -248,13 +255,13 @@ package struct Scheduler: Sendable {
             now: now
         )
         if let licences = record.specification.resources.licences,
-            record.member == nil || memberWithLicences(beside: record) == record.id
+            record.member == nil || memberWithLicences(inGangOf: record) == record.id
         {
             let totals = state.shares.licences
             let needs = licences.map {
                 LicenceTimelines.Need(name: $0.name, count: $0.count, total: totals.total(of: $0.name))
             }
-            entry.licences = queue.licences.request(for: needs)
+            entry.licences = queue.licences.requestIndex(for: needs)
         }
         entry.priority = state.shares.priority(of: record.specification)
         entry.rank.weight = record.specification.weight
@@ -270,7 +277,7 @@ package struct Scheduler: Sendable {
             entry.duration = max(0.001, remainingTime.inSeconds)
             entry.expectedDuration = entry.duration
         }
-        if let array = entry.array, case let average?? = arrays[array] {
+        if let array = entry.array, case let average?? = arrayRunTimes[array] {
             entry.expectedDuration = min(entry.duration, average)
         }
         if let gang = record.specification.gang { return gangEntry(entry, for: record, gang) }
@@ -280,7 +287,11 @@ package struct Scheduler: Sendable {
         }
         entry.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return entry }
-        let usableVCPUs = min(demand.limit, record.fixedAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
+        let usableVCPUs = min(
+            demand.maximumVCPUs,
+            record.fixedAllocation?.rawValue ?? .infinity,
+            nodeCache.largestVCPUs
+        )
         let idle = record.specification.estimate?.idleSeconds(after: record.runTime(at: now)) ?? 0
         entry.expectedDuration = min(entry.duration, demand.work / usableVCPUs + idle)
         entry.hasAdmittedDeadline = record.hasAdmittedDeadline
@@ -314,13 +325,13 @@ package struct Scheduler: Sendable {
         return takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs
     }
 
-    private mutating func number(of account: AccountID) -> Int {
-        if let number = accounts[account] { return number }
+    private mutating func accountIndex(of account: AccountID) -> Int {
+        if let number = accountIndices[account] { return number }
         let rules = state.shares.effectiveSettings(of: account)
         let number = queue.addAccount(weight: rules.weight, quota: ResourceVector(rules.quota))
-        accounts[account] = number
+        accountIndices[account] = number
         // Load the first account's usage too, because `sync` does not load usage while there is only one account.
-        for (name, other) in accounts where other == 0 || other == number { readUsage(of: name, other) }
+        for (name, other) in accountIndices where other == 0 || other == number { readUsage(of: name, other) }
         return number
     }
 
@@ -339,9 +350,9 @@ package struct Scheduler: Sendable {
         }
         // Add about a tenth of a second for creating and removing the container.
         let seconds = max(0, (ended - started).inSeconds) + 0.1
-        queue.recordRunTime(seconds, of: number(of: record.shareAccount))
-        guard let array = record.parent, let average = arrays[array] else { return }
-        arrays[array] = 0.8 * (average ?? seconds) + 0.2 * seconds
+        queue.recordRunTime(seconds, of: accountIndex(of: record.shareAccount))
+        guard let array = record.parent, let average = arrayRunTimes[array] else { return }
+        arrayRunTimes[array] = 0.8 * (average ?? seconds) + 0.2 * seconds
     }
 }
 

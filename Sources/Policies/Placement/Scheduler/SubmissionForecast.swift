@@ -21,10 +21,10 @@ package struct SubmissionForecast: Sendable {
     /// Why the job would wait; set only if the message in `admission.reason` begins with this wait reason.
     package private(set) var blocker: WaitReason?
     /// The text after the blocker in the admission's reason.
-    private var addendum = ""
+    private var reasonSuffix = ""
 
     /// The admission's reason, worded for a job that is not submitted.
-    package var refusal: String { blocker.map { $0.refusal + addendum } ?? admission.reason }
+    package var refusalMessage: String { blocker.map { $0.refusalMessage + reasonSuffix } ?? admission.reason }
 
     /// Whether the job would have to wait.
     package var isWaiting: Bool { dryRun.start == nil }
@@ -38,7 +38,7 @@ package struct SubmissionForecast: Sendable {
     }
 
     /// Revises the node's verdict for the job's wait, autoscaling, preemption and other admitted deadlines.
-    package mutating func complete(
+    package mutating func reviseVerdict(
         for job: JobSpecification,
         by user: UserID,
         in state: ClusterState,
@@ -49,13 +49,13 @@ package struct SubmissionForecast: Sendable {
             // A job with a deadline cannot count on a new machine yet: the code below checks whether one would be in
             // time.
             let awaitsMachine = job.plannedObjective == nil && reason.expectsMachine
-            wait(because: reason, isTransient: dryRun.laterNode != nil || awaitsMachine)
+            markWaiting(because: reason, isTransient: dryRun.eventualNode != nil || awaitsMachine)
         }
         if job.awaitsEstimate {
             let isKnown = state.runHistory.estimator(for: job, of: user).estimate != nil
             let message = isKnown ? WorkEstimate.fairShareMessage : WorkEstimate.pendingMessage
             admission.reason = blocker.map { "\($0.message) \(message)" } ?? message
-            admission.deadline = job.objective.map { now + $0.frame }
+            admission.deadline = job.objective.map { now + $0.timeToDeadline }
             return
         }
         guard job.objective != nil else {
@@ -83,7 +83,7 @@ package struct SubmissionForecast: Sendable {
             if admission.verdict == .infeasible { preemptGangs(for: submission, in: state, suspects: suspects) }
         }
         if isWaiting, !job.hasFixedCPUs, admission.verdict.isAdmitted || blocker?.reason.code == .insufficientLicences {
-            let licences = LicenceAdmission(state: state, waiting: gangs.waitingAdmittedJobs, now: now)
+            let licences = LicenceAdmission(state: state, waitingJobs: gangs.waitingAdmittedJobs, now: now)
             if let refusal = licences.refusal(of: JobRecord(submission), runSeconds: dryRun.runSeconds) {
                 replaceVerdict(refusal)
                 isLate = refusal.predictedEnd != nil
@@ -93,7 +93,11 @@ package struct SubmissionForecast: Sendable {
         if admission.verdict.isAdmitted, !job.hasFixedCPUs, gangs.isGangDelayed(by: submission, on: dryRun.start?.node)
         {
             replaceVerdict(
-                AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline)
+                AdmissionSummary(
+                    verdict: .infeasible,
+                    reason: GangAdmission.conflictMessage,
+                    deadline: admission.deadline
+                )
             )
         }
         let admittedCount = state.count(of: .admittedArrays) + state.count(of: .admittedSharedDeadlines)
@@ -105,7 +109,7 @@ package struct SubmissionForecast: Sendable {
         admission.predictedEnd = nil
         isLate = true
         blocker = nil
-        let name = state.mayName(array, to: JobRecord(submission)) ? "'\(array.specification.name)'" : "another job"
+        let name = state.mayDisclose(array, to: JobRecord(submission)) ? "'\(array.specification.name)'" : "another job"
         admission.reason = "The admitted deadline of \(name) needs the vCPUs that it would take."
     }
 
@@ -113,8 +117,8 @@ package struct SubmissionForecast: Sendable {
     private mutating func replaceVerdict(_ verdict: AdmissionSummary) {
         admission = verdict
         isLate = verdict.verdict == .infeasible
-        addendum = " \(verdict.reason)"
-        if let blocker { admission.reason = blocker.message + addendum }
+        reasonSuffix = " \(verdict.reason)"
+        if let blocker { admission.reason = blocker.message + reasonSuffix }
     }
 
     /// Admits a GPU job's deadline if preempting best-effort jobs frees enough capacity, and returns whether it did.
@@ -133,7 +137,7 @@ package struct SubmissionForecast: Sendable {
 
     /// Admits a deadline if preempting gangs without deadlines frees enough capacity.
     private mutating func preemptGangs(for submission: Submission, in state: ClusterState, suspects: Set<NodeID>) {
-        guard state.count(of: .placedGangs) > 0, dryRun.competitors.isEmpty,
+        guard state.count(of: .placedGangs) > 0, dryRun.competingJobs.isEmpty,
             dryRun.start != nil || dryRun.lacksOnlyNodes
         else { return }
         let job = PlacementCandidate(JobRecord(submission), now: submission.time)
@@ -142,7 +146,8 @@ package struct SubmissionForecast: Sendable {
         }
         guard let (node, preemption) = GangPreemption.cheapest(for: job, among: nodes, in: state) else { return }
         let reason =
-            "On time on node \(node), after up to \(preemption.pause.text) for preempting a job on several nodes."
+            "On time on node \(node), after up to \(preemption.preemptionDelay.text) for preempting a job on several "
+            + "nodes."
         let needed = VCPUCount(job.rate)
         let all = state.node(node)?.vcpus ?? .zero
         replaceVerdict(
@@ -187,24 +192,24 @@ package struct SubmissionForecast: Sendable {
     }
 
     /// Revises the verdict for a job that must wait; `isTransient` means that the blocker clears by itself.
-    private mutating func wait(because reason: WaitReason, isTransient: Bool) {
+    private mutating func markWaiting(because reason: WaitReason, isTransient: Bool) {
         dryRun.start = nil
         blocker = reason
-        addendum = isTransient && isLate ? " \(admission.reason)" : ""
-        defer { admission.reason = reason.message + addendum }
+        reasonSuffix = isTransient && isLate ? " \(admission.reason)" : ""
+        defer { admission.reason = reason.message + reasonSuffix }
         admission.predictedEnd = nil
         if !isTransient { admission.verdict = .infeasible }
         if admission.verdict.isAdmitted, dryRun.end == nil,
             [.nodeExclusive, .insufficientNodes].contains(reason.reason.code)
         {
             admission.verdict = .infeasible
-            addendum = " It is not known when a node will be free for it."
+            reasonSuffix = " It is not known when a node will be free for it."
         }
         // The node's verdict assumes that the waiting deadline jobs get CPU from now on, but they get none until the
         // exclusive job ends.
-        if admission.verdict.isAdmitted, reason.reason.code == .nodeExclusive, !dryRun.competitors.isEmpty {
+        if admission.verdict.isAdmitted, reason.reason.code == .nodeExclusive, !dryRun.competingJobs.isEmpty {
             admission.verdict = .infeasible
-            addendum = " Another admitted deadline waits for that node; try again when that job runs."
+            reasonSuffix = " Another admitted deadline waits for that node; try again when that job runs."
             return
         }
         guard !isLate, let deadline = admission.deadline, let end = dryRun.end else { return }
@@ -213,7 +218,7 @@ package struct SubmissionForecast: Sendable {
         guard end > deadline, dryRun.isHardBlocked else { return }
         admission.verdict = .infeasible
         isLate = true
-        addendum = " It would be done \((end - deadline).text) after its deadline."
+        reasonSuffix = " It would be done \((end - deadline).text) after its deadline."
     }
 }
 

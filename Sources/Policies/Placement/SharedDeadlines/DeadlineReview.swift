@@ -23,7 +23,7 @@ package struct DeadlineReview: Sendable {
         var current = state
         var commands: [Command] = []
         func record(_ verdict: AdmissionSummary, on job: JobRecord) {
-            guard Self.differs(verdict, from: job.sharedVerdict, now: now) else { return }
+            guard Self.differsSignificantly(verdict, from: job.sharedVerdict, now: now) else { return }
             let command = Command.steer(.recordVerdict(job: job.id, verdict: verdict, time: now))
             if current.apply(command).refusal == nil { commands.append(command) }
         }
@@ -31,7 +31,7 @@ package struct DeadlineReview: Sendable {
             nextReviewOfAdmitted = now + Self.interval
             // Ignore suspect nodes: they recover or are declared lost within seconds, so suspicion alone must not end a
             // guarantee.
-            for (owner, verdict) in SharedAdmission(state: state, suspects: [], now: now).reviews() {
+            for (owner, verdict) in SharedAdmission(state: state, suspects: [], now: now).updatedVerdicts() {
                 record(verdict, on: owner)
             }
         }
@@ -47,7 +47,7 @@ package struct DeadlineReview: Sendable {
             let verdict = admission.verdict(on: job.id, admittedBy: command, in: current, suspects: suspects, now: now)
             record(verdict, on: job)
         }
-        for owner in dueOwners(in: state, now: now) {
+        for owner in ownersDueForRetry(in: state, now: now) {
             let isSimulated = (try? SharedWork(of: owner, in: current, now: now)) != nil
             nextAttempts[owner.id] = isSimulated ? now + Self.interval : now
             let verdict = SharedAdmission(state: current, suspects: suspects, now: now).verdict(on: owner)
@@ -58,7 +58,7 @@ package struct DeadlineReview: Sendable {
     }
 
     /// The arrays and workflows without a guarantee that have waited longest for another attempt.
-    private mutating func dueOwners(in state: ClusterState, now: Timestamp) -> [JobRecord] {
+    private mutating func ownersDueForRetry(in state: ClusterState, now: Timestamp) -> [JobRecord] {
         var attempts: [JobID: Timestamp] = [:]
         state.visit(.sharedDeadlines) { owner in
             let isAdmitted = owner.hasAdmittedDeadline || owner.sharedVerdict?.verdict.isAdmitted == true
@@ -71,7 +71,11 @@ package struct DeadlineReview: Sendable {
     }
 
     /// Whether a verdict has changed enough to be worth an entry in the Raft log.
-    private static func differs(_ new: AdmissionSummary, from old: AdmissionSummary?, now: Timestamp) -> Bool {
+    private static func differsSignificantly(
+        _ new: AdmissionSummary,
+        from old: AdmissionSummary?,
+        now: Timestamp
+    ) -> Bool {
         guard let old, old.verdict == new.verdict else { return true }
         guard let oldEnd = old.predictedEnd, let newEnd = new.predictedEnd else { return old.reason != new.reason }
         return abs((newEnd - oldEnd).inSeconds) > max(2, 0.1 * (newEnd - now).inSeconds)

@@ -4,7 +4,7 @@ import JobModel
 /// How long one array task or workflow step takes while it has all of its vCPUs.
 struct PlannedRunTime {
     /// The seconds allowed for placing a job, and for creating and removing its container.
-    private static let overhead = 0.25
+    private static let overheadSeconds = 0.25
 
     /// The vCPUs that the job holds on each of its nodes.
     let vcpus: Double
@@ -13,7 +13,7 @@ struct PlannedRunTime {
     /// The run time that is assumed when deciding how many jobs need guaranteed vCPUs now (pacing).
     ///
     /// It is at least the measured run time, even if part of that time was spent waiting for CPU.
-    let cautiousSeconds: Double
+    let conservativeSeconds: Double
     private let cpuSeconds: Double
 
     /// Plans a job, or each task of an array; nil without an estimate.
@@ -45,8 +45,8 @@ struct PlannedRunTime {
         }
         time = max(time, record.flow?.taskRunTime?.inSeconds ?? 0)
         self.vcpus = vcpus
-        seconds = time + Self.overhead
-        cautiousSeconds = max(time, measured) + Self.overhead
+        seconds = time + Self.overheadSeconds
+        conservativeSeconds = max(time, measured) + Self.overheadSeconds
         cpuSeconds = max(0.001, work)
     }
 

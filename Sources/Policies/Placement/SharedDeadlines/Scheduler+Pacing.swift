@@ -6,7 +6,7 @@ import JobModel
 // cluster from other users.
 extension Scheduler {
     /// Decides which tasks and steps are guaranteed, and syncs to the result; nil if nothing changes.
-    mutating func paceSharedDeadlines() -> Command? {
+    mutating func updateTaskGuarantees() -> Command? {
         guard state.count(of: .admittedSharedDeadlines) > 0 else { return nil }
         let now = now
         // Plan to finish before the next reservation begins, because it may take the capacity that later work needs.
@@ -18,8 +18,9 @@ extension Scheduler {
             var missing = work.neededVCPUs(until: min(work.deadline, reservationStart ?? work.deadline), now: now)
             var candidates: [(job: JobRecord, vcpus: Double)] = []
             for stage in work.stages {
-                for job in stage.placed + stage.ready {
-                    if stage.time.isExceeded(by: job, at: now) || job.state == .queued && earliestStart(of: job) != nil
+                for job in stage.placedJobs + stage.readyJobs {
+                    if stage.plannedTime.isExceeded(by: job, at: now)
+                        || job.state == .queued && earliestStart(of: job) != nil
                     {
                         if job.isGuaranteed { revoked.append(job.id) }
                     } else if job.isGuaranteed {
@@ -30,7 +31,7 @@ extension Scheduler {
                 }
             }
             for (job, vcpus) in candidates where missing > 0 {
-                guard pin(job, in: &views) else { continue }
+                guard tryPinVCPUs(job, in: &views) else { continue }
                 granted.append(job.id)
                 missing -= vcpus
             }
@@ -46,7 +47,7 @@ extension Scheduler {
     /// Pins a placed job's vCPUs in the view of its node, unless other guarantees need them.
     ///
     /// A waiting job gets the same check when it is placed.
-    private func pin(_ job: JobRecord, in views: inout [NodeID: NodeView]) -> Bool {
+    private func tryPinVCPUs(_ job: JobRecord, in views: inout [NodeID: NodeView]) -> Bool {
         guard job.fixedAllocation == nil, let name = occupiedNodes(job).first else { return true }
         guard job.migration == nil, let node = state.node(name) else { return false }
         let before = views[name] ?? view(of: node)

@@ -7,7 +7,7 @@ package import JobModel
 /// own margin. The verdict is best effort while the end cannot be predicted.
 package struct SharedAdmission: Sendable {
     /// The most admitted arrays and workflows, since every later admission simulates all of them.
-    private static let limit = 32
+    private static let admittedLimit = 32
 
     private let state: ClusterState
     private let suspects: Set<NodeID>
@@ -26,7 +26,7 @@ package struct SharedAdmission: Sendable {
         // Rename jobs whose names are taken, which a dry run allows but the submission below would refuse.
         for position in candidates.indices {
             let job = candidates[position]
-            guard state.holder(ofName: job.specification.name, for: job.submitter) != nil else { continue }
+            guard state.conflictingJob(named: job.specification.name, for: job.submitter) != nil else { continue }
             candidates[position].specification.name += " (new)"
         }
         guard let first = candidates.first else { return nil }
@@ -38,15 +38,20 @@ package struct SharedAdmission: Sendable {
     /// The verdict on an array or workflow that is already submitted, ignoring any earlier admission.
     func verdict(on owner: JobRecord) -> AdmissionSummary {
         let work: SharedWork
-        do { work = try SharedWork(of: owner, in: state, now: now) } catch { return undecided(owner, error.text) }
+        do { work = try SharedWork(of: owner, in: state, now: now) } catch {
+            return bestEffortVerdict(owner, error.text)
+        }
         let others = state.admittedSharedWork(at: now).filter { $0.owner.id != owner.id }
-        guard others.count < Self.limit else {
-            return undecided(owner, "\(Self.limit) arrays and workflows have admitted deadlines already")
+        guard others.count < Self.admittedLimit else {
+            return bestEffortVerdict(
+                owner,
+                "\(Self.admittedLimit) arrays and workflows have admitted deadlines already"
+            )
         }
         guard state.admittedArrays(at: now).isEmpty else {
-            return undecided(owner, "an array that was admitted with new machines needs all nodes")
+            return bestEffortVerdict(owner, "an array that was admitted with new machines needs all nodes")
         }
-        let ends = ends(of: others + [work], in: state)
+        let ends = predictedEnds(of: others + [work], in: state)
         let end = ends[owner.id] ?? .infinity
         let result = summary(of: work, end: end, isOnTime: hasMargin(work, end: end))
         guard result.verdict.isAdmitted, firstDelayed(among: others, to: ends) != nil else { return result }
@@ -60,9 +65,9 @@ package struct SharedAdmission: Sendable {
     /// New verdicts on the admitted arrays and workflows.
     ///
     /// Unlike a first admission, a review requires no safety margin.
-    func reviews() -> [(owner: JobRecord, verdict: AdmissionSummary)] {
+    func updatedVerdicts() -> [(owner: JobRecord, verdict: AdmissionSummary)] {
         let works = state.admittedSharedWork(at: now)
-        let ends = ends(of: works, in: state)
+        let ends = predictedEnds(of: works, in: state)
         var result: [(owner: JobRecord, verdict: AdmissionSummary)] = []
         for owner in state.jobs(in: .admittedSharedDeadlines) where ends[owner.id] == nil {
             result.append((owner, verdict(on: owner)))
@@ -77,28 +82,28 @@ package struct SharedAdmission: Sendable {
     }
 
     /// Finds an admitted array or workflow that the state `new` delays so much that it loses its safety margin.
-    package func owner(lateIn new: ClusterState, except excludedIDs: Set<JobID> = []) -> JobRecord? {
+    package func firstOwner(lateIn new: ClusterState, except excludedIDs: Set<JobID> = []) -> JobRecord? {
         guard state.count(of: .admittedSharedDeadlines) > 0 else { return nil }
-        let ends = ends(of: new.admittedSharedWork(at: now), in: new).filter { !excludedIDs.contains($0.key) }
+        let ends = predictedEnds(of: new.admittedSharedWork(at: now), in: new).filter { !excludedIDs.contains($0.key) }
         return firstDelayed(among: state.admittedSharedWork(at: now), to: ends)
     }
 
     private func firstDelayed(among works: [SharedWork], to newEnds: [JobID: Double]) -> JobRecord? {
         let tight = works.filter { work in newEnds[work.owner.id].map { !hasMargin(work, end: $0) } ?? false }
         guard !tight.isEmpty else { return nil }
-        let oldEnds = ends(of: works, in: state)
+        let oldEnds = predictedEnds(of: works, in: state)
         return tight.map(\.owner).first { newEnds[$0.id, default: 0] > oldEnds[$0.id, default: 0] + 0.001 }
     }
 
-    private func ends(of works: [SharedWork], in state: ClusterState) -> [JobID: Double] {
-        SharedWorkSimulation.ends(of: works, in: state, suspects: suspects, now: now)
+    private func predictedEnds(of works: [SharedWork], in state: ClusterState) -> [JobID: Double] {
+        SharedWorkSimulation.predictedEnds(of: works, in: state, suspects: suspects, now: now)
     }
 
     private func hasMargin(_ work: SharedWork, end: Double) -> Bool {
         MachineInventory.withSafetyMargin(end - now.seconds) <= (work.deadline - now).inSeconds
     }
 
-    private func undecided(_ owner: JobRecord, _ cause: String) -> AdmissionSummary {
+    private func bestEffortVerdict(_ owner: JobRecord, _ cause: String) -> AdmissionSummary {
         AdmissionSummary(
             verdict: .bestEffort,
             reason: "Its deadline is not guaranteed: \(cause).",
@@ -108,25 +113,30 @@ package struct SharedAdmission: Sendable {
 
     private func summary(of work: SharedWork, end: Double, isOnTime: Bool) -> AdmissionSummary {
         guard end < .infinity else {
-            return undecided(work.owner, "it is not known when nodes and quota will have capacity for all of its jobs")
+            return bestEffortVerdict(
+                work.owner,
+                "it is not known when nodes and quota will have capacity for all of its jobs"
+            )
         }
         let subject = "The deadline of the whole \(work.owner.role.noun)"
         let needed = Duration.seconds(saturating: MachineInventory.withSafetyMargin(end - now.seconds).rounded(.up))
         let plan = "its remaining work takes \(needed.text) on the existing nodes, with a safety margin"
         return AdmissionSummary(
             verdict: isOnTime ? .feasible : .infeasible,
-            reason: "\(subject) \(isOnTime ? "is admitted" : "cannot be guaranteed"): \(plan).\(Self.basis(of: work))",
+            reason:
+                "\(subject) \(isOnTime ? "is admitted" : "cannot be guaranteed"): "
+                + "\(plan).\(Self.describeEstimates(of: work))",
             predictedEnd: Timestamp(seconds: end),
             deadline: work.deadline
         )
     }
 
     /// Describes up to three of the work estimates on which a verdict is based.
-    private static func basis(of work: SharedWork) -> String {
+    private static func describeEstimates(of work: SharedWork) -> String {
         let sentences: [String] = work.stages.compactMap { stage in
             let job = stage.record.specification
             guard job.hasBareDeadline, let estimate = job.estimate else { return nil }
-            return " " + (stage.record.id == work.owner.id ? "" : "'\(job.name)': ") + estimate.sentence(about: job)
+            return " " + (stage.record.id == work.owner.id ? "" : "'\(job.name)': ") + estimate.message(about: job)
         }
         return sentences.prefix(3).joined()
     }

@@ -13,17 +13,17 @@ struct SharedWork {
         let record: JobRecord
         /// The positions of the earlier stages that must end first.
         let predecessors: [Int]
-        let time: PlannedRunTime
+        let plannedTime: PlannedRunTime
         /// The jobs that have a node.
-        let placed: [JobRecord]
+        let placedJobs: [JobRecord]
         /// The jobs that wait only for capacity.
-        let ready: [JobRecord]
+        let readyJobs: [JobRecord]
         /// The number of jobs without a node, including tasks without a record.
         let waitingCount: Int
 
-        var atOnce: Int { record.specification.array?.atOnce ?? 1 << 30 }
+        var concurrencyLimit: Int { record.specification.array?.atOnce ?? 1 << 30 }
         /// The vCPUs that one job holds on all of its nodes.
-        var vcpus: Double { time.vcpus * Double(record.specification.memberCount) }
+        var vcpus: Double { plannedTime.vcpus * Double(record.specification.memberCount) }
     }
 
     let owner: JobRecord
@@ -82,9 +82,9 @@ struct SharedWork {
         return Stage(
             record: record,
             predecessors: predecessors,
-            time: time,
-            placed: placed,
-            ready: jobs.filter { $0.state == .queued && $0.assignment == nil && !$0.isGated },
+            plannedTime: time,
+            placedJobs: placed,
+            readyJobs: jobs.filter { $0.state == .queued && $0.assignment == nil && !$0.isGated },
             waitingCount: (record.tasks?.counts.left ?? 1) - placed.count
         )
     }
@@ -98,12 +98,14 @@ struct SharedWork {
         var serialTime = 0.0
         var pathEnds: [Double] = []
         for stage in stages {
-            let count = Double(stage.waitingCount + stage.placed.count)
+            let count = Double(stage.waitingCount + stage.placedJobs.count)
             let delay = max(0, ((stage.record.notBefore ?? now) - now).inSeconds)
             let start = max(delay, stage.predecessors.map { pathEnds[$0] }.max() ?? 0)
-            pathEnds.append(start + (count / Double(stage.atOnce)).rounded(.up) * stage.time.cautiousSeconds)
-            serialTime += delay + count * stage.time.cautiousSeconds
-            work += count * stage.time.cautiousSeconds * stage.vcpus
+            pathEnds.append(
+                start + (count / Double(stage.concurrencyLimit)).rounded(.up) * stage.plannedTime.conservativeSeconds
+            )
+            serialTime += delay + count * stage.plannedTime.conservativeSeconds
+            work += count * stage.plannedTime.conservativeSeconds * stage.vcpus
         }
         let timeLeft = (end - now).inSeconds
         guard timeLeft < 4 * serialTime + 60 else { return 0 }

@@ -15,8 +15,8 @@ struct SharedWorkSimulation {
         var entry: QueueEntry
         var unstartedCount: Int
         /// How many more jobs may start under the array's concurrency limit (`atOnce`).
-        var allowed: Int
-        var openPredecessors: Int
+        var startableCount: Int
+        var unfinishedPredecessors: Int
         var successors: [Int] = []
         var start: Double
         var end: Double
@@ -26,7 +26,7 @@ struct SharedWorkSimulation {
     private var stages: [Stage] = []
 
     /// The end of each owner's work in Unix seconds, or infinity if it is not known.
-    static func ends(
+    static func predictedEnds(
         of works: [SharedWork],
         in state: ClusterState,
         suspects: Set<NodeID>,
@@ -78,8 +78,8 @@ struct SharedWorkSimulation {
     private mutating func add(_ stage: SharedWork.Stage, of work: SharedWork, offset: Int) {
         let now = scheduler.now
         var end = now.seconds
-        for job in stage.placed {
-            let seconds = stage.time.secondsLeft(of: job, at: now)
+        for job in stage.placedJobs {
+            let seconds = stage.plannedTime.secondsLeft(of: job, at: now)
             end = max(end, now.seconds + seconds)
             guard scheduler.queue.isRunning(job.id) else { continue }
             let entry = makeEntry(for: job, of: stage, seconds: seconds, due: work.deadline)
@@ -87,10 +87,10 @@ struct SharedWorkSimulation {
         }
         // Simulate the tasks of a large array in sequential bundles, with 20 bundles per task that can run at once.
         // This overestimates the array's duration by at most 5 %.
-        let slots = min(Double(stage.atOnce), Double(scheduler.queue.capacity.milliCPUs) / 1000 / stage.vcpus)
+        let slots = min(Double(stage.concurrencyLimit), Double(scheduler.queue.capacity.milliCPUs) / 1000 / stage.vcpus)
         let bundleLimit = Int(min(15_000, max(500, 20 * slots)))
         let size = max(1, (stage.waitingCount + bundleLimit - 1) / bundleLimit)
-        let seconds = stage.time.secondsLeft(of: stage.record, at: now) * Double(size)
+        let seconds = stage.plannedTime.secondsLeft(of: stage.record, at: now) * Double(size)
         let entry = makeEntry(for: stage.record, of: stage, seconds: seconds, due: work.deadline)
         let position = stages.count
         for predecessor in stage.predecessors { stages[offset + predecessor].successors.append(position) }
@@ -99,8 +99,8 @@ struct SharedWorkSimulation {
                 owner: work.owner.id,
                 entry: entry,
                 unstartedCount: (stage.waitingCount + size - 1) / size,
-                allowed: stage.atOnce - stage.placed.count,
-                openPredecessors: stage.predecessors.count,
+                startableCount: stage.concurrencyLimit - stage.placedJobs.count,
+                unfinishedPredecessors: stage.predecessors.count,
                 start: (scheduler.earliestStart(of: stage.record) ?? now).seconds,
                 end: end
             )
@@ -129,7 +129,7 @@ struct SharedWorkSimulation {
         let horizon = simulator.now + QueueEntry.unknownDuration / 4
         let positions = Dictionary(uniqueKeysWithValues: stages.enumerated().map { ($1.entry.id, $0) })
         // The stages whose start time is known, and which are not in the queue yet.
-        var upcoming = stages.indices.filter { stages[$0].openPredecessors == 0 }
+        var upcoming = stages.indices.filter { stages[$0].unfinishedPredecessors == 0 }
         for position in upcoming { simulator.schedulePass(at: stages[position].start) }
         var openCount = stages.count
         var startCount = 0
@@ -147,7 +147,7 @@ struct SharedWorkSimulation {
             for position in upcoming where stages[position].start <= time {
                 let stage = stages[position]
                 if stage.unstartedCount == 0 { fullyStarted.append(position) }
-                simulator.expect(stage.unstartedCount, like: stage.entry, allowed: stage.allowed)
+                simulator.addBacklog(stage.unstartedCount, like: stage.entry, allowed: stage.startableCount)
                 simulator.schedulePass(at: time)
             }
             upcoming.removeAll { stages[$0].start <= time }
@@ -155,8 +155,8 @@ struct SharedWorkSimulation {
             for position in fullyStarted {
                 for successor in stages[position].successors {
                     stages[successor].start = max(stages[successor].start, stages[position].end)
-                    stages[successor].openPredecessors -= 1
-                    guard stages[successor].openPredecessors == 0 else { continue }
+                    stages[successor].unfinishedPredecessors -= 1
+                    guard stages[successor].unfinishedPredecessors == 0 else { continue }
                     upcoming.append(successor)
                     simulator.schedulePass(at: stages[successor].start)
                 }

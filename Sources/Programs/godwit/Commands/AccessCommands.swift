@@ -223,9 +223,9 @@ struct AccessUnixUserSet: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func validate() throws { _ = try numbers() }
+    func validate() throws { _ = try parseUnixIDs() }
 
-    private func numbers() throws -> (uid: UInt32, gid: UInt32) {
+    private func parseUnixIDs() throws -> (uid: UInt32, gid: UInt32) {
         let parts = account.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 2, let uid = UInt32(parts[0]), let gid = UInt32(parts[1]) else {
             throw ValidationError(
@@ -236,7 +236,7 @@ struct AccessUnixUserSet: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let (uid, gid) = try numbers()
+        let (uid, gid) = try parseUnixIDs()
         var request = WireAccessAccountRequest()
         request.account = .with {
             $0.user = user

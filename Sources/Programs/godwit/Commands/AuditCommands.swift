@@ -114,7 +114,7 @@ struct AuditSearch: GodwitCommand {
             guard !all.events.isEmpty else { return ["no entries match"] }
             var table = Table(columns: ["TIME", "USER", "KIND", "MESSAGE"].map { .init(title: $0) })
             table.rows = all.events.map { event in
-                [style.clock(event.timeUnixSeconds), event.by, event.kind, style.message(event.sentence)].map {
+                [style.absoluteTime(event.timeUnixSeconds), event.by, event.kind, style.message(event.sentence)].map {
                     .init($0)
                 }
             }
@@ -181,7 +181,7 @@ struct AuditRetention: GodwitCommand {
             return try await connection.call(.recordRetention, .with { $0.retentionSeconds = duration.inSeconds })
         }
         try options.print(reply, in: context) {
-            ["audit entries and usage records are kept for \($0.length(reply.retentionSeconds))"]
+            ["audit entries and usage records are kept for \($0.durationText(reply.retentionSeconds))"]
         }
         return .success
     }

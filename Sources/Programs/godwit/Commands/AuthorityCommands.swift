@@ -121,10 +121,10 @@ struct AuthorityIssue: GodwitCommand {
         case (_?, _?): throw ValidationError("A certificate is for a node or for a user; give --node or --user")
         case (_?, nil):
             if site == nil { throw ValidationError("A node needs --site") }
-            if let role, role.ofNode == nil { throw ValidationError("A node's --role is worker or gateway") }
+            if let role, role.nodeRole == nil { throw ValidationError("A node's --role is worker or gateway") }
         case (nil, _?):
             if site != nil { throw ValidationError("--site is only for nodes") }
-            if let role, role.ofUser == nil { throw ValidationError("A user's --role is read, submit or admin") }
+            if let role, role.userRole == nil { throw ValidationError("A user's --role is read, submit or admin") }
         }
     }
 
@@ -140,14 +140,14 @@ struct AuthorityIssue: GodwitCommand {
                     try authority.issueNode(
                         NodeID(rawValue: node),
                         site: SiteID(rawValue: site ?? ""),
-                        role: role?.ofNode ?? .worker,
+                        role: role?.nodeRole ?? .worker,
                         now: now,
                         lifetime: lifetime
                     )
                 } else {
                     try authority.issueUser(
                         UserID(rawValue: user ?? ""),
-                        right: role?.ofUser ?? .read,
+                        right: role?.userRole ?? .read,
                         now: now,
                         lifetime: lifetime
                     )
@@ -220,8 +220,8 @@ struct AuthorityRenew: GodwitCommand {
 enum IdentityRole: String, ExpressibleByArgument, CaseIterable {
     case worker, gateway, read, submit, admin
 
-    var ofNode: NodeRole? { RoleArgument(rawValue: rawValue)?.role }
-    var ofUser: UserRight? { UserRoleArgument(rawValue: rawValue)?.right }
+    var nodeRole: NodeRole? { RoleArgument(rawValue: rawValue)?.role }
+    var userRole: AccessRole? { UserRoleArgument(rawValue: rawValue)?.role }
 }
 
 /// A node's role on the command line.
@@ -233,7 +233,7 @@ enum RoleArgument: String, ExpressibleByArgument, CaseIterable {
 /// A user's role on the command line.
 enum UserRoleArgument: String, ExpressibleByArgument, CaseIterable {
     case admin, submit, read
-    var right: UserRight {
+    var role: AccessRole {
         switch self {
         case .admin: .admin
         case .submit: .submit
@@ -343,7 +343,8 @@ struct CertificateFields {
             let isExpired = notAfter.seconds <= style.now
             list.add(
                 field.name,
-                "\(style.clock(notAfter.seconds)) (\(isExpired ? "expired " : "")\(style.distance(to: notAfter.seconds)))",
+                "\(style.absoluteTime(notAfter.seconds)) "
+                    + "(\(isExpired ? "expired " : "")\(style.relativeTime(to: notAfter.seconds)))",
                 isExpired ? .bad : .plain
             )
         }

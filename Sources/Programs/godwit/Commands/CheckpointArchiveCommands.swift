@@ -89,23 +89,25 @@ struct CheckpointExport: GodwitCommand {
 /// A temporary file that is renamed to its final name when it is complete.
 private final class ArchiveFile {
     let path: String
-    private let temporary: String
+    private let temporaryPath: String
     private var descriptor: Int32
 
     init(_ path: String, replaces: Bool) throws {
         self.path = path
-        temporary = "\(path).\(getpid()).partial"
+        temporaryPath = "\(path).\(getpid()).partial"
         if !replaces, unsafe access(path, F_OK) == 0 {
             throw CommandFailure(.failure, "\(path) already exists; name another file, or overwrite it with --force")
         }
-        descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
-        guard descriptor >= 0 else { throw CommandFailure(.failure, "cannot create \(temporary): \(Self.reason())") }
+        descriptor = unsafe open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
+        guard descriptor >= 0 else {
+            throw CommandFailure(.failure, "cannot create \(temporaryPath): \(Self.errnoText())")
+        }
     }
 
     deinit {
         guard descriptor >= 0 else { return }
         close(descriptor)
-        unsafe unlink(temporary)
+        unsafe unlink(temporaryPath)
     }
 
     func write(_ bytes: [UInt8]) throws {
@@ -114,14 +116,14 @@ private final class ArchiveFile {
     }
 
     func finish() throws {
-        guard fsync(descriptor) == 0, unsafe rename(temporary, path) == 0 else {
-            throw CommandFailure(.failure, "cannot write \(path): \(Self.reason())")
+        guard fsync(descriptor) == 0, unsafe rename(temporaryPath, path) == 0 else {
+            throw CommandFailure(.failure, "cannot write \(path): \(Self.errnoText())")
         }
         close(descriptor)
         descriptor = -1
     }
 
-    private static func reason() -> String { unsafe String(cString: strerror(errno)) }
+    private static func errnoText() -> String { unsafe String(cString: strerror(errno)) }
 }
 
 /// `godwit checkpoint import`.

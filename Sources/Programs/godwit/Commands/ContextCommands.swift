@@ -17,7 +17,7 @@ extension CommandContext {
     }
 
     /// Prints the name of the current context, and warns of environment variables that override it.
-    func announce(_ name: String) throws {
+    func printCurrentContext(_ name: String) throws {
         try output.send("the current context is \(name)\n")
         for variable in ["GODWIT_CONTEXT", "GODWIT_IDENTITY", "GODWIT_AGENT"] where environment(variable) ?? "" != "" {
             diagnostics.write("godwit: \(variable) is set and overrides it\n")
@@ -95,7 +95,7 @@ struct JoinCommand: GodwitCommand {
             throw CommandFailure(local: error)
         }
         try context.output.send("you are user \(user) of cluster \(token.cluster), with the role \(role.rawValue)\n")
-        try context.announce(name)
+        try context.printCurrentContext(name)
         return .success
     }
 }
@@ -168,7 +168,7 @@ struct ContextList: GodwitCommand {
         let style = options.presentation(on: context.output, in: context)
         var table = Table(columns: ["NAME", "CLUSTER", "USER", "ROLE", "EXPIRES", "AGENTS"].map { .init(title: $0) })
         table.rows = rows.map { row in
-            let expires = row.bundle.map { style.moment($0.certificate.notAfter.seconds) } ?? "unreadable"
+            let expires = row.bundle.map { style.timeText($0.certificate.notAfter.seconds) } ?? "unreadable"
             let cells = row.fields.map(\.value) + [expires, row.agents.joined(separator: ", ")]
             return [.init((row.isCurrent ? "* " : "  ") + row.name, .strong)] + cells.map { .init($0) }
         }
@@ -193,7 +193,7 @@ struct ContextUse: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let contexts = try context.contexts()
         try mappingLocalErrors { try contexts.use(name) }
-        try context.announce(name)
+        try context.printCurrentContext(name)
         return .success
     }
 }
@@ -231,7 +231,7 @@ struct ContextAdd: GodwitCommand {
             let agents = try agent.flatMap { $0.split(separator: ",") }.map { try AgentAddress($0, place: "--agent") }
             try contexts.save(name, identity: IdentityBundle.load(identity), agents: agents.map(\.description))
         }
-        try context.announce(name)
+        try context.printCurrentContext(name)
         return .success
     }
 }

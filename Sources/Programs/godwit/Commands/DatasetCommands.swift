@@ -123,7 +123,7 @@ struct DatasetGrant: GodwitCommand {
         return try await options.callAndPrint(.datasetGrant, request, in: context, warnings: \.warnings) {
             style,
             reply in
-            let end = until == nil ? "" : " until \(style.clock(request.untilUnixSeconds))"
+            let end = until == nil ? "" : " until \(style.absoluteTime(request.untilUnixSeconds))"
             return [style.outcome("\(grant.grantee) may read \(write ? "and write " : "")\(grant.name)\(end)", reply)]
         }
     }

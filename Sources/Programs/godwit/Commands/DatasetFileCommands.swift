@@ -25,7 +25,7 @@ struct DatasetSourceOptions: ParsableArguments {
     var allowWithdrawn = false
 
     func validate() throws {
-        guard isLabel(name) else {
+        guard isDNSLabel(name) else {
             throw ValidationError("The name of a data set has 1 to 63 characters of a-z, 0-9 and -")
         }
         let isBucket = source?.contains("://") == true
@@ -33,7 +33,7 @@ struct DatasetSourceOptions: ParsableArguments {
             throw ValidationError("Write a folder, or s3://BUCKET/PREFIX")
         }
         // The message must not repeat the value, which may be the secret itself.
-        guard isBucket == (login != nil), login.map(SecretUse.isName) ?? true else {
+        guard isBucket == (login != nil), login.map(SecretUse.isValidName) ?? true else {
             throw ValidationError(
                 "An s3:// source needs --login with the name of a secret; 'godwit secret set' stores one"
             )

@@ -42,8 +42,8 @@ struct FirewallAdd: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireSiteRule.with {
-            $0.from = RuleEndpoint.stored(from)
-            $0.to = RuleEndpoint.stored(to)
+            $0.from = RuleEndpoint.storedForm(from)
+            $0.to = RuleEndpoint.storedForm(to)
             $0.ports = port
             $0.denies = deny
         }
@@ -103,11 +103,11 @@ struct FirewallRemove: GodwitCommand {
 
 /// Translates the source or destination of a rule: `vpn` and `vpn:NAME` are stored as `guests` and `guest:NAME`.
 private enum RuleEndpoint {
-    static func stored(_ text: String) -> String {
+    static func storedForm(_ text: String) -> String {
         text == "vpn" ? "guests" : text.hasPrefix("vpn:") ? "guest:\(text.dropFirst("vpn:".count))" : text
     }
 
-    static func shown(_ text: String) -> String {
+    static func displayForm(_ text: String) -> String {
         text == "guests" ? "vpn" : text.hasPrefix("guest:") ? "vpn:\(text.dropFirst("guest:".count))" : text
     }
 }
@@ -118,7 +118,7 @@ extension Presentation {
         table.rows = rules.map { rule in
             [
                 .init("\(rule.number)", .strong), rule.denies ? .init("deny", .bad) : .init("allow", .good),
-                .init(RuleEndpoint.shown(rule.from)), .init(RuleEndpoint.shown(rule.to)),
+                .init(RuleEndpoint.displayForm(rule.from)), .init(RuleEndpoint.displayForm(rule.to)),
                 .init(rule.ports.isEmpty ? "all" : rule.ports.joined(separator: ", ")),
             ]
         }

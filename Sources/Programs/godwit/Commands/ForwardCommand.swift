@@ -115,7 +115,9 @@ struct ForwardCommand: GodwitCommand {
                 .bind(host: local.name, port: Int(local.port)) {
                     [anyUser] channel -> EventLoopFuture<TunnelledSocket?> in
                     let acceptsAnyUser = anyUser || channel.parent?.localAddress?.isLoopback == false
-                    guard acceptsAnyUser || LoopbackClient(from: channel.remoteAddress, to: channel.localAddress).isOwn
+                    guard
+                        acceptsAnyUser
+                            || LoopbackClient(from: channel.remoteAddress, to: channel.localAddress).isSameUserOrRoot
                     else {
                         // Defer the close, because the listener has not registered the channel yet.
                         channel.eventLoop.execute { channel.close(promise: nil) }

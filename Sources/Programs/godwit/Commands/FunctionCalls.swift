@@ -66,7 +66,7 @@ struct FunctionCallCommand: GodwitCommand {
         }
         let folder = try File.workingDirectory()
         let paths = files.map { $0.hasPrefix("/") ? $0 : "\(folder)/\($0)" }
-        return try await context.keepingConnection { context in
+        return try await context.reusingConnection { context in
             // Catch a mistyped function name before a long upload.
             if !paths.isEmpty {
                 _ = try await options.withConnection(in: context) {
@@ -105,7 +105,7 @@ struct FunctionResult: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try results.requireEmptyFolder()
-        return try await context.keepingConnection { context in
+        return try await context.reusingConnection { context in
             let reply = try await options.withConnection(in: context) {
                 try await $0.call(.functionCallShow, .with { $0.call = call })
             }

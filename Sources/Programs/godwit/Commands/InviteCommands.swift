@@ -56,7 +56,7 @@ struct InviteOptions: ParsableArguments {
             ? "\(invitation.useLimit) \(kind)\(invitation.useLimit == 1 ? "" : "s") at site \(invitation.site)"
             : "user \(invitation.user) with the role \(invitation.role)"
         return [
-            "Invitation \(invitation.id) admits \(invitee) until \(style.moment(invitation.expiresUnixSeconds)).",
+            "Invitation \(invitation.id) admits \(invitee) until \(style.timeText(invitation.expiresUnixSeconds)).",
             reply.isNewSite ? "Site \(invitation.site) is new: it has no node yet." : nil,
             "Its holder must reach one of \(reply.addresses.joined(separator: ", ")); --address names others.",
             "The token is a secret and is shown only now. "
@@ -106,7 +106,7 @@ struct NodeInvite: GodwitCommand {
     func validate() throws {
         if NodeRole(rawValue: role) == nil { throw ValidationError("The role of a node is worker or gateway") }
         if owned, role != NodeRole.worker.rawValue { throw ValidationError("An owned node is a worker") }
-        if let site, !isLabel(site) { throw ValidationError("The name of a site has 1 to 63 of a-z, 0-9 and -") }
+        if let site, !isDNSLabel(site) { throw ValidationError("The name of a site has 1 to 63 of a-z, 0-9 and -") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -154,8 +154,10 @@ struct UserInvite: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if UserRight(role: role) == nil { throw ValidationError("The role of a user is read, submit or admin") }
-        if !isLabel(name) { throw ValidationError("\(quoted(name)) cannot name a user: use 1 to 63 of a-z, 0-9 and -") }
+        if AccessRole(role: role) == nil { throw ValidationError("The role of a user is read, submit or admin") }
+        if !isDNSLabel(name) {
+            throw ValidationError("\(quoted(name)) cannot name a user: use 1 to 63 of a-z, 0-9 and -")
+        }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -206,7 +208,7 @@ struct InviteList: GodwitCommand {
                 let invitee = invitation.user.isEmpty ? "site \(invitation.site)" : "user \(invitation.user)"
                 let cells = [
                     invitee, invitation.role, invitation.state, "\(invitation.usedBy.count)/\(invitation.useLimit)",
-                    style.moment(invitation.expiresUnixSeconds), invitation.createdBy,
+                    style.timeText(invitation.expiresUnixSeconds), invitation.createdBy,
                     abbreviatedList(invitation.usedBy),
                 ]
                 return [.init(invitation.id, .strong)] + cells.map { .init($0) }

@@ -34,8 +34,9 @@ struct JobCheckpoint: GodwitCommand {
                 let checkpoint = reply.checkpoint
                 let sizes = "\(style.bytes(checkpoint.rawBytes)) stored as \(style.bytes(checkpoint.storedBytes))"
                 return [
-                    "checkpoint \(checkpoint.generation) of \(job.job): frozen for \(style.length(checkpoint.frozenSeconds)), "
-                        + "\(style.length(checkpoint.totalSeconds)) in all, \(sizes)"
+                    "checkpoint \(checkpoint.generation) of \(job.job): "
+                        + "frozen for \(style.durationText(checkpoint.frozenSeconds)), "
+                        + "\(style.durationText(checkpoint.totalSeconds)) in all, \(sizes)"
                         + (stop ? "; the job is suspended, continue it with 'godwit job restore \(job.job)'" : "")
                 ]
             }
@@ -89,7 +90,9 @@ struct JobRestore: GodwitCommand {
                 // The message names the checkpoint.
                 if !reply.message.isEmpty { return ["\(job.job): \(oneLine(reply.message))"] }
                 guard reply.generation > 0 else { return ["\(job.job) runs from its beginning"] }
-                return ["\(job.job) resumed from checkpoint \(reply.generation) after \(style.length(reply.seconds))"]
+                return [
+                    "\(job.job) resumed from checkpoint \(reply.generation) after \(style.durationText(reply.seconds))"
+                ]
             }
         }
         return .success
@@ -216,8 +219,8 @@ struct JobMigrate: GodwitCommand {
                 }
                 let sizes = "\(style.bytes(reply.rawBytes)) sent as \(style.bytes(reply.sentBytes))"
                 return [
-                    "\(job.job) migrated \(direction): downtime \(style.length(reply.downtimeSeconds)), "
-                        + "\(style.length(reply.totalSeconds)) in all, \(sizes)"
+                    "\(job.job) migrated \(direction): downtime \(style.durationText(reply.downtimeSeconds)), "
+                        + "\(style.durationText(reply.totalSeconds)) in all, \(sizes)"
                 ]
             }
         }

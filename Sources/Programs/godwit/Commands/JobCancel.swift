@@ -109,7 +109,7 @@ struct JobCancel: GodwitCommand {
         if selectedJobs.isEmpty {
             context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
         } else if !yes {
-            guard let answer = context.ask("Cancel \(selectionText)? [y/N] ") else {
+            guard let answer = context.prompt("Cancel \(selectionText)? [y/N] ") else {
                 throw CommandFailure(
                     .usage,
                     "this would cancel \(selectionText), and there is no terminal to ask on; add --yes"

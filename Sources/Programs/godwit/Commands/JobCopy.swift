@@ -61,9 +61,12 @@ struct JobCopy: GodwitCommand {
     private func isFolder(_ path: String, in job: String, through agent: any AgentConnection) async throws -> Bool {
         let command = ["tar", "-c", "-f", "-", "--no-recursion", (path.hasPrefix("/") ? "" : "./") + path + "/."]
         let probe = try await RemoteCommand(command, in: job, through: agent)
-        probe.feed(from: nil)
+        probe.sendInput(from: nil)
         var errorOutput: [UInt8] = []
-        let status = try await probe.status(output: { _ in }, errors: { errorOutput = (errorOutput + $0).suffix(2000) })
+        let status = try await probe.waitForExit(
+            output: { _ in },
+            errors: { errorOutput = (errorOutput + $0).suffix(2000) }
+        )
         // On any other failure, assume a folder and let the copy report the error.
         return status == 0
             || !["No such file", "Not a directory"].contains {
@@ -83,11 +86,11 @@ struct JobCopy: GodwitCommand {
             let localTar = try AttachedProgram(ProgramCommand("tar", localArguments))
             defer { localTar.kill() }
             async let localErrorTail = localTar.errors?.errorTail() ?? ""
-            remoteTar.feed(from: isUpload ? localTar.output : nil)
+            remoteTar.sendInput(from: isUpload ? localTar.output : nil)
             var errorOutput: [UInt8] = []
             let status: Int32
             do {
-                status = try await remoteTar.status {
+                status = try await remoteTar.waitForExit {
                     if !isUpload { _ = await localTar.write($0) }
                 } errors: {
                     errorOutput = (errorOutput + $0).suffix(2000)

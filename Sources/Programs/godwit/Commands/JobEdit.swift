@@ -61,7 +61,7 @@ struct JobEdit: GodwitCommand {
             guard context.edit(path) else {
                 throw CommandFailure(.failure, "the editor has failed; name another in $EDITOR")
             }
-            var document = try DocumentArgument.only(path).load(in: context)
+            var document = try DocumentArgument.singleFile(path).load(in: context)
             document.workingDirectory = try File.workingDirectory()
             let new = Self.parse(Array(document.content), in: document.workingDirectory, now: now)
             if new == old {
@@ -97,7 +97,7 @@ struct JobEdit: GodwitCommand {
     }
 
     private static func uploads(of job: JobSpecification) -> [(path: String, digest: String)] {
-        var all = job.needs.filter { $0.need == .image }.map { ($0.path, job.files.imageDigest) }
+        var all = job.localFiles.filter { $0.need == .image }.map { ($0.path, job.files.imageDigest) }
         for input in job.files.inputs ?? [] {
             if case .upload(let path) = input.source { all.append((path, input.digest)) }
         }
@@ -200,7 +200,7 @@ struct JobEdit: GodwitCommand {
                 "\(renamedUpload.path) still has the `sha256` of the previous file; remove that key"
             )
         }
-        let file = DocumentArgument.only(document.name)
+        let file = DocumentArgument.singleFile(document.name)
         let outcome = "the job stays as it is"
         let plan = try await file.send(
             document,
@@ -246,7 +246,7 @@ struct JobEdit: GodwitCommand {
             ? "a run that has not ended is cancelled"
             : job.startedUnixSeconds > 0 ? "its progress is lost" : "it loses its place in the queue"
         if !yes {
-            guard let answer = context.ask("Cancel \(printable(job.name)) and resubmit it (\(consequence))? [y/N] ")
+            guard let answer = context.prompt("Cancel \(printable(job.name)) and resubmit it (\(consequence))? [y/N] ")
             else {
                 throw CommandFailure(
                     .usage,

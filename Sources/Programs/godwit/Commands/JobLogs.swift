@@ -156,7 +156,7 @@ struct LogReader {
                 guard attempts < JobFollower.reconnectLimit, !hadEnded else { throw failure }
                 hadEnded = await hasEnded(job, in: context)
                 attempts += 1
-                if cursors.isKnown {
+                if cursors.hasPosition {
                     // Any number of lines may have been written meanwhile, so reread the whole log.
                     cursors.begin(isTail: self.request.tailLines > 0)
                     request.tailLines = 0
@@ -235,7 +235,7 @@ struct LogReader {
             let continues = isError ? isMidLine.error : isMidLine.output
             pending += prefix.utf8
             if labelsMembers, line.hasMember { pending += "[\(line.member)] ".utf8 }
-            if showsTimes, !continues { pending += Array("\(style.clock(line.timeUnixSeconds)) ".utf8) }
+            if showsTimes, !continues { pending += Array("\(style.absoluteTime(line.timeUnixSeconds)) ".utf8) }
             pending += line.text
             if !line.isPartial { pending.append(0x0A) }
             if isError { isMidLine.error = line.isPartial } else { isMidLine.output = line.isPartial }

@@ -118,7 +118,7 @@ struct JobSubmit: GodwitCommand {
         let submission = SubmitOptions(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
         let files = try document.files(in: context)
         guard files.count == 1, let (file, source) = files.first else {
-            let jobs = try await context.keepingConnection { try await submission.submitAll(files, in: $0) }
+            let jobs = try await context.reusingConnection { try await submission.submitAll(files, in: $0) }
             return wait ? try await JobFollower(options: options).waitForAll(jobs, in: context) : .success
         }
         let reply = try await submission.submit(source, as: file, outcome: "nothing was submitted", in: context)

@@ -12,7 +12,7 @@ struct LogCursors {
     private var firstTime: Double?
     private var skipsEarlier = false
 
-    var isKnown: Bool { firstTime != nil }
+    var hasPosition: Bool { firstTime != nil }
 
     mutating func begin(isTail: Bool) {
         skipsEarlier = isTail
@@ -56,7 +56,7 @@ struct LogCursor {
     var hasGap = false
 
     /// Whether anything was read.
-    var isKnown: Bool { firstTime != nil }
+    var hasPosition: Bool { firstTime != nil }
 
     /// Prepares for rereading the log from its start.
     ///
@@ -71,7 +71,7 @@ struct LogCursor {
     /// The lines that were not read before.
     mutating func unseenLines(_ lines: [WireLogLine]) -> [WireLogLine] {
         if isRereading, let first = lines.first {
-            hasGap = first.timeUnixSeconds > latestTime && isKnown
+            hasGap = first.timeUnixSeconds > latestTime && hasPosition
             isRereading = false
         }
         firstTime = firstTime ?? lines.first?.timeUnixSeconds

@@ -68,7 +68,7 @@ struct LoginCommand: GodwitCommand {
         if (cluster == nil) != (caFingerprint == nil) || cluster != nil && agents.isEmpty {
             throw ValidationError("A first login needs --cluster, --agent and --ca-fingerprint")
         }
-        if let cluster, !isLabel(cluster) { throw ValidationError("A cluster's name has 1 to 63 of a-z, 0-9 and -") }
+        if let cluster, !isDNSLabel(cluster) { throw ValidationError("A cluster's name has 1 to 63 of a-z, 0-9 and -") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -84,11 +84,11 @@ struct LoginCommand: GodwitCommand {
             let user = PeerIdentity.user(
                 cluster: endpoint.cluster,
                 user: UserID(rawValue: token.user),
-                right: UserRight(role: token.role) ?? .read
+                right: AccessRole(role: token.role) ?? .read
             )
             // Store the CAs that a verified agent has sent, so that the next login works after a CA rotation.
             let authorities =
-                (try? readAuthorities(pem: Array(loginOptions.caPem.utf8), place: "")) ?? endpoint.authorities
+                (try? readAuthorities(pem: Array(loginOptions.caPem.utf8), source: "")) ?? endpoint.caCertificates
             let identity = try AccessToken(reply.secret).key
                 .bundle(as: user, trusting: authorities, until: Timestamp(seconds: token.expiresUnixSeconds + 1))
             try contexts.save(name, identity: identity, agents: endpoint.agents.map(\.description))
@@ -97,7 +97,7 @@ struct LoginCommand: GodwitCommand {
                     + "\(context.calendar.date(token.expiresUnixSeconds).text)\n"
             )
         } catch let failure as CommandFailure { throw failure } catch { throw CommandFailure(local: error) }
-        try context.announce(name)
+        try context.printCurrentContext(name)
         return .success
     }
 
@@ -106,7 +106,7 @@ struct LoginCommand: GodwitCommand {
         if let cluster, let caFingerprint {
             let unverifiedEndpoint = ClusterEndpoint(
                 cluster: ClusterID(rawValue: cluster),
-                authorities: [],
+                caCertificates: [],
                 agents: addresses
             )
             let loginOptions = try await unverifiedEndpoint.loginOptions(software: Self.software)
@@ -120,7 +120,7 @@ struct LoginCommand: GodwitCommand {
                     "the agent's CA has a different fingerprint; check the line that you were given"
                 )
             }
-            return ClusterEndpoint(cluster: unverifiedEndpoint.cluster, authorities: matchingCAs, agents: addresses)
+            return ClusterEndpoint(cluster: unverifiedEndpoint.cluster, caCertificates: matchingCAs, agents: addresses)
         }
         let source = contexts.contains(name) ? name : contexts.current
         guard contexts.contains(source) else {
@@ -135,7 +135,7 @@ struct LoginCommand: GodwitCommand {
             agents: agents.isEmpty ? contexts.agents(of: source) : agents,
             environment: { _ in nil }
         )
-        return try ClusterEndpoint(authorities: credentials.identity.authorities, agents: credentials.agents)
+        return try ClusterEndpoint(caCertificates: credentials.identity.authorities, agents: credentials.agents)
     }
 
     /// Refuses to overwrite a context that holds a certificate, because its key cannot be obtained again.

@@ -144,7 +144,7 @@ struct NodeDrain: GodwitCommand {
             return [
                 "\(node.node) takes no new jobs, \(outcomeText); follow with 'godwit node show \(node.node) --watch'"
             ]
-                + style.departureTable(reply.departures)
+                + style.drainTable(reply.departures)
         }
         return .success
     }

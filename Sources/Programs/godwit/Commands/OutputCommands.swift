@@ -64,7 +64,8 @@ struct OutputList: GodwitCommand {
             table.rows = reply.outputs.map {
                 [
                     .init($0.name, .strong), .init($0.id), .init($0.user), .init($0.node),
-                    .init("\(ByteCount.bytes(Int64(clamping: $0.sizeBytes)))"), .init(style.moment($0.keptUnixSeconds)),
+                    .init("\(ByteCount.bytes(Int64(clamping: $0.sizeBytes)))"),
+                    .init(style.timeText($0.keptUnixSeconds)),
                     .init($0.destination), .init(oneLine($0.reason), .faint),
                 ]
             }
@@ -171,7 +172,7 @@ struct OutputRetry: GodwitCommand {
             throw ValidationError("Write --to s3://BUCKET/PREFIX; for a folder use 'godwit output fetch'")
         }
         // The message must not repeat the value, which may be the secret itself.
-        if let login, !SecretUse.isName(login) {
+        if let login, !SecretUse.isValidName(login) {
             throw ValidationError("--login takes the name of a secret; 'godwit secret set' stores one")
         }
     }

@@ -63,7 +63,7 @@ struct AuthorityRevoke: GodwitCommand {
             return [
                 reply.revocation.identity.isEmpty
                     ? "\(subject) is revoked"
-                    : "\(subject): certificates issued until \(style.clock(reply.revocation.timeUnixSeconds)) "
+                    : "\(subject): certificates issued until \(style.absoluteTime(reply.revocation.timeUnixSeconds)) "
                         + "are revoked"
             ] + Self.jobLines(reply)
         }
@@ -137,7 +137,7 @@ struct AuthorityRevocations: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        for node in distrust where !isLabel(node) { throw ValidationError("'\(node)' is not the name of a node") }
+        for node in distrust where !isDNSLabel(node) { throw ValidationError("'\(node)' is not the name of a node") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {

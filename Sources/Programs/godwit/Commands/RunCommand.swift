@@ -97,7 +97,7 @@ struct RunCommand: GodwitCommand {
         do {
             return try await SubmitOptions(options: options, willSubmit: prepare).submit(
                 source,
-                as: .only(source.name),
+                as: .singleFile(source.name),
                 outcome: "",
                 in: context
             )

@@ -137,12 +137,12 @@ struct RunOptions: ParsableArguments {
         let isRoot = isPath && LocalFiles().isRootFolder(image)
         job.image = isRoot ? .rootFolder(image) : .named(image)
         let mounts = try volume.map(Job.Mount.init)
-        job.mounts = mounts.filter { !isLabel($0.source) }
-        let volumes = mounts.filter { isLabel($0.source) }.map {
+        job.mounts = mounts.filter { !isDNSLabel($0.source) }
+        let volumes = mounts.filter { isDNSLabel($0.source) }.map {
             Job.Volume(name: $0.source, to: $0.target, readOnly: $0.readOnly)
         }
         if !volumes.isEmpty { job.volumes = volumes }
-        let fileVariables = try CommandFailure.translating {
+        let fileVariables = try CommandFailure.translatingErrors {
             try envFile.flatMap { try LocalFiles().variables(in: $0, namedBy: "--env-file") }
         }
         for text in fileVariables + env {
@@ -219,7 +219,7 @@ private struct Job: Encodable {
         init(_ text: String) throws {
             let parts = text.split(separator: ":", omittingEmptySubsequences: false).map(String.init)
             guard parts.count >= 2, [[], ["ro"], ["rw"]].contains(parts[2...]),
-                text.hasPrefix("/") || text.hasPrefix(".") || isLabel(parts[0])
+                text.hasPrefix("/") || text.hasPrefix(".") || isDNSLabel(parts[0])
             else {
                 throw CommandFailure(
                     .usage,

@@ -46,7 +46,7 @@ struct SecretSet: GodwitCommand {
 
     func validate() throws {
         // The message must not repeat the argument, which may be NAME=VALUE.
-        if !SecretUse.isName(name) {
+        if !SecretUse.isValidName(name) {
             throw ValidationError(
                 "A name has only letters, digits and -_.; the secret itself cannot be given as an argument"
             )
@@ -55,7 +55,7 @@ struct SecretSet: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var value =
-            try file.map { try File.read($0) } ?? context.askSecret("Secret \(name): ")
+            try file.map { try File.read($0) } ?? context.promptSecret("Secret \(name): ")
             ?? context.readStandardInput()
         // Strip a final LF or CRLF.
         if file == nil, value.last == 10 { value.removeLast(value.dropLast().last == 13 ? 2 : 1) }
@@ -100,7 +100,7 @@ struct SecretList: GodwitCommand {
             guard !reply.secrets.isEmpty else { return ["no secrets; 'godwit secret set' stores one"] }
             var table = Table(columns: ["NAME", "USER", "SET"].map { .init(title: $0) })
             table.rows = reply.secrets.map {
-                [.init($0.name, .strong), .init($0.user), .init(style.moment($0.setUnixSeconds))]
+                [.init($0.name, .strong), .init($0.user), .init(style.timeText($0.setUnixSeconds))]
             }
             return table.lines(style)
         }

@@ -55,7 +55,7 @@ struct ServiceWait: ParsableArguments {
                 && (service.isSettled && service.targetVersion == first.targetVersion
                     || Self.failure(of: service, version: first.targetVersion) != nil)
         }
-        return try await context.keepingConnection { context in
+        return try await context.reusingConnection { context in
             while !isFinished() {
                 let waitedSeconds = context.now() - start
                 if let limit = options.timeout, waitedSeconds > limit.inSeconds {

@@ -9,7 +9,7 @@ import SwiftProtobuf
 // Several files and folders in one `job submit`.
 extension DocumentArgument {
     /// One file with its options and its content.
-    typealias Loaded = (file: DocumentArgument, source: WireDocument)
+    typealias LoadedFile = (file: DocumentArgument, source: WireDocument)
 
     private static let fileLimit = 1000
     private static let scriptExtensions = [".sbatch", ".slurm", ".pbs"]
@@ -17,7 +17,7 @@ extension DocumentArgument {
     private static let jobFileExtensions = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptExtensions
 
     /// Creates the argument for a single file, with no script arguments and with the options copied from `other`.
-    static func only(_ file: String, like other: Self? = nil) -> Self {
+    static func singleFile(_ file: String, like other: Self? = nil) -> Self {
         var document = Self()
         document.file = file
         document.image = other?.image
@@ -29,8 +29,8 @@ extension DocumentArgument {
     }
 
     /// Reads all named files and folders first, so that a wrong path is reported before anything is submitted.
-    func files(in context: CommandContext) throws -> [Loaded] {
-        var loaded: [Loaded] = []
+    func files(in context: CommandContext) throws -> [LoadedFile] {
+        var loaded: [LoadedFile] = []
         var paths = [file] + arguments
         if file == "-" || !File.exists(file + "/") {
             let source = try load(in: context)
@@ -42,7 +42,7 @@ extension DocumentArgument {
                 }
                 return [(self, source)]
             }
-            loaded = [(.only(file, like: self), source)]
+            loaded = [(.singleFile(file, like: self), source)]
             paths.removeFirst()
         } else if Program.hasTerminator, !arguments.isEmpty {
             throw CommandFailure(.usage, "arguments are for one script, and \(file) is a folder")
@@ -54,7 +54,7 @@ extension DocumentArgument {
                 "there are more than \(Self.fileLimit) files; submit them in parts, or as an array"
             )
         }
-        let others = paths.map { Self.only($0, like: self) }
+        let others = paths.map { Self.singleFile($0, like: self) }
         loaded += try others.map { ($0, try $0.load(in: context)) }
         return zip(loaded, WireDocument.joiningChronosJobs(loaded.map(\.source))).compactMap { original, joined in
             joined.map { (original.file, $0) }
@@ -85,7 +85,8 @@ extension DocumentArgument {
 
 extension SubmitOptions {
     /// Submits files in order and stops at the first failure, since later jobs may depend on the job that failed.
-    func submitAll(_ files: [DocumentArgument.Loaded], in context: CommandContext) async throws -> [WireJobSummary] {
+    func submitAll(_ files: [DocumentArgument.LoadedFile], in context: CommandContext) async throws -> [WireJobSummary]
+    {
         var jobs: [WireJobSummary] = []
         for (file, source) in files {
             do {

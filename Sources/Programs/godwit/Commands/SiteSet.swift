@@ -88,9 +88,9 @@ struct SiteSet: GodwitCommand {
             if setsPolicy { lines.append("site \(site) is changed; see `godwit site show \(site)`") }
             guard partitionTimeout != nil else { return lines }
             lines += [
-                "the jobs of \(site) keep running for \(style.length(reply.partitionTimeoutSeconds)) when it is "
+                "the jobs of \(site) keep running for \(style.durationText(reply.partitionTimeoutSeconds)) when it is "
                     + "cut off",
-                "the jobs of a lost node there wait \(style.length(reply.lossDelaySeconds)) before they restart "
+                "the jobs of a lost node there wait \(style.durationText(reply.lossDelaySeconds)) before they restart "
                     + "elsewhere",
             ]
             guard !reply.inForce else { return lines }

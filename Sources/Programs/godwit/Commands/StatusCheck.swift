@@ -31,7 +31,7 @@ struct StatusOptions: ParsableArguments {
                 options.outputOptions.output == .json
                 ? try jsonText(reply, isIndented: context.output.isTerminal) : Self.report(reply, verdict)
             try context.output.send(text)
-            return ExitStatus(rawValue: Int32(verdict.health.level))
+            return ExitStatus(rawValue: Int32(verdict.health.nagiosExitCode))
         } catch var failure as CommandFailure {
             // An agent that does not answer is an outage. Any other failure says nothing about the cluster.
             let level = [.unreachable, .timedOut].contains(failure.status) ? 2 : 3
@@ -54,7 +54,7 @@ struct StatusOptions: ParsableArguments {
         let performanceData =
             "problems=\(verdict.problems.count) nodes=\(reply.nodeCount) jobs_running=\(reply.jobsRunning) "
             + "jobs_queued=\(reply.jobsQueued) jobs_at_risk=\(reply.jobsAtRisk)"
-        let first = "GODWIT \(states[verdict.health.level]) - \(withoutPipes(summary)) | \(performanceData)"
+        let first = "GODWIT \(states[verdict.health.nagiosExitCode]) - \(withoutPipes(summary)) | \(performanceData)"
         return ([first] + verdict.problems.map { withoutPipes($0.line) }).joined(separator: "\n") + "\n"
     }
 

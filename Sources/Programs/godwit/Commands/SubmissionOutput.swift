@@ -62,7 +62,7 @@ extension DocumentArgument {
         _ loaded: WireDocument? = nil,
         outcome: String,
         accepting accepted: [Difference],
-        attaching extent: Attachments,
+        attaching extent: AttachmentScope,
         options: ClusterOptions,
         in context: CommandContext,
         _ sendRequest: (WireDocument) async throws -> Reply
@@ -126,7 +126,7 @@ extension DocumentArgument {
     ) -> Submission {
         var submission = options.submission(of: source, in: context)
         submission.conversion = conversion
-        submission.conversion.accepted = accepted
+        submission.conversion.acceptedDifferences = accepted
         return submission
     }
 }
@@ -180,7 +180,7 @@ extension CommandContext {
 
 extension CommandFailure {
     /// Runs JobClient code that only reads files, and converts its errors to `CommandFailure`.
-    static func translating<Value>(_ body: () throws -> Value) throws -> Value {
+    static func translatingErrors<Value>(_ body: () throws -> Value) throws -> Value {
         do { return try body() } catch let failure as RPCFailure {
             throw CommandFailure(failure.wire)
         } catch SubmissionFailure.usage(let message) { throw CommandFailure(.usage, message) }

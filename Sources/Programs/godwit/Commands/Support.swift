@@ -58,7 +58,7 @@ extension ClusterOptions {
             let style = outputOptions.presentation(on: context.output, in: context)
             // `ControlConnection` has already printed a warning if the reply is marked as stale. Agents of version
             // 0.5.0 do not set that mark, so add a note about the age of their replies here.
-            let lines = (message.staleSeconds == nil ? style.ageNote(of: message) : []) + table(style)
+            let lines = (message.staleSeconds == nil ? style.stalenessNote(of: message) : []) + table(style)
             if !lines.isEmpty { try context.output.send(lines.joined(separator: "\n") + "\n") }
         }
     }
@@ -86,13 +86,13 @@ extension ClusterOptions {
                 let answer = try await query(connection)
                 if isLive {
                     let style = outputOptions.presentation(on: context.output, in: context)
-                    try context.output.send(screen.redraw(style.ageNote(of: answer) + table(answer, style)))
+                    try context.output.send(screen.redraw(style.stalenessNote(of: answer) + table(answer, style)))
                 } else {
                     let style = outputOptions.presentation(on: context.output, in: context)
                     let text =
                         outputOptions.output == .json
                         ? try jsonText(answer, isIndented: false)
-                        : (style.ageNote(of: answer) + table(answer, style)).joined(separator: "\n") + "\n"
+                        : (style.stalenessNote(of: answer) + table(answer, style)).joined(separator: "\n") + "\n"
                     if text != lastText { try context.output.send(text) }
                     lastText = text
                 }
@@ -174,7 +174,7 @@ struct WatchOptions: ParsableArguments {
 
 extension Presentation {
     /// A line that says how old an answer is, when its agent has not heard from a leader for a while.
-    func ageNote(of message: any Message) -> [String] {
+    func stalenessNote(of message: any Message) -> [String] {
         let age: Double =
             switch message {
             case let reply as WireNodeListReply: reply.ageSeconds
@@ -192,7 +192,7 @@ extension Presentation {
         guard age > 2 else { return [] }
         return [
             """
-            As of \(length(age)) ago, or older: the agent that answers has no contact with a leader. 'godwit status' \
+            As of \(durationText(age)) ago, or older: the agent that answers has no contact with a leader. 'godwit status' \
             says why.
             """
         ]

@@ -46,7 +46,7 @@ struct TokenCreate: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if let role, UserRight(role: role) == nil { throw ValidationError("The role is read, submit or admin") }
+        if let role, AccessRole(role: role) == nil { throw ValidationError("The role is read, submit or admin") }
         if lifetime == .zero { throw ValidationError("A token is valid for 1s to 366d") }
     }
 
@@ -62,7 +62,7 @@ struct TokenCreate: GodwitCommand {
         try options.print(reply, in: context) { style in
             context.diagnostics.write(
                 "Token \(reply.token.id) has the role \(reply.token.role) until "
-                    + "\(style.moment(reply.token.expiresUnixSeconds)). It is a secret and is shown only now.\n"
+                    + "\(style.timeText(reply.token.expiresUnixSeconds)). It is a secret and is shown only now.\n"
             )
             return [reply.secret]
         }

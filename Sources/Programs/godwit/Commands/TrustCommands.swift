@@ -151,10 +151,10 @@ struct AuthorityIntermediate: GodwitCommand {
         let folder = try place.path(in: context)
         let now = Timestamp(seconds: context.now())
         let delegate = try mappingTLSErrors {
-            let delegate = try CertificateAuthority.load(from: folder).delegate(
+            let delegate = try CertificateAuthority.load(from: folder).issueIntermediate(
                 site: site.map { SiteID(rawValue: $0) },
                 now: now,
-                lifetime: lifetime ?? CertificateAuthority.defaultDelegateLifetime
+                lifetime: lifetime ?? CertificateAuthority.defaultIntermediateLifetime
             )
             try delegate.save(to: out)
             return delegate

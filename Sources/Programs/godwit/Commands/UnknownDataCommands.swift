@@ -39,7 +39,7 @@ struct UnknownList: GodwitCommand {
             guard !reply.items.isEmpty else { return ["no unknown data"] }
             let rows: [[String]] = reply.items.map { item in
                 let size: String = item.sizeBytes > 0 ? style.bytes(UInt64(item.sizeBytes)) : ""
-                let time: String = item.timeUnixSeconds > 0 ? style.moment(item.timeUnixSeconds) : ""
+                let time: String = item.timeUnixSeconds > 0 ? style.timeText(item.timeUnixSeconds) : ""
                 return [item.id, item.user, size, time, item.nodes.joined(separator: ","), item.detail]
             }
             return style.table(["ID", "USER", "SIZE", "WRITTEN", "NODES", "DETAIL"], rows)

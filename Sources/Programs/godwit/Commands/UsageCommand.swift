@@ -26,13 +26,13 @@ struct UsageCommand: GodwitCommand {
 
     @Option(
         help: ArgumentHelp("The start: 7d (ago), 2026-11-01, or 2026-11-01T09:00. Default: 30d.", valueName: "time"),
-        transform: Self.moment
+        transform: Self.parseTime
     )
     var since: TimeArgument?
 
     @Option(
         help: ArgumentHelp("The end, which is not included. Default: now.", valueName: "time"),
-        transform: Self.moment
+        transform: Self.parseTime
     )
     var until: TimeArgument?
 
@@ -48,7 +48,7 @@ struct UsageCommand: GodwitCommand {
     @OptionGroup(title: "Global options") var options: GlobalOptions<Format>
 
     /// Parses a time argument, reading a date without a time as midnight UTC because the report uses UTC days.
-    private static func moment(_ text: String) throws -> TimeArgument {
+    private static func parseTime(_ text: String) throws -> TimeArgument {
         try ParsedDateTime(text: text + "T00:00Z").map(TimeArgument.written) ?? TimeArgument(text)
     }
 
@@ -73,7 +73,7 @@ struct UsageCommand: GodwitCommand {
 
 extension Presentation {
     fileprivate func usageTable(_ reply: WireUsageReply) -> [String] {
-        let period = "from \(clock(reply.sinceUnixSeconds)) to \(clock(reply.untilUnixSeconds))"
+        let period = "from \(absoluteTime(reply.sinceUnixSeconds)) to \(absoluteTime(reply.untilUnixSeconds))"
         guard !reply.rows.isEmpty else { return ["no usage \(period)"] }
         let groups = reply.groupColumns
         var table = Table(columns: groups.map { .init(title: $0.title.uppercased()) })

@@ -203,7 +203,7 @@ struct UserRemove: GodwitCommand {
             guard reply.user.state == "removed" else { continue }
             try options.print(reply, in: context) { style in
                 ["user \(name) is removed" + (reply.possessions.isEmpty ? "" : "; this remains:")]
-                    + style.possessions(reply)
+                    + style.ownedResourceLines(reply)
             }
             return .success
         }

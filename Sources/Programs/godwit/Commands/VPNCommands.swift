@@ -64,13 +64,13 @@ struct VPNAdd: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         // Try the local steps that can fail (key, QR code, output file) before registering the client. A failure
         // afterwards would leave a registered client whose private key is lost.
-        let secret = try SecureRandom.bytes(SealingKey.byteCount)
+        let secret = try SecureRandom.bytes(EncryptionKeyPair.byteCount)
         var request = WireGuest.with {
             $0.name = name
             $0.gateway = gateway ?? ""
             $0.untilUnixSeconds = expiry(in: context)
         }
-        request.publicKey = Data(try SealingKey(secret: secret).publicKey)
+        request.publicKey = Data(try EncryptionKeyPair(secret: secret).publicKey)
         if qr { _ = try Self.qrCode(of: "trial") }
         if let out { try SecretStore.reserve(out) }
         var reply: WireGuestAddReply
@@ -153,7 +153,7 @@ struct VPNAdd: GodwitCommand {
     /// Renders text as a QR code.
     ///
     /// The text contains a private key, so it is piped in: any user can read a program's arguments.
-    private static func qrCode(of text: String) throws -> Drawing {
+    private static func qrCode(of text: String) throws -> TerminalOutput {
         guard let program = ProcessRunner.find("qrencode") else {
             throw CommandFailure(.failure, "--qr needs qrencode; install it: apt-get install qrencode")
         }
@@ -165,7 +165,7 @@ struct VPNAdd: GodwitCommand {
         guard result.isSuccess else {
             throw CommandFailure(.failure, "qrencode failed (\(oneLine(result.errorText))); use the text instead")
         }
-        var drawing = Drawing()
+        var drawing = TerminalOutput()
         // White on black, whatever the terminal's colours are.
         for line in result.outputText.split(separator: "\n") {
             drawing.add("\u{1B}[40;97m", String(line), "\u{1B}[0m\n")
@@ -227,6 +227,6 @@ struct VPNRemove: GodwitCommand {
 
 extension Presentation {
     fileprivate func expiry(of guest: WireGuest) -> String {
-        guest.untilUnixSeconds > 0 ? moment(guest.untilUnixSeconds) : "never"
+        guest.untilUnixSeconds > 0 ? timeText(guest.untilUnixSeconds) : "never"
     }
 }

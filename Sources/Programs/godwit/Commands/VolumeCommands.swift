@@ -157,7 +157,7 @@ struct VolumeRemove: GodwitCommand {
 extension CommandContext {
     /// Asks on the terminal, and throws unless the answer is yes.
     func confirmDeletion(of what: String) throws {
-        guard let answer = ask("Delete \(what)? [y/N] ") else {
+        guard let answer = prompt("Delete \(what)? [y/N] ") else {
             throw CommandFailure(.usage, "this would delete \(what), and there is no terminal to ask on; add --yes")
         }
         guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {

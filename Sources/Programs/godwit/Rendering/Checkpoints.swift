@@ -22,10 +22,10 @@ extension Presentation {
             return [
                 .init(item.jobName),
                 .init(String(checkpoint.generation)),
-                .init(length(max(0, (now - checkpoint.takenUnixSeconds).rounded()))),
+                .init(durationText(max(0, (now - checkpoint.takenUnixSeconds).rounded()))),
                 .init(checkpoint.state, checkpoint.state == "damaged" ? .bad : .plain),
-                .init(length(checkpoint.cpuSeconds)),
-                .init(length(checkpoint.frozenSeconds)),
+                .init(durationText(checkpoint.cpuSeconds)),
+                .init(durationText(checkpoint.frozenSeconds)),
                 .init(bytes(checkpoint.rawBytes)),
                 .init(bytes(checkpoint.storedBytes)),
                 .init(checkpoint.holders.isEmpty ? checkpoint.node : checkpoint.holders.joined(separator: ",")),
@@ -43,14 +43,17 @@ extension Presentation {
         fields.add("state", checkpoint.state, isDamaged ? .bad : .good)
         fields.add("damage", reply.damage, .bad)
         fields.add("purpose", reply.purpose)
-        fields.add("taken", moment(checkpoint.takenUnixSeconds))
+        fields.add("taken", timeText(checkpoint.takenUnixSeconds))
         fields.add("source", "incarnation \(reply.incarnation) on \(checkpoint.node), the job is \(job.jobState)")
         fields.add(
             "CPU time",
-            length(checkpoint.cpuSeconds)
+            durationText(checkpoint.cpuSeconds)
                 + (reply.completedIterations > 0 ? " after \(count(reply.completedIterations, "iteration"))" : "")
         )
-        fields.add("frozen", "\(length(checkpoint.frozenSeconds)), \(length(checkpoint.totalSeconds)) in all")
+        fields.add(
+            "frozen",
+            "\(durationText(checkpoint.frozenSeconds)), \(durationText(checkpoint.totalSeconds)) in all"
+        )
         let share =
             checkpoint.rawBytes > 0
             ? " (\(percent(Double(checkpoint.storedBytes) / Double(checkpoint.rawBytes))))" : ""

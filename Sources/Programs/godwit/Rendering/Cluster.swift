@@ -13,7 +13,7 @@ extension Presentation {
         fields.add(
             "leader",
             reply.leader.isEmpty
-                ? "none" : "\(reply.leader) (term \(reply.term))" + (since > 0 ? ", since \(moment(since))" : ""),
+                ? "none" : "\(reply.leader) (term \(reply.term))" + (since > 0 ? ", since \(timeText(since))" : ""),
             reply.leader.isEmpty ? .bad : .plain
         )
         if reply.hasHealth { fields.add("voters", HealthSummary.voters(reply.health)) }
@@ -22,7 +22,7 @@ extension Presentation {
             fields.add(reply.hasHealth ? "" : "voters", "\(names): as trusted as the CA")
         }
         let responder = reply.health.answeredBy.isEmpty ? "" : "\(reply.health.answeredBy) answers: "
-        fields.add("agent", "\(responder)\(reply.agentVersion), up \(length(reply.uptimeSeconds))")
+        fields.add("agent", "\(responder)\(reply.agentVersion), up \(durationText(reply.uptimeSeconds))")
         fields.add(
             "nodes",
             reply.hasHealth ? HealthSummary.nodes(reply.nodeCount, reply.health) : String(reply.nodeCount)
@@ -78,7 +78,7 @@ extension Presentation {
                 .init(node.hasReported ? vcpus(node.usedVcpus) : ""),
                 .init((node.hasReported ? "\(bytes(node.memoryUsedBytes)) of " : "") + bytes(node.memoryBytes)),
                 .init(node.gpus.isEmpty ? "" : String(node.gpus.count)),
-                .init(node.hasReported ? length(node.uptimeSeconds) : ""),
+                .init(node.hasReported ? durationText(node.uptimeSeconds) : ""),
                 .init(node.version),
             ]
         }
@@ -108,7 +108,7 @@ extension Presentation {
         fields.add("owner", node.owner + (node.ownerAccount.isEmpty ? "" : " (also for account \(node.ownerAccount))"))
         fields.add("labels", labels(node.labels))
         fields.add("address", node.address)
-        fields.add("agent", node.version + (node.hasReported ? ", up \(length(node.uptimeSeconds))" : ""))
+        fields.add("agent", node.version + (node.hasReported ? ", up \(durationText(node.uptimeSeconds))" : ""))
         fields.add("kernel", node.kernel)
         let share = node.capacityVcpus > 0 ? node.allocatedVcpus / node.capacityVcpus : 0
         fields.add(
@@ -127,11 +127,11 @@ extension Presentation {
             let isExpired = node.certificateNotAfterUnixSeconds <= now
             fields.add(
                 "identity",
-                "valid until \(moment(node.certificateNotAfterUnixSeconds))",
+                "valid until \(timeText(node.certificateNotAfterUnixSeconds))",
                 isExpired ? .bad : .plain
             )
         }
-        if node.reportedUnixSeconds > 0 { fields.add("last report", distance(to: node.reportedUnixSeconds)) }
+        if node.reportedUnixSeconds > 0 { fields.add("last report", relativeTime(to: node.reportedUnixSeconds)) }
         lines += fields.lines(self)
         if !node.gpus.isEmpty { lines += ["", paint("GPUs", .strong)] + deviceTable(node.gpus) }
         lines += faultLines(node.gpus)
@@ -141,7 +141,7 @@ extension Presentation {
         }
         if !reply.jobs.isEmpty { lines += ["", paint("jobs", .strong)] + jobTable(reply.jobs) }
         if !reply.departures.isEmpty {
-            lines += ["", paint("leaving", .strong)] + departureTable(reply.departures)
+            lines += ["", paint("leaving", .strong)] + drainTable(reply.departures)
         } else if node.state == "draining" {
             lines += ["", "no job is left"]
         }
@@ -159,7 +159,7 @@ extension Presentation {
     }
 
     /// The destination and progress of each job on a draining node.
-    func departureTable(_ departures: [WireJobDeparture]) -> [String] {
+    func drainTable(_ departures: [WireJobDeparture]) -> [String] {
         guard !departures.isEmpty else { return [] }
         var table = Table(columns: [
             .init(title: "JOB", minimumWidth: 8),

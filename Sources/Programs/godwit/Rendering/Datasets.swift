@@ -27,7 +27,7 @@ extension Presentation {
         fields.add("used by", count(dataset.liveJobs, "job"))
         for grant in dataset.grants {
             let grantee = grant.user.isEmpty ? "account \(grant.account)" : "user \(grant.user)"
-            let end = grant.untilUnixSeconds > 0 ? " until \(clock(grant.untilUnixSeconds))" : ""
+            let end = grant.untilUnixSeconds > 0 ? " until \(absoluteTime(grant.untilUnixSeconds))" : ""
             fields.add("grant", "\(grantee) may \(grant.access)\(end)")
         }
         if dataset.versions.count == 1 { fields.add("manifest", dataset.versions[0].manifest) }
@@ -37,7 +37,7 @@ extension Presentation {
         var table = Self.table("VERSION STATE FILES SIZE SITES CREATED BY NODES FROM")
         table.rows = dataset.versions.map { version in
             let origin: [Table.Cell] = [
-                .init(moment(version.createdUnixSeconds)), .init(version.creator), cell(version.holders),
+                .init(timeText(version.createdUnixSeconds)), .init(version.creator), cell(version.holders),
                 cell(version.source.isEmpty ? version.inputs : [version.source]),
             ]
             return [Table.Cell("\(version.number)", .strong)] + cells(version) + origin
@@ -73,7 +73,8 @@ extension Presentation {
         table.rows = graph.jobs.map { job in
             let state = job.invalid ? Table.Cell("\(job.state), invalid", .bad) : Table.Cell(job.state)
             return [
-                .init(job.name, .strong), .init(job.id), .init(job.user), state, .init(moment(job.startedUnixSeconds)),
+                .init(job.name, .strong), .init(job.id), .init(job.user), state,
+                .init(timeText(job.startedUnixSeconds)),
                 cell(job.inputs), cell(job.outputs + job.destinations),
             ]
         }
@@ -104,8 +105,8 @@ extension Presentation {
         fields.add("digest", job.imageDigests.joined(separator: ", "))
         fields.add("command", jsonList(job.command))
         fields.add("node", job.node)
-        fields.add("started", clock(job.startedUnixSeconds))
-        if job.endedUnixSeconds > 0 { fields.add("ended", clock(job.endedUnixSeconds)) }
+        fields.add("started", absoluteTime(job.startedUnixSeconds))
+        if job.endedUnixSeconds > 0 { fields.add("ended", absoluteTime(job.endedUnixSeconds)) }
         return [paint(printable("job \(job.name) of \(job.user)"), .strong)] + fields.lines(self)
     }
 

@@ -31,7 +31,7 @@ extension Presentation {
         for use in job.gpuUse {
             var parts = [use.name + (use.node == job.node ? "" : " on \(use.node)"), gpuMemory([use])]
             if use.idleSeconds > 0 {
-                parts.append("idle for \(length(use.idleSeconds))")
+                parts.append("idle for \(durationText(use.idleSeconds))")
             } else if use.utilization >= 0 {
                 parts.append("\(percent(use.utilization)) utilization")
             }

@@ -77,10 +77,10 @@ extension Presentation {
         ])
         table.rows = list.calls.map { call in
             let more = call.inputCount > 1 && !call.inputs.isEmpty ? " and \(call.inputCount - 1) more" : ""
-            let took = call.endedUnixSeconds > 0 ? length(call.endedUnixSeconds - call.arrivedUnixSeconds) : ""
+            let took = call.endedUnixSeconds > 0 ? durationText(call.endedUnixSeconds - call.arrivedUnixSeconds) : ""
             return [
                 .init(call.name, .strong), .init(call.state, call.state == "failed" ? .bad : .plain),
-                .init(moment(call.arrivedUnixSeconds)), .init(took), .init(call.caller),
+                .init(timeText(call.arrivedUnixSeconds)), .init(took), .init(call.caller),
                 .init(oneLine(call.inputs.first ?? "") + more),
                 .init(oneLine(["completed", "running"].contains(call.state) ? call.warning : call.message)),
             ]
@@ -123,7 +123,7 @@ extension Presentation {
 
     private func listing(_ trigger: WireFunction.Trigger) -> String {
         guard trigger.lastListingUnixSeconds > 0 else { return "not listed by this leader yet" }
-        func ago(_ time: Double) -> String { time > 0 ? "\(length(max(0, now - time))) ago" : "none" }
+        func ago(_ time: Double) -> String { time > 0 ? "\(durationText(max(0, now - time))) ago" : "none" }
         return "listed \(ago(trigger.lastListingUnixSeconds)), last event \(ago(trigger.lastEventUnixSeconds)); "
             + "\(count(trigger.backlog, "file")) without a call, \(trigger.unfinished) unfinished, \(trigger.skipped) skipped"
     }

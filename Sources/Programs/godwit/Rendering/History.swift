@@ -12,7 +12,7 @@ extension Presentation {
             lines.append("")
             let origin = job.submittedUnixSeconds
             let relative = steps.map { elapsed($0.time - origin) }
-            let clocks = steps.map { clock($0.time) }
+            let clocks = steps.map { absoluteTime($0.time) }
             let relativeWidth = relative.reduce(0) { max($0, $1.count) }
             let clockWidth = clocks.reduce(0) { max($0, $1.count) }
             let margin = clockWidth + relativeWidth + 6
@@ -20,7 +20,7 @@ extension Presentation {
                 let padding = String(repeating: " ", count: relativeWidth - relative[index].count)
                 let time = clocks[index] + String(repeating: " ", count: clockWidth - clocks[index].count)
                 let textWidth = width.map { max(24, $0 - margin) }
-                for (row, part) in wrapped(message(step.sentence), to: textWidth).enumerated() {
+                for (row, part) in wrapped(message(step.message), to: textWidth).enumerated() {
                     let start =
                         row == 0
                         ? "  \(paint(time, .faint))  \(padding)\(paint(relative[index], .faint))  "

@@ -21,7 +21,7 @@ extension Presentation {
             0
         )
         lines += ["", paint("VALUE FORMATS", .strong)]
-        for (kind, spellings) in JobKey.values { lines += indented("\(kind): \(spellings)", 2) }
+        for (kind, spellings) in JobKey.valueSyntaxHelp { lines += indented("\(kind): \(spellings)", 2) }
         for topic in JobKey.Topic.allCases {
             lines += ["", paint(topic.rawValue.uppercased(), .strong)]
             if !topic.summary.isEmpty { lines += indented(topic.summary, 2) }

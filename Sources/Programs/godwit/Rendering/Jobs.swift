@@ -41,16 +41,16 @@ extension Presentation {
                 job.progress >= 0 ? .init(percent(job.progress)) : emptyCell,
                 isPlaced ? .init(vcpus(job.allocationVcpus)) : emptyCell,
                 isPlaced && job.isMeasured ? .init(vcpus(job.usageVcpus)) : emptyCell,
-                job.hasCounts ? emptyCell : .init(length(job.consumedCpuSeconds)),
-                .init(job.hasDeadline ? distance(to: job.deadlineUnixSeconds) : ""),
-                .init(job.slack.map(length) ?? "", (job.slack ?? 0) < 0 ? .bad : .plain),
+                job.hasCounts ? emptyCell : .init(durationText(job.consumedCpuSeconds)),
+                .init(job.hasDeadline ? relativeTime(to: job.deadlineUnixSeconds) : ""),
+                .init(job.slack.map(durationText) ?? "", (job.slack ?? 0) < 0 ? .bad : .plain),
                 .init(job.conditionText, job.conditionTone),
                 .init(
                     job.memberNodes.count > 2
                         ? "\(job.memberNodes.count) nodes" : job.node + job.memberNodes.joined(separator: ",")
                 ),
-                .init(length(max(0, now - job.submittedUnixSeconds).rounded())),
-                .init(job.endedUnixSeconds > 0 ? distance(to: job.endedUnixSeconds) : ""),
+                .init(durationText(max(0, now - job.submittedUnixSeconds).rounded())),
+                .init(job.endedUnixSeconds > 0 ? relativeTime(to: job.endedUnixSeconds) : ""),
                 .init(
                     job.state == "running" && !job.hasCounts && job.allWarnings.isEmpty ? "" : message(job.note),
                     .faint
@@ -97,7 +97,8 @@ extension Presentation {
                 }
             fields.add(
                 "move",
-                "from \(migration.from) to \(migration.to)\(by) since \(moment(migration.beganUnixSeconds))\(dot)\(phase)",
+                "from \(migration.from) to \(migration.to)\(by) since "
+                    + "\(timeText(migration.beganUnixSeconds))\(dot)\(phase)",
                 .notice
             )
         }
@@ -105,13 +106,13 @@ extension Presentation {
             let indices = shortened(tasks.indices, to: 400, usesUnicode: usesUnicode)
             fields.add(printable(tasks.end), "\(count(tasks.count, "task")): \(indices)", .bad)
         }
-        fields.add("next run", job.counts.nextTurnUnixSeconds > 0 ? moment(job.counts.nextTurnUnixSeconds) : "")
+        fields.add("next run", job.counts.nextTurnUnixSeconds > 0 ? timeText(job.counts.nextTurnUnixSeconds) : "")
         fields.add("address", job.address)
         addSchedulingOptions(of: job, to: &fields)
         fields.add("retries", job.retries > 0 ? String(job.retries) : "")
-        fields.add("submitted", moment(job.submittedUnixSeconds) + (job.user.isEmpty ? "" : " by \(job.user)"))
-        fields.add("started", job.startedUnixSeconds > 0 ? moment(job.startedUnixSeconds) : "")
-        fields.add("ended", job.endedUnixSeconds > 0 ? moment(job.endedUnixSeconds) : "")
+        fields.add("submitted", timeText(job.submittedUnixSeconds) + (job.user.isEmpty ? "" : " by \(job.user)"))
+        fields.add("started", job.startedUnixSeconds > 0 ? timeText(job.startedUnixSeconds) : "")
+        fields.add("ended", job.endedUnixSeconds > 0 ? timeText(job.endedUnixSeconds) : "")
         fields.add(job.hasEnded ? "exit" : "last exit", reply.exit)
         lines += fields.lines(self)
 
@@ -122,15 +123,15 @@ extension Presentation {
         }
         progress.add("CPU time", job.hasCounts ? "" : cpuTimeText(job))
         if job.hasDeadline {
-            progress.add("deadline", moment(job.deadlineUnixSeconds))
+            progress.add("deadline", timeText(job.deadlineUnixSeconds))
             if !job.hasEnded, job.predictedEndUnixSeconds > 0 {
-                progress.add("predicted end", moment(job.predictedEndUnixSeconds))
+                progress.add("predicted end", timeText(job.predictedEndUnixSeconds))
             }
-            if let slack = job.slack { progress.add("slack", length(slack), slack < 0 ? .bad : .plain) }
+            if let slack = job.slack { progress.add("slack", durationText(slack), slack < 0 ? .bad : .plain) }
             progress.add("condition", job.conditionText, job.conditionTone)
         }
         if reply.hasAdmission {
-            progress.add("admission", admissionWord(reply.admission) + ": " + message(reply.admission.reason))
+            progress.add("admission", admissionText(reply.admission) + ": " + message(reply.admission.reason))
         }
         lines += [""] + progress.lines(self)
         let resources = job.hasCounts && !reply.hasUsed ? [] : resourceFields(reply).lines(self)
@@ -159,7 +160,7 @@ extension Presentation {
             [
                 .init(member.name), .init(member.stateText, member.stateTone), .init(member.node),
                 .init(member.address),
-                .init(length(member.consumedCpuSeconds)),
+                .init(durationText(member.consumedCpuSeconds)),
                 .init(member.state == "running" ? "" : message(member.note), .faint),
             ]
         }
@@ -191,13 +192,13 @@ extension Presentation {
         if reply.cpuPressure > 0 {
             fields.add("CPU pressure", "waited for CPU in \(percent(reply.cpuPressure)) of the time")
         }
-        fields.add("throttled", reply.throttledSeconds > 0 ? length(reply.throttledSeconds) : "")
+        fields.add("throttled", reply.throttledSeconds > 0 ? durationText(reply.throttledSeconds) : "")
         if reply.hasSpeed, reply.speed.iterationsSeen > 0 {
             let fixed = reply.speed.fixedSeconds
             let divisible = reply.speed.divisibleCpuSeconds
             fields.add(
                 "speed",
-                "an iteration takes \(length(fixed)) + \(length(divisible)) / vCPUs, learned from "
+                "an iteration takes \(durationText(fixed)) + \(durationText(divisible)) / vCPUs, learned from "
                     + count(reply.speed.iterationsSeen, "iteration")
             )
         }
@@ -220,11 +221,11 @@ extension Presentation {
         table.rows = checkpoints.map { checkpoint in
             [
                 .init(String(checkpoint.generation)),
-                .init(clock(checkpoint.takenUnixSeconds)),
+                .init(absoluteTime(checkpoint.takenUnixSeconds)),
                 .init(checkpoint.state, checkpoint.state == "damaged" ? .bad : .plain),
-                .init(length(checkpoint.cpuSeconds)),
-                .init(length(checkpoint.frozenSeconds)),
-                .init(length(checkpoint.totalSeconds)),
+                .init(durationText(checkpoint.cpuSeconds)),
+                .init(durationText(checkpoint.frozenSeconds)),
+                .init(durationText(checkpoint.totalSeconds)),
                 .init(bytes(checkpoint.rawBytes)),
                 .init(bytes(checkpoint.storedBytes)),
                 .init(checkpoint.holders.isEmpty ? checkpoint.node : checkpoint.holders.joined(separator: ",")),
@@ -236,7 +237,7 @@ extension Presentation {
     /// Lists decisions with their times, wrapping each message with a hanging indent.
     func decisionLines(_ decisions: [WireDecision], showsJob: Bool) -> [String] {
         decisions.flatMap { decision in
-            let time = clock(decision.timeUnixSeconds)
+            let time = absoluteTime(decision.timeUnixSeconds)
             let job = showsJob ? "\(printable(decision.jobName)): " : ""
             let textWidth = width.map { max(20, $0 - time.count - 4) }
             return wrapped(job + message(decision.sentence), to: textWidth).enumerated().map { index, part in
@@ -265,13 +266,15 @@ extension Presentation {
         guard admission.deadlineUnixSeconds > 0 else { return "\(name) \(place); it has no deadline and uses idle CPU" }
         if admission.verdict == .bestEffort { return "\(name) \(place). \(message(admission.reason))" }
         let deadlineText =
-            "its deadline, \(clock(admission.deadlineUnixSeconds)) \(calendar.date(admission.deadlineUnixSeconds).zone)"
+            "its deadline, \(absoluteTime(admission.deadlineUnixSeconds)) "
+            + "\(calendar.date(admission.deadlineUnixSeconds).zone)"
         let slack = admission.deadlineUnixSeconds - admission.predictedEndUnixSeconds
         guard admission.predictedEndUnixSeconds > 0, admission.verdict != .infeasible || slack < 0 else {
             return "\(name) \(place); it may miss \(deadlineText)"
         }
         return
-            "\(name) \(place) and should be done \(length(abs(slack))) \(slack < 0 ? "after" : "before") \(deadlineText)"
+            "\(name) \(place) and should be done \(durationText(abs(slack))) \(slack < 0 ? "after" : "before") "
+            + "\(deadlineText)"
     }
 
     /// The output of `job plan`.
@@ -293,15 +296,15 @@ extension Presentation {
         fields.add("node", node)
         if estimate.startUnixSeconds > 0 { fields.add("queue position", estimateText(estimate)) }
         if admission.deadlineUnixSeconds > 0 {
-            let time = clock(admission.deadlineUnixSeconds)
+            let time = absoluteTime(admission.deadlineUnixSeconds)
             let zone = calendar.date(admission.deadlineUnixSeconds).zone
-            fields.add("deadline", "\(time) \(zone) (\(distance(to: admission.deadlineUnixSeconds)))")
+            fields.add("deadline", "\(time) \(zone) (\(relativeTime(to: admission.deadlineUnixSeconds)))")
         }
         if admission.predictedEndUnixSeconds > 0 {
-            fields.add("predicted end", moment(admission.predictedEndUnixSeconds))
+            fields.add("predicted end", timeText(admission.predictedEndUnixSeconds))
             if admission.deadlineUnixSeconds > 0 {
                 let slack = admission.deadlineUnixSeconds - admission.predictedEndUnixSeconds
-                fields.add("slack", length(slack), slack < 0 ? .bad : .plain)
+                fields.add("slack", durationText(slack), slack < 0 ? .bad : .plain)
             }
         }
         if admission.requiredVcpus > 0 {
@@ -313,7 +316,7 @@ extension Presentation {
         let isWaiting =
             admission.verdict == .feasible && admission.deadlineUnixSeconds > 0
             && admission.predictedEndUnixSeconds == 0
-        let verdictText = isWaiting ? "cannot start yet" : admissionWord(admission)
+        let verdictText = isWaiting ? "cannot start yet" : admissionText(admission)
         return [paint(printable(name), .strong) + dot + paint(verdictText, isWaiting ? .warning : tone)]
             + fields.lines(self)
     }

@@ -10,12 +10,12 @@ struct LiveScreen {
     init(height: Int) { self.height = max(4, height) }
 
     /// Returns the terminal output that overwrites the previous frame; lines must fit the terminal's width.
-    mutating func redraw(_ lines: [String]) -> Drawing {
+    mutating func redraw(_ lines: [String]) -> TerminalOutput {
         // A frame taller than the terminal would scroll, and the cursor could not return to its top.
         var shown = lines
         if shown.count > height - 1 { shown = Array(shown.prefix(height - 2)) + ["  ..."] }
         // Synchronized update (mode 2026): terminals that support it never show a partial frame.
-        var drawing = Drawing()
+        var drawing = TerminalOutput()
         drawing.add("\u{1B}[?2026h\u{1B}[?25l")
         if drawnLines > 0 { drawing.add("\u{1B}[", "\(drawnLines)", "A\r") }
         for line in shown { drawing.add("", line, "\u{1B}[K\n") }

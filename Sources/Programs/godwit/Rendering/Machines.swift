@@ -18,7 +18,7 @@ extension Presentation {
                 nodePool.provider, nodePool.site, vcpus(nodePool.vcpus), size(nodePool.memoryBytes),
                 "\(billedCount(nodePool, reply))",
                 "\(nodePool.minimum)-\(nodePool.maximum)",
-                length(nodePool.timedBootSeconds > 0 ? nodePool.timedBootSeconds : nodePool.bootSeconds),
+                durationText(nodePool.timedBootSeconds > 0 ? nodePool.timedBootSeconds : nodePool.bootSeconds),
             ]
             return [.init(nodePool.name, .strong), .init(nodePool.isPaused ? "paused" : "", .warning)]
                 + (cells + costs(nodePool)).map { .init($0) }
@@ -32,8 +32,8 @@ extension Presentation {
             .init(title: "WHY", minimumWidth: 20, isOptional: true),
         ]
         machines.rows = reply.machines.map { machine in
-            let since = machine.sinceUnixSeconds > 0 ? distance(to: machine.sinceUnixSeconds) : ""
-            let end = machine.allocationEndUnixSeconds > 0 ? distance(to: machine.allocationEndUnixSeconds) : ""
+            let since = machine.sinceUnixSeconds > 0 ? relativeTime(to: machine.sinceUnixSeconds) : ""
+            let end = machine.allocationEndUnixSeconds > 0 ? relativeTime(to: machine.allocationEndUnixSeconds) : ""
             return [.init(machine.name, .strong), .init(machine.power, machine.power == "on" ? .good : .plain)]
                 + [since, "\(machine.jobCount)", end, machine.byHand, message(machine.reason)].map { .init($0) }
         }
@@ -48,8 +48,8 @@ extension Presentation {
         let spare =
             nodePool.spare > 0 || nodePool.spareVcpus > 0
             ? "; spare: \(nodePool.spare), \(vcpus(nodePool.spareVcpus)) vCPUs" : ""
-        let defaultIdle = nodePool.hasTimeLimitSeconds ? length(60) : "its boot time, at least a minute,"
-        let idle = nodePool.hasIdleSeconds ? length(nodePool.idleSeconds) : defaultIdle
+        let defaultIdle = nodePool.hasTimeLimitSeconds ? durationText(60) : "its boot time, at least a minute,"
+        let idle = nodePool.hasIdleSeconds ? durationText(nodePool.idleSeconds) : defaultIdle
         var fields = FieldList()
         fields.add("provider", "\(nodePool.provider), called by \(nodePool.via.joined(separator: ", "))")
         fields.add("options", pairs(nodePool.options))
@@ -65,10 +65,13 @@ extension Presentation {
         if nodePool.hasTimeLimitSeconds {
             fields.add(
                 "time limit",
-                "\(length(nodePool.timeLimitSeconds)); drained \(length(nodePool.drainTimeSeconds)) before"
+                "\(durationText(nodePool.timeLimitSeconds)); drained \(durationText(nodePool.drainTimeSeconds)) before"
             )
         }
-        fields.add("boot", "\(length(nodePool.bootSeconds)); given up after \(length(nodePool.bootLimitSeconds))")
+        fields.add(
+            "boot",
+            "\(durationText(nodePool.bootSeconds)); given up after \(durationText(nodePool.bootLimitSeconds))"
+        )
         fields.add(nodePool.suspends ? "suspended" : "destroyed", "after \(idle) without a job")
         for (name, cost) in zip(["per hour", "today", "this month"], costs(nodePool)) { fields.add(name, cost) }
         return [paint(printable(name), .strong)] + fields.lines(self) + problems(reply)
@@ -96,7 +99,7 @@ extension Presentation {
     func scaleHistory(_ reply: WireScaleReply) -> [String] {
         guard !reply.events.isEmpty else { return ["no autoscaling decisions yet"] }
         return reply.events.flatMap { event in
-            let time = clock(event.timeUnixSeconds)
+            let time = absoluteTime(event.timeUnixSeconds)
             return wrapped(message(event.sentence), to: width.map { max(20, $0 - time.count - 2) }).enumerated().map {
                 ($0 == 0 ? paint(time, .faint) : String(repeating: " ", count: time.count)) + "  " + $1
             }

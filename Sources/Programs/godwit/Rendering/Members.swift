@@ -39,7 +39,7 @@ extension Presentation {
 
     /// Formats an age, with tenths of a second if it is under 10 seconds.
     private func ago(_ seconds: Double) -> String {
-        seconds < 10 ? "\(seconds.text(decimals: 1)) s ago" : "\(length(seconds.rounded())) ago"
+        seconds < 10 ? "\(seconds.text(decimals: 1)) s ago" : "\(durationText(seconds.rounded())) ago"
     }
 
     private func stateTone(_ state: String, isServing: Bool) -> Tone {
@@ -63,7 +63,7 @@ extension Presentation {
     /// The Raft leader, log and members.
     func consensus(_ reply: WireClusterVotersReply) -> [String] {
         var fields = FieldList()
-        let since = reply.leaderSinceUnixSeconds > 0 ? ", since \(moment(reply.leaderSinceUnixSeconds))" : ""
+        let since = reply.leaderSinceUnixSeconds > 0 ? ", since \(timeText(reply.leaderSinceUnixSeconds))" : ""
         fields.add(
             "leader",
             reply.leader.isEmpty ? "none" : reply.leader + since,
@@ -128,7 +128,7 @@ extension Presentation {
             attribution =
                 " (\(by)\(place), \(event.onWordOfAgent ? "as claimed by" : "through") \(printable(event.agent)))"
         }
-        return "\(clock(event.timeUnixSeconds))  \(paint(padded(source, 10), .faint))  "
+        return "\(absoluteTime(event.timeUnixSeconds))  \(paint(padded(source, 10), .faint))  "
             + "\(paint(padded(kind, 9), tone))  \(sentence)\(attribution)"
     }
 
@@ -143,7 +143,7 @@ extension Presentation {
             [
                 .init(String(key.id), .strong),
                 .init(key.isPrimary ? "encrypts and decrypts" : "decrypts", key.isPrimary ? .good : .plain),
-                .init(key.createdUnixSeconds > 0 ? distance(to: key.createdUnixSeconds) : unknown),
+                .init(key.createdUnixSeconds > 0 ? relativeTime(to: key.createdUnixSeconds) : unknown),
                 .init(key.nodeCount > 0 ? "\(key.nodeCount) of \(reply.nodeCount)" : unknown),
             ]
         }
@@ -159,7 +159,7 @@ extension Presentation {
         ])
         table.rows = revocations.map { revocation in
             [
-                .init(clock(revocation.timeUnixSeconds)), .init(revocationSubject(revocation), .strong),
+                .init(absoluteTime(revocation.timeUnixSeconds)), .init(revocationSubject(revocation), .strong),
                 .init(revocation.by), .init(revocation.reason),
             ]
         }
@@ -177,7 +177,10 @@ extension Presentation {
             [
                 .init(String(authority.fingerprint.prefix(16))), .init(authority.subject, .strong),
                 .init(authority.site.isEmpty ? "every" : authority.site),
-                .init(distance(to: authority.expiresUnixSeconds), authority.expiresUnixSeconds <= now ? .bad : .plain),
+                .init(
+                    relativeTime(to: authority.expiresUnixSeconds),
+                    authority.expiresUnixSeconds <= now ? .bad : .plain
+                ),
                 .init(authority.isReplicated ? authority.by : "identity files"),
                 .init(authority.nodes.joined(separator: ", ")),
             ]

@@ -99,7 +99,8 @@ extension Presentation {
             let cause = version.secret.isEmpty ? version.cause : "secret \(version.secret) changed"
             return [
                 .init("\(version.number)", .strong), .init(state, state == "failed" ? .bad : .plain),
-                .init(moment(version.createdUnixSeconds)), .init(version.createdBy), .init(cause), .init(version.image),
+                .init(timeText(version.createdUnixSeconds)), .init(version.createdBy), .init(cause),
+                .init(version.image),
             ]
         }
         let failures = service.versions.filter { !$0.failure.isEmpty }
@@ -141,6 +142,7 @@ extension Presentation {
         guard load.requests > 0 else { return "no recent requests; \(pendingText)" }
         let latency = "p\(load.percentile.text(decimals: 0)) \((load.latencySeconds * 1000).text(decimals: 0)) ms"
         return
-            "\(count(load.requests, "request")) in \(length(load.seconds)), \(load.errors) failed, \(latency); \(pendingText)"
+            "\(count(load.requests, "request")) in \(durationText(load.seconds)), \(load.errors) failed, \(latency); "
+            + "\(pendingText)"
     }
 }

@@ -5,7 +5,7 @@ import ControlMessages
 extension Presentation {
     /// Accounts as a table.
     func accountTable(_ reply: WireSharesReply) -> [String] {
-        let note = "usage has a half-life of \(length(reply.halfLifeSeconds))"
+        let note = "usage has a half-life of \(durationText(reply.halfLifeSeconds))"
         guard !reply.accounts.isEmpty else { return ["no accounts; 'godwit account set' creates one", note] }
         var table = Table(columns: [.init(title: "NAME", minimumWidth: 10)])
         table.columns += ["WEIGHT", "SHARE", "USAGE", "VCPUS", "MEMORY", "GPUS", "JOBS", "WAITING"].map {
@@ -35,7 +35,7 @@ extension Presentation {
         fields.add("members", account.members.joined(separator: ", "))
         fields.add("work", account.sharesWork ? "shared among the members" : "")
         fields.add("weight", "\(account.weight.documentText), which is \(percent(account.share)) of all")
-        fields.add("usage", "\(percent(account.usage)) of all; its half-life is \(length(reply.halfLifeSeconds))")
+        fields.add("usage", "\(percent(account.usage)) of all; its half-life is \(durationText(reply.halfLifeSeconds))")
         fields.add(
             "",
             "\(hours(used.vcpus)) vCPU, \(hours(used.memoryBytes / 0x1p30)) GiB, \(hours(used.gpus)) GPU hours"
@@ -58,7 +58,7 @@ extension Presentation {
         return [
             "vCPUs": text(\.vcpus, quota.hasVcpus, vcpus), "memory": text(\.memoryBytes, quota.hasMemoryBytes, memory),
             "GPUs": held.gpus > 0 || quota.hasGpus ? text(\.gpus, quota.hasGpus, gpus) : "",
-            "jobs": text(\.jobs, quota.hasJobs, whole),
+            "jobs": text(\.jobs, quota.hasJobs, integerText),
         ]
     }
 
@@ -94,10 +94,10 @@ extension Presentation {
         var table = Table(columns: ["RESERVATION", "FROM", "UNTIL", "PER NODE"].map { .init(title: $0) })
         table.columns += ["FOR", "NODES"].map { .init(title: $0, minimumWidth: 11) }
         table.rows = reservations.map { reservation in
-            let gpus = reservation.each.gpus > 0 ? ", \(whole(reservation.each.gpus)) GPUs" : ""
+            let gpus = reservation.each.gpus > 0 ? ", \(integerText(reservation.each.gpus)) GPUs" : ""
             return [
-                .init(reservation.name, .strong), .init(moment(reservation.startUnixSeconds)),
-                .init(clock(reservation.endUnixSeconds)),
+                .init(reservation.name, .strong), .init(timeText(reservation.startUnixSeconds)),
+                .init(absoluteTime(reservation.endUnixSeconds)),
                 .init(
                     reservation.hasEach
                         ? "\(vcpus(reservation.each.vcpus)) vCPUs, \(memory(reservation.each.memoryBytes))\(gpus)"
@@ -136,16 +136,16 @@ extension Presentation {
         fields.add("priority", job.priority == 0 ? "" : "\(job.priority)")
         fields.add(
             "time limit",
-            limit(job.longestRunSeconds) + (job.runSeconds > 0 ? ", \(length(job.runSeconds)) used" : "")
+            limit(job.longestRunSeconds) + (job.runSeconds > 0 ? ", \(durationText(job.runSeconds)) used" : "")
         )
     }
 
     /// Formats labels as `disk=ssd, rack=4`.
     func labels(_ labels: [String: String]) -> String { labels.map { "\($0)=\($1)" }.sorted().joined(separator: ", ") }
 
-    private func limit(_ seconds: Double) -> String { seconds > 0 ? length(seconds) : "" }
+    private func limit(_ seconds: Double) -> String { seconds > 0 ? durationText(seconds) : "" }
 
-    private func whole(_ number: Double) -> String { number.text(decimals: 0) }
+    private func integerText(_ number: Double) -> String { number.text(decimals: 0) }
 
     private func memory(_ count: Double) -> String { UInt64(exactly: count.rounded()).map(bytes) ?? unknown }
 }

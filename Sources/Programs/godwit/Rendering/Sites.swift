@@ -17,12 +17,12 @@ extension Presentation {
             .init(title: "TIMEOUT", isRightAligned: true, dropOrder: 2),
         ])
         table.rows = reply.sites.map { site in
-            let since = site.cutOffSinceUnixSeconds > 0 ? " since \(clock(site.cutOffSinceUnixSeconds))" : ""
+            let since = site.cutOffSinceUnixSeconds > 0 ? " since \(absoluteTime(site.cutOffSinceUnixSeconds))" : ""
             return [
                 .init(site.site, .strong), .init(site.state + since, site.state == "cut off" ? .bad : .good),
                 .init(String(site.nodeCount)), .init(site.gateways.joined(separator: ", ")),
                 .init(roundTrip(site.roundTripSeconds)), .init(site.through.joined(separator: ", ")),
-                .init(length(site.partitionTimeoutSeconds)),
+                .init(durationText(site.partitionTimeoutSeconds)),
             ]
         }
         return table.lines(self)
@@ -90,7 +90,7 @@ extension Presentation {
             return [
                 .init(route.from + (route.isActive ? "*" : ""), .strong), .init(route.site),
                 path.isEmpty ? .init("none", .bad) : .init(path), .init(roundTrip(route.roundTripSeconds)),
-                .init(clock(route.sinceUnixSeconds)), .init(path.isEmpty ? "" : route.why),
+                .init(absoluteTime(route.sinceUnixSeconds)), .init(path.isEmpty ? "" : route.why),
             ]
         }
         let missingRouteLines = reply.routes.filter(\.path.isEmpty).flatMap {
@@ -110,7 +110,7 @@ extension Presentation {
             let loss = link.state == "up" ? "\((link.loss * 100).text(decimals: 1)) %" : ""
             return [
                 .init(link.from, .strong), .init(link.to), .init(link.state, loss.isEmpty ? .bad : .good),
-                .init(clock(link.sinceUnixSeconds)), .init(roundTrip(link.roundTripSeconds)), .init(loss),
+                .init(absoluteTime(link.sinceUnixSeconds)), .init(roundTrip(link.roundTripSeconds)), .init(loss),
                 .init(link.address),
             ]
         }

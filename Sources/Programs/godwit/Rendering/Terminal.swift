@@ -15,12 +15,12 @@ enum Terminal {
 /// Output that may move the cursor.
 ///
 /// Its control sequences must be string literals, and all other text is escaped.
-struct Drawing {
+struct TerminalOutput {
     private(set) var text = ""
 
     /// Overwrites the cursor's current line.
-    static func line(_ text: String) -> Drawing {
-        var drawing = Drawing()
+    static func line(_ text: String) -> TerminalOutput {
+        var drawing = TerminalOutput()
         drawing.add("\r", text, "\u{1B}[K")
         return drawing
     }

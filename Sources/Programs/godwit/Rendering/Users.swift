@@ -9,8 +9,8 @@ extension Presentation {
             ["ID", "KIND", "NAME", "USER", "ROLE", "CREATED", "EXPIRES"],
             tokens.map {
                 [
-                    $0.id, $0.kind, $0.name, $0.user, $0.role, clock($0.createdUnixSeconds),
-                    moment($0.expiresUnixSeconds),
+                    $0.id, $0.kind, $0.name, $0.user, $0.role, absoluteTime($0.createdUnixSeconds),
+                    timeText($0.expiresUnixSeconds),
                 ]
             }
         )
@@ -21,7 +21,7 @@ extension Presentation {
         return table(
             ["NAME", "STATE", "ROLE", "ACCOUNTS", "EMAIL", "TOKENS", "LAST LOGIN"],
             users.map { user in
-                let login = user.issuer.isEmpty ? "" : moment(user.confirmedUnixSeconds)
+                let login = user.issuer.isEmpty ? "" : timeText(user.confirmedUnixSeconds)
                 return [
                     user.name, user.state, user.role, abbreviatedList(user.accounts), user.email, "\(user.tokenCount)",
                     login,
@@ -32,17 +32,17 @@ extension Presentation {
 
     func user(_ reply: WireUserReply) -> [String] {
         let user = reply.user
-        func time(_ seconds: Double) -> String { seconds > 0 ? moment(seconds) : "" }
-        return facts([
+        func time(_ seconds: Double) -> String { seconds > 0 ? timeText(seconds) : "" }
+        return fieldLines([
             "User": user.name, "State": user.state, "Role": user.role, "Provider": user.provider, "Issuer": user.issuer,
             "Subject": user.subject, "Email": user.email, "Groups": user.groups.joined(separator: ", "),
             "Accounts": user.accounts.joined(separator: ", "), "Unix user": user.unixUser,
             "First login": time(user.createdUnixSeconds), "Last login": time(user.confirmedUnixSeconds),
             "Membership ends": time(user.lapsesUnixSeconds), "Set-up job": user.setup,
-        ]) + (reply.tokens.isEmpty ? [] : [""] + tokens(reply.tokens)) + possessions(reply)
+        ]) + (reply.tokens.isEmpty ? [] : [""] + tokens(reply.tokens)) + ownedResourceLines(reply)
     }
 
-    func possessions(_ reply: WireUserReply) -> [String] {
+    func ownedResourceLines(_ reply: WireUserReply) -> [String] {
         guard !reply.possessions.isEmpty else { return [] }
         let rows = reply.possessions.map { [$0.kind, $0.name, $0.detail] }
         let rest = "\(reply.omittedJobs) more jobs; 'godwit job list --user \(printable(reply.user.name))' lists all"
@@ -62,7 +62,7 @@ extension Presentation {
         let client = provider.client
         let source = provider.uidClaim.isEmpty ? "" : ", from the claim \(provider.uidClaim)"
         let host = client.redirectsToLocalhost ? "localhost" : "127.0.0.1"
-        let lines = facts([
+        let lines = fieldLines([
             "Provider": client.name, "Issuer": client.issuer, "Client ID": client.clientID,
             "Client secret": client.usesRelay
                 ? "secret '\(provider.clientSecret)' of \(provider.clientSecretOwner)" : "",
@@ -70,8 +70,9 @@ extension Presentation {
             "Redirect": "http://\(host)\(client.redirectPort == 0 ? "" : ":\(client.redirectPort)")/callback",
             "Device flow": client.allowsDeviceFlow ? "allowed" : "off",
             "Groups": "claim \(provider.groupsClaim) of \(client.usesUserinfo ? "userinfo" : "the ID token")",
-            "Names": "claim \(provider.nameClaim), then -\(client.name)", "Login lasts": length(provider.loginSeconds),
-            "Membership lasts": length(provider.membershipSeconds),
+            "Names": "claim \(provider.nameClaim), then -\(client.name)",
+            "Login lasts": durationText(provider.loginSeconds),
+            "Membership lasts": durationText(provider.membershipSeconds),
             "Unix users": provider.lastUid == 0 ? "" : "\(provider.firstUid)-\(provider.lastUid)\(source)",
             "Set-up job": provider.setupJob.isEmpty ? "" : "yes",
         ])
@@ -98,7 +99,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    func facts(_ pairs: KeyValuePairs<String, String>) -> [String] {
+    func fieldLines(_ pairs: KeyValuePairs<String, String>) -> [String] {
         var facts = FieldList()
         for (name, value) in pairs { facts.add(name, value) }
         return facts.lines(self)

@@ -22,12 +22,12 @@ extension Presentation {
             "locked": "locked: jobs can only read it until it is resized",
             "removing": "removing: a node with its storage has yet to delete its files",
         ]
-        let measured: String = volume.measuredUnixSeconds > 0 ? moment(volume.measuredUnixSeconds) : ""
-        return facts([
+        let measured: String = volume.measuredUnixSeconds > 0 ? timeText(volume.measuredUnixSeconds) : ""
+        return fieldLines([
             "Volume": volume.name, "User": volume.user, "State": meanings[volume.state] ?? volume.state,
             "Used": "\(amount(volume.usedBytes)) of \(amount(volume.quotaBytes))", "Measured": measured,
             "Storage": "\(volume.storage), on \(nodes(of: reply.storage))", "Folder": volume.folder,
-            "Restricted to": volume.sites.joined(separator: ", "), "Created": moment(volume.createdUnixSeconds),
+            "Restricted to": volume.sites.joined(separator: ", "), "Created": timeText(volume.createdUnixSeconds),
             "Jobs": volume.jobs.joined(separator: ", "),
         ])
     }

@@ -45,7 +45,7 @@ struct WatchView {
 
     /// Renders a frame for a terminal.
     func lines(_ style: Presentation, height: Int) -> [String] {
-        let clock = style.paint(style.clock(style.now), .faint)
+        let clock = style.paint(style.absoluteTime(style.now), .faint)
         guard jobs.count == 1, let job = jobs.first else {
             if jobs.isEmpty { return ["no jobs" + style.dot + clock] }
             let running = jobs.filter { $0.state == "running" }.count
@@ -70,7 +70,7 @@ struct WatchView {
                 .good
             )
         }
-        if let lead = job.lead, job.progress > 0, job.consumedCpuSeconds > 0, !job.hasEnded {
+        if let lead = job.cpuSecondsAhead, job.progress > 0, job.consumedCpuSeconds > 0, !job.hasEnded {
             // The progress planned by now, on the same scale as the bar above.
             let planned = min(1, job.progress * job.desiredCpuSeconds / job.consumedCpuSeconds)
             fields.add(
@@ -92,13 +92,13 @@ struct WatchView {
             }
             fields.add("memory", job.memoryBytes > 0 ? style.bytes(job.memoryBytes) : "")
         }
-        if job.hasDeadline { fields.add("deadline", style.moment(job.deadlineUnixSeconds)) }
+        if job.hasDeadline { fields.add("deadline", style.timeText(job.deadlineUnixSeconds)) }
         if job.hasEnded {
-            fields.add("ended", job.endedUnixSeconds > 0 ? style.moment(job.endedUnixSeconds) : "")
+            fields.add("ended", job.endedUnixSeconds > 0 ? style.timeText(job.endedUnixSeconds) : "")
         } else if job.predictedEndUnixSeconds > 0 {
-            fields.add("predicted end", style.moment(job.predictedEndUnixSeconds))
+            fields.add("predicted end", style.timeText(job.predictedEndUnixSeconds))
         }
-        if let slack = job.slack { fields.add("slack", style.length(slack), slack < 0 ? .bad : .good) }
+        if let slack = job.slack { fields.add("slack", style.durationText(slack), slack < 0 ? .bad : .good) }
         if job.checkpointCount > 0 { fields.add("checkpoints", String(job.checkpointCount)) }
         if job.retries > 0 { fields.add("retries", String(job.retries)) }
         fields.add("state", job.hasPlainMessage ? "" : style.message(job.explanation))
@@ -120,7 +120,7 @@ struct WatchView {
     /// The new decisions and changed jobs since the last call, for output that is not a terminal.
     mutating func newLines(_ style: Presentation) -> [String] {
         let reported = newDecisions.map {
-            "\(style.clock($0.timeUnixSeconds)) \(printable($0.jobName)): \(style.message($0.sentence))"
+            "\(style.absoluteTime($0.timeUnixSeconds)) \(printable($0.jobName)): \(style.message($0.sentence))"
         }
         newDecisions = []
         var lines = reported
@@ -131,7 +131,7 @@ struct WatchView {
                 continue
             }
             traces[job.id, default: Trace()].printed = (job.stateText, job.condition, job.allocationVcpus, style.now)
-            lines.append("\(style.clock(style.now)) \(plainLine(job, style))")
+            lines.append("\(style.absoluteTime(style.now)) \(plainLine(job, style))")
         }
         return lines
     }
@@ -144,7 +144,7 @@ struct WatchView {
             parts.append(style.allocationText(job))
         }
         parts.append(style.cpuTimeText(job))
-        if let slack = job.slack { parts.append("slack \(style.length(slack))") }
+        if let slack = job.slack { parts.append("slack \(style.durationText(slack))") }
         return parts.joined(separator: "; ")
     }
 }

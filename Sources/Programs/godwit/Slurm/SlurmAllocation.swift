@@ -12,7 +12,7 @@ import SwiftProtobuf
 /// A job that `salloc` holds, or in which `srun` starts a step from outside.
 struct SlurmAllocation: Sendable {
     /// Names the allocation to `srun`; `SLURM_JOB_ID` would not do, because it may come from a real Slurm.
-    static let variable = "GODWIT_ALLOCATION"
+    static let environmentVariable = "GODWIT_ALLOCATION"
     private static let outputLimit = 64 << 10
 
     let client: SlurmClient
@@ -24,7 +24,7 @@ struct SlurmAllocation: Sendable {
 
     private var context: CommandContext { client.context }
 
-    func say(_ text: String) { if !isQuiet { context.diagnostics.write("salloc: \(text)\n") } }
+    func printNotice(_ text: String) { if !isQuiet { context.diagnostics.write("salloc: \(text)\n") } }
 
     // MARK: salloc
 
@@ -34,11 +34,13 @@ struct SlurmAllocation: Sendable {
             guard let variables = try await waitForStart(unless: interruptions) else {
                 throw SlurmError("Job allocation \(number) has been revoked; see 'godwit job explain \(number)'")
             }
-            say("Granted job allocation \(number)")
+            printNotice("Granted job allocation \(number)")
             let change = folder.map { ["--chdir=\($0)"] } ?? []
-            let status = try await run(["env"] + change + ["\(Self.variable)=\(number)"] + variables + program)
-            say("Relinquishing job allocation \(number)")
-            if (try? await output(of: AllocationScripts.release(status: status))) == nil { await cancel() }
+            let status = try await run(
+                ["env"] + change + ["\(Self.environmentVariable)=\(number)"] + variables + program
+            )
+            printNotice("Relinquishing job allocation \(number)")
+            if (try? await output(of: AllocationScripts.releaseCommand(status: status))) == nil { await cancel() }
             return ExitStatus(rawValue: status)
         } catch {
             await cancel()
@@ -54,7 +56,7 @@ struct SlurmAllocation: Sendable {
                     $0.hasEnded || $0.state == JobState.running.rawValue
                 }
                 if job.hasEnded { return nil }
-                return try await output(of: AllocationScripts.variables).filter {
+                return try await output(of: AllocationScripts.printVariablesCommand).filter {
                     $0.hasPrefix("SLURM_") && $0.contains("=")
                 }
             }
@@ -90,10 +92,10 @@ struct SlurmAllocation: Sendable {
     /// Runs the heartbeat until the job ends, and starts it again after an agent's restart or a migration.
     private func keepAlive() async throws {
         repeat {
-            _ = try? await output(of: AllocationScripts.heartbeat)
+            _ = try? await output(of: AllocationScripts.heartbeatCommand)
             try await context.sleep(.seconds(3))
         } while try await !client.jobs(SlurmSelection(jobs: id)).isEmpty
-        say("Job allocation \(number) has been revoked.")
+        printNotice("Job allocation \(number) has been revoked.")
     }
 
     /// A failure is ignored: the job has ended, or will end without its heartbeat.
@@ -102,7 +104,7 @@ struct SlurmAllocation: Sendable {
             $0.job.nameOrID = id
             $0.noWait = true
         }
-        _ = try? await client.connected { try await $0.call(.jobCancel, request) }
+        _ = try? await client.withConnection { try await $0.call(.jobCancel, request) }
     }
 
     // MARK: srun
@@ -111,7 +113,7 @@ struct SlurmAllocation: Sendable {
     static func runStep(_ words: [String], with client: SlurmClient) async throws -> ExitStatus? {
         let (options, program) = SbatchCall.split(words, isStep: true)
         let given = options.last { $0.name == "jobid" }?.words.last.map { String($0.trimmingPrefix("--jobid=")) }
-        guard let number = given ?? client.context.environment(variable) else { return nil }
+        guard let number = given ?? client.context.environment(environmentVariable) else { return nil }
         let selection = try SlurmSelection(jobs: number)
         guard selection.references.count == 1 else { throw SlurmError("--jobid needs the number of one job") }
         let job = try await client.job(selection)
@@ -136,14 +138,14 @@ struct SlurmAllocation: Sendable {
             folder: try File.workingDirectory(),
             umask: submitter.umask
         )
-        let path = try await output(of: AllocationScripts.upload, input: script).joined()
+        let path = try await output(of: AllocationScripts.uploadCommand, input: script).joined()
         let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
         context.divertInterrupt(receiver)
         // This is not retried, because the step must not run twice.
         return try await context.connect(SlurmClient.request).closing { connection in
             try await Session(interactive: true, tty: hasTerminal, isRaw: false)
                 .run(
-                    AllocationScripts.run + [path] + program,
+                    AllocationScripts.runStepCommand + [path] + program,
                     in: id,
                     through: connection,
                     until: interruptions,
@@ -154,12 +156,12 @@ struct SlurmAllocation: Sendable {
 
     /// Runs a command in the job, and returns the lines that it printed.
     private func output(of command: [String], input: String = "") async throws -> [String] {
-        try await client.connected { connection in
+        try await client.withConnection { connection in
             let remote = try await RemoteCommand(command, in: id, through: connection)
-            try await remote.feed(Array(input.utf8))
+            try await remote.sendInput(Array(input.utf8))
             var output: [UInt8] = []
             var errors: [UInt8] = []
-            let status = try await remote.status(
+            let status = try await remote.waitForExit(
                 output: { output += $0.prefix(Self.outputLimit - output.count) },
                 errors: { errors += $0.prefix(Self.outputLimit - errors.count) }
             )

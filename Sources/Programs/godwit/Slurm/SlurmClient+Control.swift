@@ -21,7 +21,7 @@ extension SlurmClient {
     private func cancel(_ command: Scancel) async throws -> [CommandFailure] {
         var failures: [CommandFailure] = []
         for round in command.targets(among: try await jobs(command.selection)) where !round.isEmpty {
-            failures += try await connected { connection in
+            failures += try await withConnection { connection in
                 try await round.concurrentMap { job -> CommandFailure? in
                     do {
                         _ = try await connection.call(
@@ -47,9 +47,10 @@ extension SlurmClient {
         }
         return try await forEach(running) { job, connection in
             let remote = try await RemoteCommand(program, in: job.id, through: connection)
-            remote.feed(from: nil)
-            guard try await remote.status(output: { _ in }, errors: { try context.diagnostics.send($0) }) == 0 else {
-                throw CommandFailure(.failure, "Kill job error on job id \(job.shownID)")
+            remote.sendInput(from: nil)
+            guard try await remote.waitForExit(output: { _ in }, errors: { try context.diagnostics.send($0) }) == 0
+            else {
+                throw CommandFailure(.failure, "Kill job error on job id \(job.displayID)")
             }
         }
     }
@@ -78,10 +79,10 @@ extension SlurmClient {
         var selection = selection
         selection.endedSince = 0
         let job = try await job(selection)
-        let reply = try await connected { try await $0.call(.jobShow, .with { $0.job.nameOrID = job.id }) }
+        let reply = try await withConnection { try await $0.call(.jobShow, .with { $0.job.nameOrID = job.id }) }
         guard let program = try? JSONDecoder().decode(Program.self, from: Data(reply.specificationJson.utf8)),
             let script = SbatchCall.script(command: program.command, arguments: program.arguments)
-        else { throw SlurmError("job script retrieval failed: job \(job.shownID) has no script, or is archived") }
+        else { throw SlurmError("job script retrieval failed: job \(job.displayID) has no script, or is archived") }
         if file == "-" {
             try context.output.send(script)
             context.output.finish()
@@ -105,25 +106,25 @@ extension SlurmClient {
         }
         if let seconds = update.timeLimit { request.longestRunSeconds = Double(seconds) }
         if let priority = update.priority { request.priority = Int32(clamping: priority) }
-        if let count = update.atOnce { request.atOnce = UInt32(clamping: count) }
+        if let count = update.maxConcurrentTasks { request.atOnce = UInt32(clamping: count) }
         if let account = update.account { request.account = account }
         if let reservation = update.reservation { request.reservation = reservation }
         if let partition = update.partition { request.queue = try await isImplicit(partition) ? "" : partition }
-        let reply = try await connected { try await $0.call(.jobSteer, request) }
+        let reply = try await withConnection { try await $0.call(.jobSteer, request) }
         return report(reply.refusals.map { CommandFailure(.failure, $0) })
     }
 
     /// Whether the name is the implicit partition, which stands for jobs that have no queue.
     func isImplicit(_ partition: String) async throws -> Bool {
         guard partition == SlurmCluster.implicitPartition else { return false }
-        return try await connected { try await $0.call(.sharesShow).queues.allSatisfy { $0.name != partition } }
+        return try await withConnection { try await $0.call(.sharesShow).queues.allSatisfy { $0.name != partition } }
     }
 
     private func requeue(_ selection: SlurmSelection) async throws -> ExitStatus {
         let live = selection.select(try await jobs(selection))
         if live.isEmpty { throw SlurmError("Invalid job id specified; 'godwit job restart' runs an ended job again") }
         return try await forEach(live.filter { $0.state != .pending }) { job, connection in
-            guard job.requeues else { throw CommandFailure(.failure, "job \(job.shownID) has --no-requeue") }
+            guard job.requeues else { throw CommandFailure(.failure, "job \(job.displayID) has --no-requeue") }
             _ = try await connection.call(
                 .jobRestore,
                 .with {
@@ -140,7 +141,7 @@ extension SlurmClient {
         _ jobs: [SlurmJob],
         _ body: (SlurmJob, any AgentConnection) async throws -> Void
     ) async throws -> ExitStatus {
-        try await connected { connection in
+        try await withConnection { connection in
             var failures: [CommandFailure] = []
             for job in jobs {
                 do { try await body(job, connection) } catch let failure as CommandFailure { failures.append(failure) }

@@ -85,7 +85,7 @@ extension SlurmClient {
         // Each step brings its caller's environment.
         let allWords = options.flatMap(\.words) + ["--export=NIL", "--no-requeue"]
         var script = Script(call: SbatchCall(options: allWords, clock: caller.clock))
-        script.bytes = Array(AllocationScripts.holder.utf8)
+        script.bytes = Array(AllocationScripts.holderScript.utf8)
         script.call.streams = .log
         script.call.isAllocation = true
         script.call.defaultName = "interactive"
@@ -95,7 +95,7 @@ extension SlurmClient {
         var allocation = SlurmAllocation(client: self, id: reply.id, number: "\(reply.number)")
         allocation.isQuiet = script.options["quiet"] != nil
         allocation.folder = script.options["chdir"]
-        if reply.node.isEmpty { allocation.say("Pending job allocation \(reply.number)") }
+        if reply.node.isEmpty { allocation.printNotice("Pending job allocation \(reply.number)") }
         let shell = context.environment("SHELL") ?? "/bin/sh"
         return try await allocation.hold(for: program.isEmpty ? [shell] : program, unless: interruptions)
     }
@@ -155,7 +155,7 @@ extension SlurmClient {
             warn("cannot lock \(SingletonLock.path), so singleton may miss a job that is submitted at the same time")
         }
         let submission = try await submission(of: script)
-        let reply = try await sending {
+        let reply = try await withSubmissionErrors {
             try await submission.submit(
                 idempotencyKey: String(key.hash.suffix(24)),
                 tokenHash: hasToken ? key.hash : "",
@@ -168,9 +168,9 @@ extension SlurmClient {
 
     private func test(_ script: Script) async throws -> ExitStatus {
         let submission = try await submission(of: script)
-        let plan = try await sending {
+        let plan = try await withSubmissionErrors {
             try await submission.perform(attaching: .digests) { document in
-                try await connected { try await $0.call(.jobPlan, .with { $0.document = document }) }
+                try await withConnection { try await $0.call(.jobPlan, .with { $0.document = document }) }
             }
         }
         if plan.admission.verdict == .infeasible { throw SlurmError("allocation failure: \(plan.admission.reason)") }
@@ -194,7 +194,7 @@ extension SlurmClient {
             var selection = try SlurmSelection()
             selection.users = [caller.user]
             selection.names = [script.options["job-name"] ?? call.defaultName]
-            call.sameNameJobs = Set(selection.select(try await jobs(selection)).map(\.wholeReference)).sorted()
+            call.sameNameJobs = Set(selection.select(try await jobs(selection)).map(\.jobOrArrayReference)).sorted()
         }
         var source = WireDocument()
         source.name = call.defaultName
@@ -208,7 +208,7 @@ extension SlurmClient {
         submission.conversion.image = script.options["container-image"].map(PyxisOptions.image)
         // Accept all behaviour differences from Slurm that the converter reports, because here they are only guesses
         // based on the script's text. Unsupported options are rejected separately.
-        submission.conversion.accepted = Difference.allCases
+        submission.conversion.acceptedDifferences = Difference.allCases
         var filter = RemarkFilter(isVerbose: script.options["verbose"] != nil)
         submission.report = { event in
             guard case .remarks(let remarks) = event, showsWarnings(of: script) else { return }
@@ -219,15 +219,15 @@ extension SlurmClient {
 
     /// Refuses a misspelt node, as Slurm does, because the job could run on the node that was meant.
     private func requireKnownNodes(_ names: [String]) async throws {
-        let known = try await connected { try await $0.call(.nodeList).nodes.map(\.name) }
+        let known = try await withConnection { try await $0.call(.nodeList).nodes.map(\.name) }
         guard let unknown = Set(names.map { caller.nodeAliases[$0] ?? $0 }).subtracting(known).min() else { return }
         throw SlurmError("Invalid node name specified: --exclude=\(unknown); 'sinfo -N' lists the nodes")
     }
 
-    private func sending<Reply>(_ body: () async throws -> Reply) async throws -> Reply {
+    private func withSubmissionErrors<Reply>(_ body: () async throws -> Reply) async throws -> Reply {
         let text: String
         do { return try await retrying(body) } catch SubmissionFailure.invalidDocument(_, let failure) {
-            text = failure.problems.map { located($0.message, at: $0.place.line, $0.path) }.joined(separator: "; ")
+            text = failure.problems.map { located($0.message, at: $0.position.line, $0.path) }.joined(separator: "; ")
         } catch SubmissionFailure.infeasible(let failure) {
             text = failure.message
         } catch {

@@ -47,9 +47,10 @@ struct SlurmClient: Sendable {
         // `scontrol show hostnames` needs no cluster.
         let listsHosts = command == "scontrol" && arguments.contains { $0.lowercased().hasPrefix("host") }
         guard !listsHosts, !words.isDisjoint(with: names),
-            let number = context.environment("GODWIT_JOB_NUMBER") ?? context.environment(SlurmAllocation.variable)
+            let number = context.environment("GODWIT_JOB_NUMBER")
+                ?? context.environment(SlurmAllocation.environmentVariable)
         else { return self }
-        let reply = try await connected { try await $0.call(.jobShow, .with { $0.job.nameOrID = "#" + number }) }
+        let reply = try await withConnection { try await $0.call(.jobShow, .with { $0.job.nameOrID = "#" + number }) }
         var client = self
         for (name, member) in zip(names, reply.members.isEmpty ? [reply.job] : reply.members) {
             client.caller.nodeAliases[name] = member.node
@@ -83,7 +84,7 @@ struct SlurmClient: Sendable {
         }
     }
 
-    func connected<Value>(_ body: (any AgentConnection) async throws -> Value) async throws -> Value {
+    func withConnection<Value>(_ body: (any AgentConnection) async throws -> Value) async throws -> Value {
         try await retrying { try await context.connect(Self.request).closing(after: body) }
     }
 
@@ -98,7 +99,7 @@ struct SlurmClient: Sendable {
         if selection.names.count == 1, let name = selection.names.first, !name.contains(where: ".[".contains) {
             request.namePrefix = SbatchCall.namePrefix(of: name)
         }
-        return try await connected { connection in
+        return try await withConnection { connection in
             var jobs: [SlurmJob] = []
             try await connection.stream(.jobRows, request) {
                 jobs += $0.rows.map { SlurmJob($0, now: caller.clock.callTime) }
@@ -108,7 +109,9 @@ struct SlurmClient: Sendable {
     }
 
     func cluster() async throws -> SlurmCluster {
-        try await connected { try await SlurmCluster(nodes: $0.call(.nodeList).nodes, shares: $0.call(.sharesShow)) }
+        try await withConnection {
+            try await SlurmCluster(nodes: $0.call(.nodeList).nodes, shares: $0.call(.sharesShow))
+        }
     }
 
     @discardableResult
@@ -139,7 +142,7 @@ struct SlurmClient: Sendable {
 
     func sacctmgr(_ arguments: [String]) async throws -> ExitStatus {
         let command = try Sacctmgr(arguments, caller: caller)
-        let accounts = try await connected { try await $0.call(.sharesShow).accounts }
+        let accounts = try await withConnection { try await $0.call(.sharesShow).accounts }
         let userAccounts = accounts.filter { $0.name == command.user || $0.members.contains(command.user) }.map(\.name)
         return try print(command.lines(accounts: userAccounts.isEmpty ? [command.user] : userAccounts))
     }

@@ -31,7 +31,12 @@ extension SlurmJob {
         user = job.user
         priority = Int(job.priority)
         array = (try? TaskIndices(text: row.indices)).map {
-            Tasks(number: Int(clamping: row.arrayNumber), indices: $0, isGroup: row.isGroup, atOnce: Int(row.atOnce))
+            Tasks(
+                number: Int(clamping: row.arrayNumber),
+                indices: $0,
+                isGroup: row.isGroup,
+                maxConcurrentTasks: Int(row.atOnce)
+            )
         }
         name =
             row.labels[Label.name.rawValue] ?? (array != nil && !row.isGroup ? splitIndex(job.name)?.parent : nil)
@@ -45,14 +50,14 @@ extension SlurmJob {
         partition = job.queue.isEmpty ? SlurmCluster.implicitPartition : job.queue
         account = job.account
         reservation = job.reservation
-        folder = row.workingDirectory
+        workingDirectory = row.workingDirectory
         requeues = row.restartsWhenLost
         nodeCount = Int(row.nodeCount)
         cpus = Int(whole: row.vcpus.rounded(.up))
         gpus = Int(row.gpus)
         mebibytes = Int(row.memoryLimitBytes >> 20)
         timeLimit = secondsIfSet(job.longestRunSeconds)
-        submitted = Int(whole: job.submittedUnixSeconds)
+        submitTime = Int(whole: job.submittedUnixSeconds)
         end = secondsIfSet(job.endedUnixSeconds)
         notBefore = secondsIfSet(row.notBeforeUnixSeconds)
         deadline = secondsIfSet(row.notAfterUnixSeconds)

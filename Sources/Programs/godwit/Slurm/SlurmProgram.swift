@@ -46,7 +46,7 @@ struct SlurmProgram {
                 try context.output.send(text.map { $0 + "\n" }.joined())
                 return .success
             }
-            return try await context.keepingConnection {
+            return try await context.reusingConnection {
                 try await run(SlurmClient(name, in: $0).resolvingHostNames(in: commandArguments))
             }
         } catch is OutputClosed {
@@ -112,6 +112,6 @@ extension CommandContext {
     func reportError(_ error: any Error, as command: String) {
         let slurm = error as? SlurmError
         let text = slurm?.text ?? calendar.localized((error as? CommandFailure)?.message ?? "\(error)")
-        diagnostics.write((slurm?.isBare == true ? "" : "\(command): error: ") + printable(text) + "\n")
+        diagnostics.write((slurm?.omitsPrefix == true ? "" : "\(command): error: ") + printable(text) + "\n")
     }
 }

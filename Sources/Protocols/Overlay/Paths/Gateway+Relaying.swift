@@ -9,8 +9,8 @@ extension Gateway {
     struct Grant {
         let claim: PathMessage.Claim
         /// The gateway that sent the claim, which is the next hop for the tunnel's packets.
-        let next: NodeID
-        let until: Duration
+        let nextHop: NodeID
+        let expiresAt: Duration
     }
 
     private static let grantLimit = 65_536
@@ -36,12 +36,14 @@ extension Gateway {
             else { return }
             tunnel.handshake = nil
             tunnel.claimCount = 0
-            tunnel.claimAt = now + Self.grantLifetime / 4
+            tunnel.nextClaimAt = now + Self.grantLifetime / 4
             tunnels[claim.tunnel] = tunnel
         case .trace(let id, let number, let path):
             guard path.last == sender, !path.contains(node) else { return }
             send(.traced(number: number, path: path + [node]), to: sender)
-            if let next = grants[id.reversed]?.next { send(.trace(id, number: number, path: path + [node]), to: next) }
+            if let next = grants[id.reversed]?.nextHop {
+                send(.trace(id, number: number, path: path + [node]), to: next)
+            }
         case .traced(let number, let path):
             if forwardReply(message, along: path, from: sender) { effects.append(.traced(number: number, path: path)) }
         }
@@ -67,12 +69,16 @@ extension Gateway {
         // Ignore older claims. This prevents forwarding loops, because the next hop then always has a newer claim than
         // this gateway, or received the same claim earlier.
         guard claim.version >= old?.claim.version ?? 0 else { return }
-        grants[id] = Grant(claim: claim, next: sender, until: now + Self.grantLifetime)
-        if old?.claim.version != claim.version { steer(claim.indices, of: id, .onward(hop), for: old?.claim.indices) }
+        grants[id] = Grant(claim: claim, nextHop: sender, expiresAt: now + Self.grantLifetime)
+        if old?.claim.version != claim.version {
+            replaceForwardingRules(claim.indices, of: id, .forward(hop), for: old?.claim.indices)
+        }
         guard id.far.node == node else { return send(.claim(claim), to: path[position + 1]) }
         if old?.claim.path != path { routeUpdateAt = .zero }
         // If this end does not know the tunnel's key yet, do not answer, so that the sender repeats the claim.
-        guard let isNew = tunnels[id.reversed]?.accepts(claim.handshake, leads: node < id.near.node, now: now) else {
+        guard
+            let isNew = tunnels[id.reversed]?.receiveHandshake(claim.handshake, winsTies: node < id.near.node, now: now)
+        else {
             return
         }
         if isNew { effects.append(.deliver(claim.handshake, id.reversed)) }
@@ -80,14 +86,19 @@ extension Gateway {
     }
 
     /// Replaces the forwarding rules for a tunnel's `old` WireGuard receiver indices with rules for `indices`.
-    mutating func steer(_ indices: [UInt32], of id: TunnelID, _ steering: Steering?, for old: [UInt32]?) {
+    mutating func replaceForwardingRules(
+        _ indices: [UInt32],
+        of id: TunnelID,
+        _ steering: ForwardingRule?,
+        for old: [UInt32]?
+    ) {
         for index in old ?? [] where !indices.contains(index) && indexOwners[index] == id {
             indexOwners[index] = nil
-            effects.append(.steer(index, nil))
+            effects.append(.setForwardingRule(index, nil))
         }
         for index in indices {
             indexOwners[index] = id
-            effects.append(.steer(index, steering))
+            effects.append(.setForwardingRule(index, steering))
         }
     }
 
@@ -95,7 +106,7 @@ extension Gateway {
         let removedClaims = grants.values.filter(shouldRemove).map(\.claim)
         for claim in removedClaims.sorted(by: { $0.indices.lexicographicallyPrecedes($1.indices) }) {
             grants[claim.tunnel] = nil
-            steer([], of: claim.tunnel, nil, for: claim.indices)
+            replaceForwardingRules([], of: claim.tunnel, nil, for: claim.indices)
         }
     }
 }

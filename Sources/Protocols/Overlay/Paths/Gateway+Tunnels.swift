@@ -5,7 +5,7 @@ package import ClusterModel
 
 extension Gateway {
     /// The tunnel that currently carries the packets for a site.
-    struct Exit {
+    struct SiteEgress {
         var tunnel: TunnelID?
         var hysteresis = Hysteresis()
         /// The path from this gateway to the site; empty without a tunnel.
@@ -28,14 +28,15 @@ extension Gateway {
     /// Ends a tunnel.
     package mutating func close(_ id: TunnelID) {
         guard let tunnel = tunnels.removeValue(forKey: id), let position = peerIndices[id.far.node] else { return }
-        steer([], of: id, nil, for: tunnel.claimed)
+        replaceForwardingRules([], of: id, nil, for: tunnel.claimedIndices)
         peers[position].tunnels.removeAll { $0 == id }
         routeUpdateAt = .zero
     }
 
     /// Sends a local WireGuard handshake to the far end.
     package mutating func sendHandshake(_ handshake: [UInt8], through id: TunnelID, now: Duration) {
-        guard let position = peerIndices[id.far.node], tunnels[id]?.send(handshake, now: now) == true else { return }
+        guard let position = peerIndices[id.far.node], tunnels[id]?.recordSentHandshake(handshake, now: now) == true
+        else { return }
         renewClaim(id)
         sendDueMessages(id, of: position, now: now)
     }
@@ -47,11 +48,11 @@ extension Gateway {
             tunnel.readySince = now
             routeUpdateAt = .zero
         }
-        tunnel.unanswered = (0, isLarge ? 0 : tunnel.unanswered.large)
-        tunnel.echoAt = now + .milliseconds(250)
+        tunnel.unansweredEchoes = (0, isLarge ? 0 : tunnel.unansweredEchoes.large)
+        tunnel.nextEchoAt = now + .milliseconds(250)
         tunnel.echoCount += 1
-        if !isLarge, tunnel.echoCount % 4 == 0 || (1..<8).contains(tunnel.unanswered.large) {
-            tunnel.unanswered.large += 1
+        if !isLarge, tunnel.echoCount % 4 == 0 || (1..<8).contains(tunnel.unansweredEchoes.large) {
+            tunnel.unansweredEchoes.large += 1
             effects.append(.echo(id, isLarge: true))
         }
         tunnels[id] = tunnel
@@ -59,7 +60,7 @@ extension Gateway {
 
     /// Traces the path of a site's packets, like traceroute.
     package mutating func trace(to site: SiteID, number: UInt64) {
-        guard let id = exits[site]?.tunnel, let next = grants[id.reversed]?.next else { return }
+        guard let id = egresses[site]?.tunnel, let next = grants[id.reversed]?.nextHop else { return }
         send(.trace(id, number: number, path: [node]), to: next)
     }
 
@@ -85,10 +86,12 @@ extension Gateway {
         guard var tunnel = tunnels[id] else { return }
         version += 1
         tunnel.version = version
-        tunnel.claimAt = .zero
+        tunnel.nextClaimAt = .zero
         tunnel.claimCount = 0
-        let old = exchange(&tunnel.claimed, with: tunnel.indices)
-        if old != tunnel.claimed { steer(tunnel.claimed, of: id, .here(id), for: old) }
+        let old = exchange(&tunnel.claimedIndices, with: tunnel.indices)
+        if old != tunnel.claimedIndices {
+            replaceForwardingRules(tunnel.claimedIndices, of: id, .deliverLocally(id), for: old)
+        }
         tunnels[id] = tunnel
     }
 
@@ -97,29 +100,36 @@ extension Gateway {
         renewClaim(id)
         // The first echo triggers a WireGuard handshake, which only one end should initiate.
         let waits = node > id.far.node && tunnels[id]?.sessions.isEmpty == true
-        tunnels[id]?.echoAt = waits ? now + .seconds(2) : now
-        tunnels[id]?.unanswered = (0, 0)
+        tunnels[id]?.nextEchoAt = waits ? now + .seconds(2) : now
+        tunnels[id]?.unansweredEchoes = (0, 0)
     }
 
     /// Sends the claim and the echo that are due.
     mutating func sendDueMessages(_ id: TunnelID, of position: Int, now: Duration) {
         let path = peers[position].path
-        guard path.count > 1, var tunnel = tunnels[id], now >= min(tunnel.claimAt, tunnel.echoAt) else { return }
+        guard path.count > 1, var tunnel = tunnels[id], now >= min(tunnel.nextClaimAt, tunnel.nextEchoAt) else {
+            return
+        }
         let time = map.measure(path).roundTrip
-        if now >= tunnel.claimAt {
-            var claim = PathMessage.Claim(tunnel: id, version: tunnel.version, path: path, indices: tunnel.claimed)
+        if now >= tunnel.nextClaimAt {
+            var claim = PathMessage.Claim(
+                tunnel: id,
+                version: tunnel.version,
+                path: path,
+                indices: tunnel.claimedIndices
+            )
             if let (bytes, at) = tunnel.handshake, now - at < Tunnel.handshakeLifetime { claim.handshake = bytes }
             send(.claim(claim), to: path[1])
             tunnel.claimCount += 1
-            tunnel.claimAt = now + time + .milliseconds(15) * min(tunnel.claimCount, 60)
+            tunnel.nextClaimAt = now + time + .milliseconds(15) * min(tunnel.claimCount, 60)
         }
-        if now >= tunnel.echoAt {
+        if now >= tunnel.nextEchoAt {
             effects.append(.echo(id, isLarge: false))
-            if !tunnel.sessions.isEmpty { tunnel.unanswered.small += 1 }
-            let count = tunnel.unanswered.small
-            tunnel.echoAt = now + time / 2 + .milliseconds(count > Tunnel.unansweredEchoLimit ? 250 : 50)
+            if !tunnel.sessions.isEmpty { tunnel.unansweredEchoes.small += 1 }
+            let count = tunnel.unansweredEchoes.small
+            tunnel.nextEchoAt = now + time / 2 + .milliseconds(count > Tunnel.unansweredEchoLimit ? 250 : 50)
             // Resend the claim after four unanswered echoes, because a relay may have restarted and lost it.
-            if count == 4 { tunnel.claimAt = now }
+            if count == 4 { tunnel.nextClaimAt = now }
             if count == Tunnel.unansweredEchoLimit {
                 tunnel.readySince = nil
                 routeUpdateAt = .zero
@@ -130,12 +140,12 @@ extension Gateway {
 
     func dropsPackets(_ peer: Peer) -> Bool {
         !peer.path.isEmpty && !peer.tunnels.isEmpty
-            && peer.tunnels.allSatisfy { tunnels[$0]?.unanswered.small ?? 0 >= Tunnel.unansweredEchoLimit }
+            && peer.tunnels.allSatisfy { tunnels[$0]?.unansweredEchoes.small ?? 0 >= Tunnel.unansweredEchoLimit }
     }
 
     mutating func updateRoutes(now: Duration) {
         routeUpdateAt = now + .milliseconds(500)
-        var candidates: [SiteID: [(tunnel: TunnelID, cost: Int)]] = exits.mapValues { _ in [] }
+        var candidates: [SiteID: [(tunnel: TunnelID, cost: Int)]] = egresses.mapValues { _ in [] }
         var broken: Set<NodeID> = []
         for position in activePeers where !peers[position].tunnels.isEmpty {
             if !choosePath(to: position, now: now) { broken.insert(peers[position].node) }
@@ -143,9 +153,9 @@ extension Gateway {
             guard let id = readyTunnel(to: peer), let cost = map.cost(peer.path) else { continue }
             candidates[peer.site, default: []].append((id, cost + (now < peer.penalizedUntil ? cost / 2 : 0)))
         }
-        let before = exits.compactMapValues(\.tunnel)
+        let before = egresses.compactMapValues(\.tunnel)
         for (site, candidates) in candidates {
-            var exit = exits[site] ?? Exit(since: now)
+            var exit = egresses[site] ?? SiteEgress(since: now)
             var chosen = candidates.first { $0.tunnel.far.node == exit.tunnel?.far.node }
             if chosen.map({ broken.contains($0.tunnel.far.node) }) == true { chosen = nil }
             if let best = candidates.min(by: { $0.cost < $1.cost }),
@@ -160,9 +170,9 @@ extension Gateway {
                 exit.since = now
                 exit.changeCount += 1
             }
-            exits[site] = exit
+            egresses[site] = exit
         }
-        let after = exits.compactMapValues(\.tunnel)
+        let after = egresses.compactMapValues(\.tunnel)
         if after != before { effects.append(.route(after)) }
     }
 

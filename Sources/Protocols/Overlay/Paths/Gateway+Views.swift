@@ -13,25 +13,25 @@ extension Gateway {
         /// The number of path changes since the agent started.
         package let changeCount: Int
         /// Explains why this path was chosen or, if the site is unreachable, how to fix that.
-        package let why: String
+        package let explanation: String
     }
 
     /// How long a fault must last before it is reported.
-    package static let grace = Duration.seconds(3)
+    package static let reportDelay = Duration.seconds(3)
 
     /// The state of the link to each other gateway, as measured at this gateway.
     package var links: [(node: NodeID, site: SiteID, link: ProbedLink)] { peers.map { ($0.node, $0.site, $0.link) } }
 
     /// The path in use, and the reason for it.
     package func route(to site: SiteID) -> SiteRoute {
-        let exit = exits[site]
-        let path = exits[site]?.path ?? []
+        let exit = egresses[site]
+        let path = egresses[site]?.path ?? []
         return SiteRoute(
             path: path,
             roundTrip: map.measure(path).roundTrip,
             since: exit?.since,
             changeCount: max(0, exit?.changeCount ?? 0),
-            why: path.isEmpty ? unreachableReason(to: site) : reason(for: path, to: site)
+            explanation: path.isEmpty ? unreachableReason(to: site) : reason(for: path, to: site)
         )
     }
 
@@ -68,14 +68,14 @@ extension Gateway {
                 "No gateway there has published its key: see `godwit site show \(other)`, and `godwitd doctor` on them."
         }
         if let peer = siteGateways.first(where: { !$0.path.isEmpty }) { return packetLossMessage(peer) }
-        if let peer = siteGateways.first(where: { $0.link.state == .oneWay }) { return oneWay(peer) }
+        if let peer = siteGateways.first(where: { $0.link.state == .oneWay }) { return oneWayMessage(peer) }
         let endpoint = first.link.hop?.endpoint ?? first.advert.endpoints.first
         return "Nothing comes from its gateways. If they run, a firewall seems to block UDP port "
             + "\(endpoint?.port ?? first.advert.port) of \(endpoint?.address.description ?? first.node.rawValue): allow it "
             + "outgoing at site \(site) and incoming at site \(other), or port \(advert.port) the other way."
     }
 
-    private func oneWay(_ peer: Peer) -> String {
+    private func oneWayMessage(_ peer: Peer) -> String {
         "Gateway \(node) hears \(peer.node), but is not heard. A firewall seems to block UDP from port \(advert.port) to "
             + "\(peer.link.hop?.endpoint.description ?? ""): allow it outgoing at site \(site) and incoming at site \(peer.site)."
     }
@@ -92,12 +92,12 @@ extension Gateway {
             let age = now - peer.link.since
             var lines: [String] = []
             // If the site has no path at all, `route(to:)` reports the cause.
-            if exits[peer.site]?.tunnel != nil || peer.site == site {
-                if link.state == .oneWay, age > Self.grace { lines.append(oneWay(peer)) }
+            if egresses[peer.site]?.tunnel != nil || peer.site == site {
+                if link.state == .oneWay, age > Self.reportDelay { lines.append(oneWayMessage(peer)) }
                 if dropsPackets(peer) { lines.append(packetLossMessage(peer)) }
             }
             if link.state == .silent, link.roundTrip != nil, node < peer.node, readyTunnel(to: peer) != nil,
-                age > Self.grace, age < .seconds(3600), let endpoint = link.hop?.endpoint
+                age > Self.reportDelay, age < .seconds(3600), let endpoint = link.hop?.endpoint
             {
                 lines.append(
                     "The link from \(peer.node) to \(node) is silent since \(date(link.since)), so packets take a detour. "
@@ -110,7 +110,7 @@ extension Gateway {
                         + "\(Int(link.loss * 100)) % of its packets. `godwit site links` shows all links."
                 )
             }
-            if node < peer.node, let id = readyTunnel(to: peer), tunnels[id]?.unanswered.large ?? 0 >= 8 {
+            if node < peer.node, let id = readyTunnel(to: peer), tunnels[id]?.unansweredEchoes.large ?? 0 >= 8 {
                 lines.append(
                     "Large packets are lost between \(node) and \(peer.node). Allow IP fragments on that link, or give "
                         + "the network a smaller `--mtu`."

@@ -6,16 +6,16 @@ package import ClusterModel
 /// from the adverts of all gateways, and sets up each WireGuard tunnel along its path.
 package struct Gateway: Sendable {
     /// The forwarding rule for WireGuard packets with a given receiver index.
-    package enum Steering: Sendable, Equatable {
-        case onward(Hop)
-        case here(TunnelID)
+    package enum ForwardingRule: Sendable, Equatable {
+        case forward(Hop)
+        case deliverLocally(TunnelID)
     }
 
     /// An action for the caller to perform.
     ///
-    /// All `steer` effects must be applied before anything is sent, which keeps paths free of loops.
+    /// All `setForwardingRule` effects must be applied before anything is sent, which keeps paths free of loops.
     package enum Effect: Sendable, Equatable {
-        case steer(UInt32, Steering?)
+        case setForwardingRule(UInt32, ForwardingRule?)
         case send(PathMessage, to: NodeID, over: Hop)
         /// Pass a handshake message from the far end to the local WireGuard interface.
         case deliver([UInt8], TunnelID)
@@ -43,7 +43,7 @@ package struct Gateway: Sendable {
     }
 
     /// How often `tick` is to be called.
-    package static let period = Duration.milliseconds(10)
+    package static let tickInterval = Duration.milliseconds(10)
 
     package let node: NodeID
     package let site: SiteID
@@ -56,7 +56,7 @@ package struct Gateway: Sendable {
     /// The cached shortest paths; nil after the map has changed.
     var shortestPaths: [NodeID: [NodeID]]?
     var tunnels: [TunnelID: Tunnel] = [:]
-    var exits: [SiteID: Exit] = [:]
+    var egresses: [SiteID: SiteEgress] = [:]
     var version: UInt64 = 0
     /// The accepted forwarding requests (claims) of tunnels that pass through or end at this gateway.
     var grants: [TunnelID: Grant] = [:]
@@ -67,10 +67,10 @@ package struct Gateway: Sendable {
 
     /// The indices of the peers that have sent probes or have tunnels; only these peers are checked at each tick.
     var activePeers: [Int] = []
-    private var tickedAt: Duration?
-    private var probeAt = Duration.zero
-    private var searchAt = Duration.zero
-    private var reviewAt = Duration.zero
+    private var lastTickAt: Duration?
+    private var nextProbeAt = Duration.zero
+    private var nextDiscoveryAt = Duration.zero
+    private var nextMaintenanceAt = Duration.zero
     private var isAdvertDue = true
 
     package init(_ node: NodeID, site: SiteID, advert: GatewayAdvert) {
@@ -97,7 +97,7 @@ package struct Gateway: Sendable {
             if peers[position].advert.probeKey != advert.probeKey {
                 peers[position].link = ProbedLink(now: now)
                 isAdvertDue = true
-                searchAt = .zero
+                nextDiscoveryAt = .zero
             }
             if !advert.keys.contains(where: peers[position].advert.keys.contains) { peers[position].avoided.links = [] }
             peers[position].advert = advert
@@ -114,7 +114,7 @@ package struct Gateway: Sendable {
     package mutating func forget(_ other: NodeID) {
         guard let position = peerIndices[other] else { return }
         for id in peers[position].tunnels { close(id) }
-        removeGrants { $0.next == other || $0.claim.tunnel.near.node == other || $0.claim.tunnel.far.node == other }
+        removeGrants { $0.nextHop == other || $0.claim.tunnel.near.node == other || $0.claim.tunnel.far.node == other }
         peers.remove(at: position)
         peerIndices[other] = nil
         isAdvertDue = true
@@ -125,7 +125,7 @@ package struct Gateway: Sendable {
     private mutating func renumber(from first: Int) {
         for position in first..<peers.count { peerIndices[peers[position].node] = position }
         activePeers = []
-        searchAt = .zero
+        nextDiscoveryAt = .zero
     }
 
     mutating func markActive(_ position: Int) { if !activePeers.contains(position) { activePeers.append(position) } }
@@ -142,22 +142,22 @@ package struct Gateway: Sendable {
         guard case .probe(let probe) = message else { return handleRelayMessage(message, from: sender, now: now) }
         let state = peers[position].link.state
         let before = peers[position].link.hop
-        peers[position].link.receive(probe, over: hop, leads: node < sender, now: now)
+        peers[position].link.receive(probe, over: hop, winsTies: node < sender, now: now)
         if state == .silent { markActive(position) }
         if (state == .up) != (peers[position].link.state == .up) { isAdvertDue = true }
         guard peers[position].link.hop != before else { return }
-        for index in grants.values.filter({ $0.next == sender }).flatMap(\.claim.indices).sorted() {
-            effects.append(.steer(index, .onward(hop)))
+        for index in grants.values.filter({ $0.nextHop == sender }).flatMap(\.claim.indices).sorted() {
+            effects.append(.setForwardingRule(index, .forward(hop)))
         }
     }
 
     /// Sends the probes, adverts and claims that are due.
     package mutating func tick(now: Duration) {
-        let stallTime = max(.zero, now - (tickedAt ?? now) - Self.period * 2)
-        tickedAt = now
-        if now >= searchAt { search(now: now) }
-        let isDue = now >= probeAt
-        if isDue { probeAt = now + .milliseconds(Int(probeMilliseconds) - 5) }
+        let stallTime = max(.zero, now - (lastTickAt ?? now) - Self.tickInterval * 2)
+        lastTickAt = now
+        if now >= nextDiscoveryAt { discoverPeers(now: now) }
+        let isDue = now >= nextProbeAt
+        if isDue { nextProbeAt = now + .milliseconds(Int(probeMilliseconds) - 5) }
         for position in activePeers {
             let wasUp = peers[position].link.state == .up
             peers[position].link.tick(now: now, stallTime: stallTime)
@@ -167,10 +167,10 @@ package struct Gateway: Sendable {
             guard isDue, let hop = link.hop, link.state != .silent || now - link.since < .seconds(3) else { continue }
             probe(position, over: [hop], now: now)
         }
-        if now >= reviewAt {
-            reviewAt = now + .seconds(1)
-            removeGrants { now > $0.until }
-            if zip(advert.links, measuredLinks).contains(where: Self.differ) { isAdvertDue = true }
+        if now >= nextMaintenanceAt {
+            nextMaintenanceAt = now + .seconds(1)
+            removeGrants { now > $0.expiresAt }
+            if zip(advert.links, measuredLinks).contains(where: Self.differSignificantly) { isAdvertDue = true }
         }
         if exchange(&isAdvertDue, with: false) {
             advert.links = measuredLinks
@@ -194,14 +194,14 @@ package struct Gateway: Sendable {
     /// Probes every known address of the peers that have no link.
     ///
     /// The peers probe this gateway at the same time, which opens most NATs (UDP hole punching).
-    private mutating func search(now: Duration) {
-        searchAt = now + .milliseconds(200)
+    private mutating func discoverPeers(now: Duration) {
+        nextDiscoveryAt = now + .milliseconds(200)
         activePeers = []
         for position in peers.indices {
             let link = peers[position].link
             if link.hop != nil || !peers[position].tunnels.isEmpty { activePeers.append(position) }
-            guard link.state != .up, now >= link.searchAt else { continue }
-            peers[position].link.searchAt = now + min(.milliseconds(900), now - link.since)
+            guard link.state != .up, now >= link.nextDiscoveryAt else { continue }
+            peers[position].link.nextDiscoveryAt = now + min(.milliseconds(900), now - link.since)
             var hops = link.hop.map { [$0] } ?? []
             for endpoint in peers[position].advert.endpoints.prefix(8) + map.endpoints(of: peers[position].node) {
                 if hops.count < 12, !hops.contains(Hop(to: endpoint)) { hops.append(Hop(to: endpoint)) }
@@ -224,7 +224,7 @@ package struct Gateway: Sendable {
     }
 
     /// Whether a link has changed enough to be advertised again.
-    private static func differ(_ advertised: GatewayAdvert.Link, _ new: GatewayAdvert.Link) -> Bool {
+    private static func differSignificantly(_ advertised: GatewayAdvert.Link, _ new: GatewayAdvert.Link) -> Bool {
         let losses = [advertised, new].map { max(0, Int($0.lostPerMille) - PathMap.toleratedPerMille) }
         return abs(Int(advertised.microseconds) - Int(new.microseconds)) > max(300, new.microseconds / 20)
             || abs(losses[0] - losses[1]) > losses[1] / 4 || advertised.endpoint != new.endpoint

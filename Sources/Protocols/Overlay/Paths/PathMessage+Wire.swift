@@ -136,7 +136,7 @@ private struct Reader {
     mutating func node() throws -> NodeID {
         let bytes = bytes
         let name = try bytes.span.readShortText("node", limit: 63, at: &offset)
-        guard isLabel(name) else { throw Malformed() }
+        guard isDNSLabel(name) else { throw Malformed() }
         return NodeID(rawValue: name)
     }
 

@@ -26,11 +26,11 @@ package struct ProbedLink: Sendable {
     package private(set) var hop: Hop?
     /// The share of the other end's probes that does not arrive.
     package private(set) var loss = 0.0
-    var searchAt = Duration.zero
+    var nextDiscoveryAt = Duration.zero
 
-    private var number: UInt32 = 0
+    private var probeNumber: UInt32 = 0
     private var last: (probe: PathMessage.Probe, at: Duration)?
-    private var hopHeardAt = Duration.zero
+    private var lastProbeOnHopAt = Duration.zero
     private var deadline = Duration.zero
     private var longestGap = (length: Duration.zero, until: Duration.zero)
     private var minimumRoundTrips: (present: Duration, before: Duration, until: Duration)?
@@ -41,24 +41,24 @@ package struct ProbedLink: Sendable {
     package var roundTrip: Duration? { minimumRoundTrips.map { min($0.present, $0.before) } }
 
     mutating func makeProbe(periodMilliseconds: UInt8, now: Duration) -> PathMessage {
-        number &+= 1
+        probeNumber &+= 1
         var echo: UInt64 = 0
         if state != .silent, let last {
             echo = max(1, last.probe.sent &+ UInt64(clamping: (now - last.at).nanoseconds))
         }
         let sent = UInt64(clamping: now.nanoseconds)
-        return .probe(.init(number: number, periodMilliseconds: periodMilliseconds, sent: sent, echo: echo))
+        return .probe(.init(number: probeNumber, periodMilliseconds: periodMilliseconds, sent: sent, echo: echo))
     }
 
     /// Handles a received probe.
     ///
     /// If several address pairs work, the end for which `leads` is true keeps its current pair, and the other end uses
     /// whichever pair the probes arrive on.
-    mutating func receive(_ probe: PathMessage.Probe, over arrivalHop: Hop, leads: Bool, now: Duration) {
+    mutating func receive(_ probe: PathMessage.Probe, over arrivalHop: Hop, winsTies: Bool, now: Duration) {
         let period = Duration.milliseconds(Int(probe.periodMilliseconds))
-        if hop == arrivalHop || !leads || state == .silent || now - hopHeardAt > period * 3 {
+        if hop == arrivalHop || !winsTies || state == .silent || now - lastProbeOnHopAt > period * 3 {
             hop = arrivalHop
-            hopHeardAt = now
+            lastProbeOnHopAt = now
         }
         if let last, last.probe.echo != 0, probe.number != last.probe.number {
             if state == .up {

@@ -19,20 +19,20 @@ struct Tunnel: Sendable {
 
     private(set) var sessions: [UInt32] = []
     private var initiation: (index: UInt32, at: Duration)?
-    private var delivered: [UInt8] = []
+    private var lastDeliveredHandshake: [UInt8] = []
     /// The handshake that the far end has not confirmed yet.
     var handshake: (bytes: [UInt8], at: Duration)?
 
     /// The WireGuard receiver indices listed in the last claim.
-    var claimed: [UInt32] = []
+    var claimedIndices: [UInt32] = []
     var version: UInt64 = 0
-    var claimAt = Duration.zero
+    var nextClaimAt = Duration.zero
     /// The number of times that the claim was sent since the far end last confirmed it.
     var claimCount = 0
 
-    var echoAt = Duration.zero
+    var nextEchoAt = Duration.zero
     var echoCount = 0
-    var unanswered = (small: 0, large: 0)
+    var unansweredEchoes = (small: 0, large: 0)
     var readySince: Duration?
 
     /// The WireGuard receiver indices that this end accepts.
@@ -46,27 +46,29 @@ struct Tunnel: Sendable {
     private static func index(_ bytes: ArraySlice<UInt8>) -> UInt32 { bytes.reduce(0) { $0 << 8 | UInt32($1) } }
 
     /// Records an outgoing WireGuard handshake, and returns false if the bytes are not a handshake.
-    mutating func send(_ bytes: [UInt8], now: Duration) -> Bool {
+    mutating func recordSentHandshake(_ bytes: [UInt8], now: Duration) -> Bool {
         guard Self.isHandshake(bytes) else { return false }
         if bytes[0] == Self.initiationType { initiation = (Self.index(bytes[4..<8]), now) }
-        if bytes[0] == Self.responseType { begin(Self.index(bytes[4..<8])) }
+        if bytes[0] == Self.responseType { beginSession(Self.index(bytes[4..<8])) }
         handshake = (bytes, now)
         return true
     }
 
     /// Records a handshake from the far end, and returns whether to pass it to WireGuard.
-    mutating func accepts(_ bytes: [UInt8], leads: Bool, now: Duration) -> Bool {
-        guard Self.isHandshake(bytes), exchange(&delivered, with: bytes) != bytes else { return false }
+    mutating func receiveHandshake(_ bytes: [UInt8], winsTies: Bool, now: Duration) -> Bool {
+        guard Self.isHandshake(bytes), exchange(&lastDeliveredHandshake, with: bytes) != bytes else { return false }
         guard let initiation else { return true }
-        if bytes[0] == Self.responseType, Self.index(bytes[8..<12]) == initiation.index { begin(initiation.index) }
+        if bytes[0] == Self.responseType, Self.index(bytes[8..<12]) == initiation.index {
+            beginSession(initiation.index)
+        }
         // If both ends initiate a handshake at once, both fail and WireGuard retries only after five seconds. The end
         // for which `leads` is true therefore ignores an initiation while its own is pending.
-        return bytes[0] != Self.initiationType || !leads || now - initiation.at > Self.handshakeLifetime
+        return bytes[0] != Self.initiationType || !winsTies || now - initiation.at > Self.handshakeLifetime
     }
 
-    private mutating func begin(_ index: UInt32) {
+    private mutating func beginSession(_ index: UInt32) {
         sessions = sessions.suffix(Self.indexLimit - 2) + [index]
         initiation = nil
-        echoAt = .zero
+        nextEchoAt = .zero
     }
 }

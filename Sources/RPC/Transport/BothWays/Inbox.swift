@@ -21,7 +21,7 @@ struct Inbox: Sendable {
         var ungrantedCredit: Int
     }
 
-    private let state: Watched<State>
+    private let state: AwaitableValue<State>
     private let stream: UInt32
     private let window: Int
     private let queue: LoopQueue<ServerEvent>
@@ -30,7 +30,7 @@ struct Inbox: Sendable {
         self.stream = stream
         self.window = window
         self.queue = queue
-        state = Watched(State(ungrantedCredit: window))
+        state = AwaitableValue(State(ungrantedCredit: window))
     }
 
     /// The message sequence that the handler reads.

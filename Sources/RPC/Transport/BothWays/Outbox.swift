@@ -11,7 +11,7 @@ struct Outbox: Sendable {
         var end: Result<Void, any Error>?
     }
 
-    private let state = Watched(State())
+    private let state = AwaitableValue(State())
     private let stream: UInt32
     private let frameLimit: Int
     private let queue: LoopQueue<ClientEvent>

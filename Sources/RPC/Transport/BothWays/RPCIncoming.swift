@@ -18,7 +18,7 @@ package struct RPCIncoming: AsyncSequence, Sendable {
     package init(next: @escaping @Sendable () async throws -> ByteBuffer?) { take = next }
 
     /// Whether the call is bidirectional, in which case a proxy must forward it as a bidirectional call.
-    package var isExpected: Bool { take != nil }
+    package var isBidirectional: Bool { take != nil }
 
     /// Iterates over the messages.
     package struct AsyncIterator: AsyncIteratorProtocol {

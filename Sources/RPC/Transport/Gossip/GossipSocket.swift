@@ -74,7 +74,7 @@ package final class GossipSocket: Sendable {
     /// Sends one datagram, or drops and counts it.
     package func send(_ bytes: [UInt8], to destination: DatagramAddress) {
         let failure = descriptor.send(bytes, to: destination)
-        guard failure == 0 else { return counters.note(failure: failure, "send to \(destination)") }
+        guard failure == 0 else { return counters.record(failure: failure, "send to \(destination)") }
         counters.change {
             $0.packetsOut += 1
             $0.bytesOut += UInt64(bytes.count)
@@ -93,18 +93,18 @@ package struct GossipSocketError: Error, Sendable, CustomStringConvertible {
     /// The address that could not be bound.
     package let address: DatagramAddress
     /// `errno`.
-    package let number: Int32
+    package let errorNumber: Int32
 
     package var description: String {
         let remedy =
-            switch number {
+            switch errorNumber {
             case EADDRINUSE: "another process has this UDP port; stop it, or choose another port (listen.port)"
             case EADDRNOTAVAIL: "this machine does not have that address; choose another (listen.address)"
             case EACCES, EPERM: "ports below 1024 need CAP_NET_BIND_SERVICE; choose another (listen.port)"
             case EMFILE, ENFILE: "too many files are open; raise the limit of the service"
             default: "check listen.address and listen.port"
             }
-        return "cannot receive gossip on UDP \(address): \(Self.reason(number)); \(remedy)"
+        return "cannot receive gossip on UDP \(address): \(Self.reason(errorNumber)); \(remedy)"
     }
 
     static func reason(_ number: Int32) -> String { unsafe String(cString: strerror(number)) }
@@ -128,7 +128,7 @@ final class DatagramCounters: Sendable {
     func change(_ body: (inout GossipSocket.Statistics) -> Void) { state.withLock { body(&$0.statistics) } }
 
     /// Counts an error, and reports it unless one was reported within the last second.
-    func note(failure number: Int32, _ operation: @autoclosure () -> String) {
+    func record(failure number: Int32, _ operation: @autoclosure () -> String) {
         let now = NIODeadline.now()
         let count: Int? = state.withLock { state in
             state.statistics.failures[number, default: 0] += 1
@@ -165,7 +165,7 @@ private final class DatagramInput: ChannelInboundHandler, Sendable {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        counters.note(failure: (error as? IOError)?.errnoCode ?? 0, "receive gossip")
+        counters.record(failure: (error as? IOError)?.errnoCode ?? 0, "receive gossip")
     }
 }
 
@@ -185,7 +185,7 @@ final class DatagramDescriptor: Sendable {
             Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue),
             0
         )
-        guard number >= 0 else { throw GossipSocketError(address: address, number: errno) }
+        guard number >= 0 else { throw GossipSocketError(address: address, errorNumber: errno) }
         var (disabled, size): (Int32, Int32) = (0, Self.bufferBytes)
         let length = socklen_t(MemoryLayout<Int32>.size)
         // `::` listens on both address families. The kernel silently caps the buffer size.
@@ -193,7 +193,7 @@ final class DatagramDescriptor: Sendable {
         unsafe setsockopt(number, SOL_SOCKET, SO_RCVBUF, &size, length)
         // `deinit` closes the socket also when this throws.
         let bound = unsafe address.withSocketAddress(isInet6: isInet6) { unsafe bind(number, $0, $1) }
-        guard bound == 0 else { throw GossipSocketError(address: address, number: errno) }
+        guard bound == 0 else { throw GossipSocketError(address: address, errorNumber: errno) }
     }
 
     deinit { close(number) }
@@ -201,18 +201,20 @@ final class DatagramDescriptor: Sendable {
     /// Duplicates the descriptor for the receiving channel, which must close it.
     func duplicate() throws(GossipSocketError) -> Int32 {
         let other = fcntl(number, F_DUPFD_CLOEXEC, 0)
-        guard other >= 0 else { throw GossipSocketError(address: requestedAddress, number: errno) }
+        guard other >= 0 else { throw GossipSocketError(address: requestedAddress, errorNumber: errno) }
         return other
     }
 
     func boundAddress() throws(GossipSocketError) -> DatagramAddress {
         if isInet6 {
             var address = sockaddr_in6()
-            guard readSocketName(&address) else { throw GossipSocketError(address: requestedAddress, number: errno) }
+            guard readSocketName(&address) else {
+                throw GossipSocketError(address: requestedAddress, errorNumber: errno)
+            }
             return DatagramAddress(address.sin6_addr, port: UInt16(bigEndian: address.sin6_port))
         }
         var address = sockaddr_in()
-        guard readSocketName(&address) else { throw GossipSocketError(address: requestedAddress, number: errno) }
+        guard readSocketName(&address) else { throw GossipSocketError(address: requestedAddress, errorNumber: errno) }
         return DatagramAddress(
             ipv4: UInt32(bigEndian: address.sin_addr.s_addr),
             port: UInt16(bigEndian: address.sin_port)

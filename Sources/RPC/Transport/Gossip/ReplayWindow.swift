@@ -28,7 +28,7 @@ struct ReplayWindow {
     }
 
     /// Remembers a counter that `accepts` let through.
-    mutating func note(_ counter: UInt64) {
+    mutating func markSeen(_ counter: UInt64) {
         if counter > highest {
             let steps = min(counter >> 6 - highest >> 6, UInt64(Self.wordCount))
             for step in 0..<steps { words[Self.index(of: highest &+ (step + 1) << 6)] = 0 }

@@ -19,12 +19,12 @@ struct ClusterCheckers {
     private var outcomes: [Outcome?] = []
     private var states: [ClusterState] = []
     private var decisions: [NumberedDecision] = []
-    private struct Running {
+    private struct ActiveRun {
         let agent: Int
         let incarnation: Incarnation
         let container: UInt64
     }
-    private var running: [JobID: Running] = [:]
+    private var running: [JobID: ActiveRun] = [:]
     /// Whether running a job twice is a violation; it is not if clocks drift more than fencing tolerates.
     var forbidsDuplicateRuns = true
     var flows = FlowChecker()
@@ -33,7 +33,7 @@ struct ClusterCheckers {
     private(set) var acknowledged: [String: JobID] = [:]
     private(set) var cancelled: Set<String> = []
     /// The number of histories whose linearizability search reached its limit.
-    private(set) var undecided = 0
+    private(set) var undecidedHistoryCount = 0
 
     init(founding membership: Membership) { self.membership = membership }
 
@@ -179,7 +179,7 @@ struct ClusterCheckers {
                     + " \(other.incarnation) runs on agent \(other.agent)"
             )
         }
-        running[job] = Running(agent: agent, incarnation: incarnation, container: container)
+        running[job] = ActiveRun(agent: agent, incarnation: incarnation, container: container)
     }
 
     mutating func noteStopped(_ job: JobID, container: UInt64) {
@@ -225,7 +225,7 @@ struct ClusterCheckers {
             switch LinearizabilityChecker.verdict(history) {
             case .linearizable: continue
             case .unknown:
-                undecided += 1
+                undecidedHistoryCount += 1
                 continue
             case .notLinearizable: break
             }

@@ -25,7 +25,7 @@ enum ClientResponse {
 
 /// A client that makes one request at a time, and fails over to another agent on a timeout.
 struct SimulatedClient {
-    struct Pending {
+    struct PendingOperation {
         let key: String
         let operation: RegisterOperation.Kind
         /// The operation's index in its job's history.
@@ -33,7 +33,7 @@ struct SimulatedClient {
         var attempts = 0
     }
 
-    var pending: Pending?
+    var pending: PendingOperation?
     /// The current attempt; answers to earlier ones are ignored.
     var attempt: UInt64 = 0
 }
@@ -46,35 +46,39 @@ extension ClusterSimulation {
     func clientStep(_ number: Int) {
         guard clients[number].pending == nil, now < faultsEnd else { return }
         let known = checkers.acknowledged.count
-        if submitted.count < options.jobs, known == 0 || draw(0..<3) == 0 {
+        if submitted.count < options.jobs, known == 0 || randomInt(0..<3) == 0 {
             submitted.append("job-\(submitted.count + 1)")
             return begin(.submit, on: submitted[submitted.count - 1], by: number)
         }
         guard !submitted.isEmpty else { return scheduleNextRequest(number) }
         // Pick one of the newest jobs, which are still changing.
-        let key = submitted[max(0, submitted.count - 1 - draw(0..<4))]
+        let key = submitted[max(0, submitted.count - 1 - randomInt(0..<4))]
         guard checkers.histories[key, default: []].count < Self.operationLimitPerJob else {
             return scheduleNextRequest(number)
         }
         lastValue += 1
-        switch draw(0..<12) {
+        switch randomInt(0..<12) {
         case 0..<4 where checkers.acknowledged[key] != nil: begin(.write(lastValue), on: key, by: number)
         // Rarely cancel a workflow, so that most run to their end.
-        case 4 where options.hasFlows && draw(0..<20) > 0: begin(.read, on: key, by: number)
+        case 4 where options.hasFlows && randomInt(0..<20) > 0: begin(.read, on: key, by: number)
         case 4 where checkers.acknowledged[key] != nil: begin(.cancel, on: key, by: number)
         default: begin(.read, on: key, by: number)
         }
     }
 
     private func scheduleNextRequest(_ number: Int) {
-        schedule(.client(number), after: Int64.random(in: profile.clientPause, using: &generator))
+        schedule(.client(number), after: Int64.random(in: profile.clientThinkTime, using: &generator))
     }
 
     private func begin(_ kind: RegisterOperation.Kind, on key: String, by number: Int) {
         let operation = RegisterOperation(kind: kind, start: now, end: nil, result: nil)
         checkers.histories[key, default: []].append(operation)
         let historyIndex = checkers.histories[key, default: []].count - 1
-        clients[number].pending = SimulatedClient.Pending(key: key, operation: kind, historyIndex: historyIndex)
+        clients[number].pending = SimulatedClient.PendingOperation(
+            key: key,
+            operation: kind,
+            historyIndex: historyIndex
+        )
         attempt(number)
     }
 
@@ -84,7 +88,7 @@ extension ClusterSimulation {
         clients[number].pending = pending
         lastAttempt += 1
         clients[number].attempt = lastAttempt
-        let agent = draw(0..<agents.count)
+        let agent = randomInt(0..<agents.count)
         schedule(.request(number, attempt: lastAttempt, agent: agent), after: clientDelay())
         schedule(
             .timeout(number, attempt: lastAttempt),
@@ -97,7 +101,7 @@ extension ClusterSimulation {
     /// A client's request reaches an agent.
     func serve(client number: Int, attempt: UInt64, at agent: SimulatedAgent) {
         guard let pending = clients[number].pending, clients[number].attempt == attempt else { return }
-        let time = agent.clock.wall(at: now)
+        let time = agent.clock.wallTime(at: now)
         let job = checkers.acknowledged[pending.key]
         let command: Command
         switch (pending.operation, job) {
@@ -113,7 +117,7 @@ extension ClusterSimulation {
             command = .job(.requestCancel(job: job, grace: .zero, by: Self.user, time: time))
         case (.write, nil), (.cancel, nil): return
         }
-        agent.propose(values.proposal(of: command, padding: draw(0..<200)), for: .client(number, attempt: attempt))
+        agent.propose(values.proposal(of: command, padding: randomInt(0..<200)), for: .client(number, attempt: attempt))
     }
 
     /// Each attempt generates a new job ID, as a real agent would.
@@ -132,11 +136,11 @@ extension ClusterSimulation {
 
     /// Sends an agent's answer; it may be lost.
     func respond(_ response: ClientResponse, to client: Int, attempt: UInt64, from agent: Int) {
-        if isLost() { return }
+        if shouldDropMessage() { return }
         schedule(.response(client, attempt: attempt, response), after: clientDelay())
     }
 
-    func take(_ response: ClientResponse, client number: Int, attempt: UInt64) {
+    func handleResponse(_ response: ClientResponse, client number: Int, attempt: UInt64) {
         guard let pending = clients[number].pending, clients[number].attempt == attempt else { return }
         switch response {
         case .unavailable: retry(number, pending)
@@ -161,13 +165,13 @@ extension ClusterSimulation {
         }
     }
 
-    func timedOut(client number: Int, attempt: UInt64) {
+    func handleTimeout(client number: Int, attempt: UInt64) {
         guard let pending = clients[number].pending, clients[number].attempt == attempt else { return }
         retry(number, pending)
     }
 
     /// Retries submissions and reads; an unanswered resize or cancellation keeps an unknown outcome.
-    private func retry(_ number: Int, _ pending: SimulatedClient.Pending) {
+    private func retry(_ number: Int, _ pending: SimulatedClient.PendingOperation) {
         switch pending.operation {
         case .submit, .read:
             // Wait before retrying, or the clients of a leaderless cluster would dominate the run.
@@ -183,7 +187,8 @@ extension ClusterSimulation {
         if clients[number].pending != nil, clients[number].attempt == 0 { attempt(number) }
     }
 
-    private func finish(_ number: Int, _ pending: SimulatedClient.Pending, _ result: RegisterOperation.Result) {
+    private func finish(_ number: Int, _ pending: SimulatedClient.PendingOperation, _ result: RegisterOperation.Result)
+    {
         checkers.histories[pending.key]?[pending.historyIndex].end = now
         checkers.histories[pending.key]?[pending.historyIndex].result = result
         clients[number].pending = nil

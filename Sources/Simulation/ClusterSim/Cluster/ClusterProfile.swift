@@ -94,7 +94,7 @@ package struct ClusterProfile: Sendable {
     var timeScale: Int64 { name == .rest ? 25 : 1 }
 
     /// The delay between two requests of one client, in nanoseconds.
-    var clientPause: ClosedRange<Int64> { 20_000_000...(name == .rest ? 120_000_000_000 : 500_000_000) }
+    var clientThinkTime: ClosedRange<Int64> { 20_000_000...(name == .rest ? 120_000_000_000 : 500_000_000) }
 
     /// A profile without faults, in which a round trip and a disk sync each take a millisecond.
     init(quiet count: Int, voters: Int) {

@@ -9,15 +9,15 @@ extension ClusterSimulation {
 
     private func randomLeader() -> Int? {
         let leaders = agents.indices.filter { agents[$0].raft?.isLeader == true }
-        return leaders.isEmpty ? nil : leaders[draw(0..<leaders.count)]
+        return leaders.isEmpty ? nil : leaders[randomInt(0..<leaders.count)]
     }
 
-    private func randomAgent() -> Int { draw(0..<agents.count) }
+    private func randomAgent() -> Int { randomInt(0..<agents.count) }
 
     /// An agent whose node runs a container.
     private func randomBusyAgent() -> Int {
         let busy = agents.indices.filter { agents[$0].containers.contains { !$0.isGone } }
-        return busy.isEmpty ? randomAgent() : busy[draw(0..<busy.count)]
+        return busy.isEmpty ? randomAgent() : busy[randomInt(0..<busy.count)]
     }
 
     func injectFault() {
@@ -25,65 +25,67 @@ extension ClusterSimulation {
         // The idle profile injects faults only into a quiescent group. Until then it heals partitions, because a group
         // with a partitioned voter never becomes quiescent.
         let awaitsQuiescence = profile.name == .rest && !agents.contains { $0.raft?.isQuiescent == true }
-        let fault = awaitsQuiescence ? .mend : profile.faults[draw(0..<profile.faults.count)]
+        let fault = awaitsQuiescence ? .mend : profile.faults[randomInt(0..<profile.faults.count)]
         statistics.faults[fault.rawValue, default: 0] += 1
         // About half of the partitions last long enough for a node to be declared lost.
-        if profile.name == .rest, !awaitsQuiescence { quietUntil = now + Int64(draw(0..<80_000)) * millisecond }
+        if profile.name == .rest, !awaitsQuiescence { quietUntil = now + Int64(randomInt(0..<80_000)) * millisecond }
         switch fault {
         case .killAgent:
             crash(
-                draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(),
+                randomInt(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(),
                 losesPower: false,
                 down: 1..<6000
             )
         case .crashMachine:
             crash(
-                draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(),
+                randomInt(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(),
                 losesPower: true,
                 down: 50..<6000
             )
         case .powerFailure:
             // A power failure hits all agents at once, so three of four are skipped.
-            guard draw(0..<4) == 0 else { return }
+            guard randomInt(0..<4) == 0 else { return }
             for number in agents.indices { crash(number, losesPower: true, down: 50..<2000) }
         case .cutHalves:
-            let side = agents.indices.map { _ in draw(0..<2) }
-            cut(isSymmetric: draw(0..<3) > 0) { side[$0] == 0 && side[$1] == 1 }
+            let side = agents.indices.map { _ in randomInt(0..<2) }
+            partitionLinks(isSymmetric: randomInt(0..<3) > 0) { side[$0] == 0 && side[$1] == 1 }
         case .cutOne:
             let isolatedAgent = randomAgent()
-            cut(isSymmetric: draw(0..<3) > 0) { from, _ in from == isolatedAgent }
+            partitionLinks(isSymmetric: randomInt(0..<3) > 0) { from, _ in from == isolatedAgent }
         case .cutBusyNode:
             let isolatedAgent = randomBusyAgent()
-            switch draw(0..<3) {
-            case 0: cut(isSymmetric: false) { from, _ in from == isolatedAgent }
-            case 1: cut(isSymmetric: false) { _, to in to == isolatedAgent }
-            default: cut(isSymmetric: true) { from, _ in from == isolatedAgent }
+            switch randomInt(0..<3) {
+            case 0: partitionLinks(isSymmetric: false) { from, _ in from == isolatedAgent }
+            case 1: partitionLinks(isSymmetric: false) { _, to in to == isolatedAgent }
+            default: partitionLinks(isSymmetric: true) { from, _ in from == isolatedAgent }
             }
         case .isolateLeader:
             guard let leader = randomLeader() else { return }
             // Often leave one follower connected to the leader.
-            let companion = draw(0..<2) == 0 ? randomAgent() : leader
-            cut(isSymmetric: draw(0..<2) == 0) { from, to in
+            let companion = randomInt(0..<2) == 0 ? randomAgent() : leader
+            partitionLinks(isSymmetric: randomInt(0..<2) == 0) { from, to in
                 (from == leader || from == companion) && to != leader && to != companion
             }
         case .cutLinks:
-            cut = []
+            partitionedLinks = []
             for from in agents.indices {
-                for to in agents.indices where from != to && draw(0..<4) == 0 { cut.insert([from, to]) }
+                for to in agents.indices where from != to && randomInt(0..<4) == 0 {
+                    partitionedLinks.insert([from, to])
+                }
             }
-        case .mend: cut = []
-        case .pauseAgent: pause(draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomAgent(), for: 50..<1500)
+        case .mend: partitionedLinks = []
+        case .pauseAgent: pause(randomInt(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomAgent(), for: 50..<1500)
         case .pauseBusyNode: pause(randomBusyAgent(), for: 1500..<7000)
         case .pauseLeader:
             guard let leader = randomLeader() else { return }
             // Usually partition it too, so that only its clock has changed when it resumes.
-            if draw(0..<4) > 0 { cut(isSymmetric: true) { from, _ in from == leader } }
+            if randomInt(0..<4) > 0 { partitionLinks(isSymmetric: true) { from, _ in from == leader } }
             pause(leader, for: 800..<1900)
             quietUntil = now + 2000 * millisecond
         case .pauseLeaderWithFriend:
             guard let leader = randomLeader() else { return }
             let companion = randomBusyAgent()
-            cut(isSymmetric: true) { from, to in
+            partitionLinks(isSymmetric: true) { from, to in
                 (from == leader || from == companion) && to != leader && to != companion
             }
             pause(leader, for: 1400..<1950)
@@ -95,93 +97,96 @@ extension ClusterSimulation {
             guard let leader = randomLeader(), agents[leader].busyUntil <= now else { return }
             let target = agents[randomAgent()].member
             try? agents[leader].raft?.transferLeadership(to: target, now: agents[leader].now)
-            agents[leader].drain()
+            agents[leader].drainReadies()
         case .changeVoters: changeVoters()
         case .starveAgent:
-            let number = draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomAgent()
-            let period = Int64(draw(50..<600)) * millisecond
+            let number = randomInt(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomAgent()
+            let period = Int64(randomInt(50..<600)) * millisecond
             agents[number].starvation = SimulatedAgent.Starvation(
-                until: now + Int64(draw(500..<6000)) * millisecond,
+                until: now + Int64(randomInt(500..<6000)) * millisecond,
                 period: period,
-                share: period * Int64(draw(3..<40)) / 100
+                share: period * Int64(randomInt(3..<40)) / 100
             )
         case .revokeNode: revokeNode()
         case .cutSites:
-            let count = draw(2..<4)
-            let group = (0..<profile.siteCount).map { _ in draw(0..<count) }
-            cut(isSymmetric: draw(0..<4) > 0) { group[$0 % group.count] < group[$1 % group.count] }
-        case .cutBusySite: cutSite(of: randomBusyAgent())
-        case .cutLeadersSite: cutSite(of: randomLeader() ?? randomAgent())
+            let count = randomInt(2..<4)
+            let group = (0..<profile.siteCount).map { _ in randomInt(0..<count) }
+            partitionLinks(isSymmetric: randomInt(0..<4) > 0) { group[$0 % group.count] < group[$1 % group.count] }
+        case .cutBusySite: partitionSite(of: randomBusyAgent())
+        case .cutLeadersSite: partitionSite(of: randomLeader() ?? randomAgent())
         case .raiseTimes:
-            cut = []
+            partitionedLinks = []
             for site in Set(agents.filter { !$0.containers.isEmpty }.map(\.site)).sorted() {
-                setPartitionTimeout(of: site, to: .seconds(draw(4..<12)))
+                setPartitionTimeout(of: site, to: .seconds(randomInt(4..<12)))
             }
             quietUntil = now + 2000 * millisecond
         case .lowerAndCut:
             let number = randomBusyAgent()
             setPartitionTimeout(of: agents[number].site, to: .zero)
-            schedule(.cutSite(of: number), after: Int64(draw(0..<2) * draw(0..<1500)) * millisecond)
+            schedule(.cutSite(of: number), after: Int64(randomInt(0..<2) * randomInt(0..<1500)) * millisecond)
             quietUntil = now + 1500 * millisecond
         case .deposeAtLoss:
             guard let leader = randomLeader() else { return }
             let busy = agents.indices.filter { $0 != leader && agents[$0].containers.contains { !$0.isGone } }
             guard !busy.isEmpty else { return }
-            let isolatedAgent = busy[draw(0..<busy.count)]
-            cut(isSymmetric: true) { from, _ in from == isolatedAgent }
+            let isolatedAgent = busy[randomInt(0..<busy.count)]
+            partitionLinks(isSymmetric: true) { from, _ in from == isolatedAgent }
             armedFault = .deposeAtLoss(isolatedAgent)
             quietUntil = now + fencing.lossDelay.nanoseconds + 1000 * millisecond
         }
     }
 
     /// Cuts an agent's site off, for about as long as it takes to start its jobs elsewhere.
-    func cutSite(of number: Int) {
+    func partitionSite(of number: Int) {
         let sites = profile.siteCount
-        cut(isSymmetric: true) { $0 % sites == number % sites && $1 % sites != number % sites }
-        quietUntil = now + Int64(draw(2000..<6000)) * millisecond
+        partitionLinks(isSymmetric: true) { $0 % sites == number % sites && $1 % sites != number % sites }
+        quietUntil = now + Int64(randomInt(2000..<6000)) * millisecond
     }
 
     private func setPartitionTimeout(of site: SiteID, to timeout: Duration) {
         guard let leader = randomLeader().map({ agents[$0] }), leader.busyUntil <= now else { return }
-        let change = SiteChange(site: site, partitionTimeout: timeout, by: Self.user, time: leader.wall)
+        let change = SiteChange(site: site, partitionTimeout: timeout, by: Self.user, time: leader.wallTime)
         leader.propose(.site(.setSite(change)), as: "set \(site)")
-        leader.drain()
+        leader.drainReadies()
     }
 
     /// Revokes at most one node per run, and only in a cluster of four or more.
     private func revokeNode() {
-        guard revoked == nil, agents.count >= 4 else { return }
-        revoked = draw(0..<3) == 0 ? randomLeader() ?? randomBusyAgent() : randomBusyAgent()
+        guard revokedAgent == nil, agents.count >= 4 else { return }
+        revokedAgent = randomInt(0..<3) == 0 ? randomLeader() ?? randomBusyAgent() : randomBusyAgent()
     }
 
     /// Proposes the pending revocation if this agent leads and the other responsive voters form a quorum.
     func proposeRevocation(at agent: SimulatedAgent) {
-        guard let revoked, let raft = agent.raft, raft.isLeader, let liveness = agent.liveness,
-            liveness.term == raft.term, !agent.machine.state.isRevoked(agents[revoked].identity)
+        guard let revokedAgent, let raft = agent.raft, raft.isLeader, let liveness = agent.liveness,
+            liveness.term == raft.term, !agent.machine.state.isRevoked(agents[revokedAgent].identity)
         else { return }
         let others = raft.membership.voters.filter { id in
             let other = agents[Int(id.rawValue) - 1]
             let isSilent = liveness.silence(of: other.node, at: agent.now) > silenceLimit
-            return other.number != revoked && (other.number == agent.number || !isSilent)
+            return other.number != revokedAgent && (other.number == agent.number || !isSilent)
         }
         guard !raft.membership.isJoint, others.count > raft.membership.voters.count / 2 else { return }
-        agent.excluded = agents[revoked].member
-        let subject = Revocation.Subject.identity(agents[revoked].identity)
-        agent.propose(.trust(.revoke(Revocation(subject, by: Self.user, time: agent.wall))), as: "revoke \(revoked)")
+        agent.memberBeingRevoked = agents[revokedAgent].member
+        let subject = Revocation.Subject.identity(agents[revokedAgent].identity)
+        agent.propose(
+            .trust(.revoke(Revocation(subject, by: Self.user, time: agent.wallTime))),
+            as: "revoke \(revokedAgent)"
+        )
     }
 
     private func crash(_ number: Int, losesPower: Bool, down: Range<Int>) {
         guard agents[number].isUp else { return }
         statistics.crashes += 1
         agents[number].crash(losesPower: losesPower)
-        schedule(.restart(number), after: Int64(draw(down)) * millisecond)
+        schedule(.restart(number), after: Int64(randomInt(down)) * millisecond)
     }
 
     /// Called when an agent has just requested a lease.
     func noteLeaseRequested(_ number: Int) {
         guard armedFault == .pauseAndMute(number), now < faultsEnd else { return }
         armedFault = nil
-        cut(isSymmetric: false) { from, _ in from == number }
+        partitionLinks(isSymmetric: false) { from, _ in from == number }
         pause(number, for: 600..<1950)
         quietUntil = now + 3500 * millisecond
     }
@@ -190,7 +195,7 @@ extension ClusterSimulation {
     func noteCreated(on number: Int) {
         guard armedFault == .crashAtCreation, now < faultsEnd else { return }
         armedFault = nil
-        schedule(.powerLoss(number), after: Int64(draw(0..<40)) * millisecond)
+        schedule(.powerLoss(number), after: Int64(randomInt(0..<40)) * millisecond)
     }
 
     /// Called just before a leader proposes that a node is lost.
@@ -200,31 +205,31 @@ extension ClusterSimulation {
         armedFault = nil
         // One member may still receive the proposal, and become the next leader.
         let successor = randomAgent()
-        cut(isSymmetric: true) { from, _ in from == leader }
-        if draw(0..<2) == 0 { cut.remove([leader, successor]) }
+        partitionLinks(isSymmetric: true) { from, _ in from == leader }
+        if randomInt(0..<2) == 0 { partitionedLinks.remove([leader, successor]) }
         // Allow time for an election, and for the node to start a job under the new leader.
-        schedule(.healAndPause(stopping: isolatedAgent), after: Int64(draw(1000..<2600)) * millisecond)
+        schedule(.healAndPause(stopping: isolatedAgent), after: Int64(randomInt(1000..<2600)) * millisecond)
         quietUntil = now + 5000 * millisecond
     }
 
     func healAndPause(stopping number: Int) {
-        cut = []
+        partitionedLinks = []
         pause(number, for: 600..<1900)
     }
 
     func losePower(_ number: Int) { crash(number, losesPower: true, down: 2600..<6000) }
 
     private func pause(_ number: Int, for time: Range<Int>) {
-        agents[number].busyUntil = max(agents[number].busyUntil, now + Int64(draw(time)) * millisecond)
+        agents[number].busyUntil = max(agents[number].busyUntil, now + Int64(randomInt(time)) * millisecond)
     }
 
     /// Cuts the links that match a condition, and with `isSymmetric` also their reverse direction.
-    private func cut(isSymmetric: Bool, _ isCut: (Int, Int) -> Bool) {
-        cut = []
+    private func partitionLinks(isSymmetric: Bool, _ isCut: (Int, Int) -> Bool) {
+        partitionedLinks = []
         for from in agents.indices {
             for to in agents.indices where from != to && isCut(from, to) {
-                cut.insert([from, to])
-                if isSymmetric { cut.insert([to, from]) }
+                partitionedLinks.insert([from, to])
+                if isSymmetric { partitionedLinks.insert([to, from]) }
             }
         }
     }
@@ -236,21 +241,21 @@ extension ClusterSimulation {
         else { return }
         let membership = raft.membership
         var steps: [MembershipChange.Step] = []
-        if let learner = membership.learners.first(where: { Int($0.rawValue) - 1 != revoked }) {
+        if let learner = membership.learners.first(where: { Int($0.rawValue) - 1 != revokedAgent }) {
             steps.append(.voter(learner))
         }
         if membership.voters.count > 3 || !steps.isEmpty {
-            steps.append(.learner(membership.voters[draw(0..<membership.voters.count)]))
+            steps.append(.learner(membership.voters[randomInt(0..<membership.voters.count)]))
         }
         guard !steps.isEmpty else { return }
         _ = try? agents[number].raft?.changeMembership(MembershipChange(steps), now: agents[number].now)
-        agents[number].drain()
+        agents[number].drainReadies()
     }
 
     // MARK: After the faults
 
     func heal() {
-        cut = []
+        partitionedLinks = []
         armedFault = nil
         for agent in agents {
             agent.busyUntil = min(agent.busyUntil, now + millisecond)
@@ -261,20 +266,21 @@ extension ClusterSimulation {
 
     /// Whether all jobs have ended, no container is left, all agents have caught up, and the voter count is right.
     var hasConverged: Bool {
-        let leaders = agents.filter { $0.raft?.isLeader == true && $0.number != revoked }
+        let leaders = agents.filter { $0.raft?.isLeader == true && $0.number != revokedAgent }
         guard leaders.count == 1, let leader = leaders.first, let commit = leader.raft?.commitIndex,
             clients.allSatisfy({ $0.pending == nil }), leader.machine.state.liveJobCount == 0
         else { return false }
         guard let membership = leader.raft?.membership, !membership.isJoint,
-            membership.voters.count == VoterPlan.wantedCount(at: agents.filter { $0.number != revoked }.map(\.site))
+            membership.voters.count
+                == VoterPlan.desiredVoterCount(at: agents.filter { $0.number != revokedAgent }.map(\.site))
         else { return false }
-        if let revoked, !leader.machine.state.isRevoked(agents[revoked].identity) { return false }
+        if let revokedAgent, !leader.machine.state.isRevoked(agents[revokedAgent].identity) { return false }
         let sites = leader.machine.state.sites
         guard sites.electionTimeout.isSettled,
             sites.records.allSatisfy({ $0.cutOffSince == nil && $0.partitionTimeout.isSettled })
         else { return false }
         return agents.allSatisfy { agent in
-            if agent.number == revoked {
+            if agent.number == revokedAgent {
                 return agent.containers.allSatisfy(\.isGoneOrFrozen) && !membership.isVoter(agent.member)
             }
             return agent.isUp && agent.containers.isEmpty && agent.machine.applied == commit
@@ -287,7 +293,7 @@ extension ClusterSimulation {
             return
                 "\(agent.number): \(raft.isLeader ? "leader" : "-") term \(raft.term) last \(raft.lastIndex) commit \(raft.commitIndex)"
                 + " applied \(agent.machine.applied) containers \(agent.containers.count)"
-                + " voters \(raft.membership.voters)\(agent.number == revoked ? " revoked" : "")"
+                + " voters \(raft.membership.voters)\(agent.number == revokedAgent ? " revoked" : "")"
         }
         let jobs =
             agents.first { $0.isUp }?.machine.state.liveJobs.map { "\($0.id) \($0.state.rawValue): \($0.message)" }

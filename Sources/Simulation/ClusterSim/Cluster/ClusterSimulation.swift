@@ -76,7 +76,7 @@ package final class ClusterSimulation {
     var checkers: ClusterCheckers
     var statistics = ClusterStatistics()
     /// Messages that each agent has sent.
-    private(set) var sent: [Int]
+    private(set) var sentMessageCounts: [Int]
     private(set) var now: Int64 = 0
     var queue = EventQueue<Event>()
     /// The armed fault, if any.
@@ -84,11 +84,11 @@ package final class ClusterSimulation {
     /// No new fault is injected before this time, so that the current one can take effect.
     var quietUntil: Int64 = 0
     /// The agent that was revoked.
-    var revoked: Int?
+    var revokedAgent: Int?
     /// When each stream delivers its last queued message, indexed by from * agents + to.
     private var streamEnds: [Int64] = []
     /// The links that are cut, as [from, to].
-    var cut: Set<[Int]> = []
+    var partitionedLinks: Set<[Int]> = []
     let faultsEnd: Int64
     var lastContainer: UInt64 = 0
     var lastAttempt: UInt64 = 0
@@ -107,7 +107,7 @@ package final class ClusterSimulation {
     }
 
     /// The agents' intervals and timeouts.
-    struct Times {
+    struct TimingSettings {
         var raft: RaftConfiguration
         var fencing: FencingConfiguration
         var voterPlan: VoterPlan
@@ -117,7 +117,7 @@ package final class ClusterSimulation {
         var allowsQuiescence = false
 
         /// The product's defaults.
-        static let defaults = Times(
+        static let defaults = TimingSettings(
             raft: RaftConfiguration(),
             fencing: FencingConfiguration(),
             voterPlan: VoterPlan(),
@@ -127,7 +127,7 @@ package final class ClusterSimulation {
         )
 
         /// Short timeouts and small limits, so that much happens in a short run.
-        static var quick: Times {
+        static var quick: TimingSettings {
             var raft = RaftConfiguration()
             raft.heartbeatInterval = .milliseconds(100)
             raft.electionTimeout = .milliseconds(400)
@@ -137,7 +137,7 @@ package final class ClusterSimulation {
             raft.appendByteLimit = 600
             raft.inflightLimit = 8
             raft.applyByteLimit = 600
-            return Times(
+            return TimingSettings(
                 raft: raft,
                 fencing: FencingConfiguration(
                     partitionTimeout: .seconds(2),
@@ -155,7 +155,7 @@ package final class ClusterSimulation {
         _ seed: UInt64,
         _ options: Options,
         _ profile: ClusterProfile,
-        _ times: Times,
+        _ times: TimingSettings,
         _ generator: SeededGenerator,
         origin: ContinuousClock.Instant
     ) {
@@ -172,7 +172,7 @@ package final class ClusterSimulation {
         if profile.hasStreams { streamEnds = [Int64](repeating: 0, count: profile.agentCount * profile.agentCount) }
         // The `sites` profile runs longer, because a timeout must be raised before lowering it can do harm.
         faultsEnd = options.faultTime.nanoseconds * (profile.name == .sites ? 2 : profile.timeScale)
-        sent = [Int](repeating: 0, count: profile.agentCount)
+        sentMessageCounts = [Int](repeating: 0, count: profile.agentCount)
         let members = (1...profile.agentCount).map { RaftMemberID(rawValue: UInt64($0)) }
         let membership = Membership(
             voters: Array(members.prefix(profile.voterCount)),
@@ -197,7 +197,7 @@ package final class ClusterSimulation {
 
     func schedule(_ event: Event, after delay: Int64) { queue.push(event, at: now + delay) }
 
-    func draw(_ range: Range<Int>) -> Int { Int.random(in: range, using: &generator) }
+    func randomInt(_ range: Range<Int>) -> Int { Int.random(in: range, using: &generator) }
 
     /// Folds a value into the run's FNV-1a digest.
     func addToDigest(_ value: UInt64) { trace = (trace ^ value) &* 0x100_0000_01b3 }
@@ -221,8 +221,8 @@ package final class ClusterSimulation {
             }
         }
         if checkers.violations.isEmpty, !hasEnded { checkers.report("progress: \(stateSummary)") }
-        if let machine = agents.first(where: { $0.isUp && $0.number != revoked })?.machine {
-            for agent in agents where agent.isUp && hasEnded && agent.number != revoked {
+        if let machine = agents.first(where: { $0.isUp && $0.number != revokedAgent })?.machine {
+            for agent in agents where agent.isUp && hasEnded && agent.number != revokedAgent {
                 checkers.compare(agent.machine.state, at: agent.machine.applied, of: agent.number)
             }
             checkers.finish(machine.state, hasEnded: hasEnded)
@@ -233,7 +233,7 @@ package final class ClusterSimulation {
     private var report: ClusterRunReport {
         statistics.committed = checkers.committed.count
         statistics.jobs = checkers.acknowledged.count
-        statistics.undecided = checkers.undecided
+        statistics.undecidedHistories = checkers.undecidedHistoryCount
         statistics.milliseconds = Int(now / 1_000_000)
         addToDigest(UInt64(eventCount))
         addToDigest(UInt64(checkers.committed.count))
@@ -253,25 +253,26 @@ package final class ClusterSimulation {
     private func perform(_ event: Event) {
         switch event {
         case .packet(let packet, let from, let to):
-            guard let agent = ready(to, for: event) else { return }
+            guard let agent = readyAgent(to, for: event) else { return }
             agent.receive(packet, from: from)
         case .tick(let number, let generation):
-            guard agents[number].generation == generation, let agent = ready(number, for: event) else { return }
+            guard agents[number].generation == generation, let agent = readyAgent(number, for: event) else { return }
             agent.tick()
         case .synced(let number, let generation):
             guard agents[number].generation == generation, agents[number].isUp else { return }
-            agents[number].synced()
+            agents[number].handleDiskSync()
         case .periodicPass(let number, let generation):
-            guard agents[number].generation == generation, let agent = ready(number, for: event) else { return }
+            guard agents[number].generation == generation, let agent = readyAgent(number, for: event) else { return }
             agent.periodicPass()
         case .container(let number, let container, let step): agents[number].step(step, of: container)
         case .client(let number): clientStep(number)
         case .request(let client, let attempt, let number):
-            guard let agent = ready(number, for: event) else { return }
+            guard let agent = readyAgent(number, for: event) else { return }
             serve(client: client, attempt: attempt, at: agent)
-            agent.drain()
-        case .response(let client, let attempt, let response): take(response, client: client, attempt: attempt)
-        case .timeout(let client, let attempt): timedOut(client: client, attempt: attempt)
+            agent.drainReadies()
+        case .response(let client, let attempt, let response):
+            handleResponse(response, client: client, attempt: attempt)
+        case .timeout(let client, let attempt): handleTimeout(client: client, attempt: attempt)
         case .resend(let client): resend(client)
         case .fault:
             guard now < faultsEnd else { return }
@@ -280,22 +281,22 @@ package final class ClusterSimulation {
         case .restart(let number): agents[number].start()
         case .powerLoss(let number): if now < faultsEnd { losePower(number) }
         case .healAndPause(let number): if now < faultsEnd { healAndPause(stopping: number) }
-        case .cutSite(let number): if now < faultsEnd { cutSite(of: number) }
+        case .cutSite(let number): if now < faultsEnd { partitionSite(of: number) }
         case .heal: heal()
         }
     }
 
     /// The agent, if it can handle an event now; events for a paused agent are postponed.
-    private func ready(_ number: Int, for event: Event) -> SimulatedAgent? {
+    private func readyAgent(_ number: Int, for event: Event) -> SimulatedAgent? {
         let agent = agents[number]
         guard agent.isUp else { return nil }
-        if let wake = agent.starvation?.wake(after: now) {
-            queue.push(event, at: wake + Int64(draw(0..<1000)) * 1000)
+        if let wake = agent.starvation?.nextRunTime(after: now) {
+            queue.push(event, at: wake + Int64(randomInt(0..<1000)) * 1000)
             return nil
         }
         guard agent.busyUntil <= now else {
             // When a process resumes, its timers and connections wake it in any order.
-            queue.push(event, at: agent.busyUntil + Int64(draw(0..<1000)) * 1000)
+            queue.push(event, at: agent.busyUntil + Int64(randomInt(0..<1000)) * 1000)
             return nil
         }
         return agent
@@ -303,31 +304,31 @@ package final class ClusterSimulation {
 
     // MARK: The network
 
-    func isLost() -> Bool { now < faultsEnd && draw(0..<1000) < profile.lossPermille }
+    func shouldDropMessage() -> Bool { now < faultsEnd && randomInt(0..<1000) < profile.lossPermille }
 
     func send(_ packet: Packet, from: Int, to: Int) {
         guard agents.indices.contains(to) else { return }
         statistics.messages += 1
-        sent[from] += 1
-        if cut.contains([from, to]) {
-            statistics.cut += 1
+        sentMessageCounts[from] += 1
+        if partitionedLinks.contains([from, to]) {
+            statistics.partitionDrops += 1
             return
         }
         if profile.hasStreams { return sendOnStream(packet, from: from, to: to) }
-        if isLost() {
+        if shouldDropMessage() {
             statistics.lostMessages += 1
             return
         }
         // Requests model TCP connections: they can be lost, but are never duplicated.
-        let copies = packet.mayBeDuplicated && draw(0..<1000) < profile.duplicatePermille ? 2 : 1
-        statistics.repeated += copies - 1
+        let copies = packet.mayBeDuplicated && randomInt(0..<1000) < profile.duplicatePermille ? 2 : 1
+        statistics.duplicatedMessages += copies - 1
         for _ in 0..<copies {
             var delay = Int64.random(in: profile.delay, using: &generator)
             if from % profile.siteCount != to % profile.siteCount { delay += profile.interSiteDelay }
             // Now and then a message is very late.
-            if draw(0..<1000) < profile.latePermille {
-                delay += Int64(draw(20..<3000)) * 1_000_000
-                statistics.late += 1
+            if randomInt(0..<1000) < profile.latePermille {
+                delay += Int64(randomInt(20..<3000)) * 1_000_000
+                statistics.delayedMessages += 1
             }
             schedule(.packet(packet, from: from, to: to), after: delay)
         }
@@ -339,7 +340,7 @@ package final class ClusterSimulation {
     private func sendOnStream(_ packet: Packet, from: Int, to: Int) {
         var delay = Int64.random(in: profile.delay, using: &generator)
         var pause = 60_000_000 as Int64
-        while isLost() {
+        while shouldDropMessage() {
             statistics.lostMessages += 1
             delay += pause
             pause = pause < 200_000_000 ? 200_000_000 : pause * 2
@@ -365,8 +366,8 @@ package final class ClusterSimulation {
         return false
     }
 
-    func syncTime() -> Int64 {
-        if now < faultsEnd, draw(0..<1000) < profile.stallPermille {
+    func randomSyncTime() -> Int64 {
+        if now < faultsEnd, randomInt(0..<1000) < profile.stallPermille {
             statistics.stalls += 1
             return Int64.random(in: profile.stallTime, using: &generator)
         }
@@ -378,12 +379,13 @@ package final class ClusterSimulation {
     /// Draws a job's run time in nanoseconds.
     ///
     /// Most jobs are short, and some outlast every timeout. With the `sites` profile, all jobs outlast the fault phase.
-    func runTime() -> Int64 {
-        if profile.name == .sites, now < faultsEnd { return faultsEnd - now + Int64(draw(0..<2000)) * 1_000_000 }
-        return Int64(draw(0..<3) == 0 ? draw(2000..<9000) : draw(20..<1500)) * 1_000_000 * profile.timeScale
+    func randomRunTime() -> Int64 {
+        if profile.name == .sites, now < faultsEnd { return faultsEnd - now + Int64(randomInt(0..<2000)) * 1_000_000 }
+        return Int64(randomInt(0..<3) == 0 ? randomInt(2000..<9000) : randomInt(20..<1500)) * 1_000_000
+            * profile.timeScale
     }
 
-    func exit() -> ContainerExit { draw(0..<8) == 0 ? .exited(code: 1) : .exited(code: 0) }
+    func randomExit() -> ContainerExit { randomInt(0..<8) == 0 ? .exited(code: 1) : .exited(code: 0) }
 }
 
 /// The result of one run.
@@ -415,15 +417,15 @@ package struct ClusterStatistics: Sendable {
     /// Containers that were created.
     package var containers = 0
     /// Containers that were frozen or killed because their node's lease had expired.
-    package var fenced = 0
+    package var fencedContainers = 0
     /// Frozen containers that resumed when the lease was renewed.
-    package var thawed = 0
+    package var thawedContainers = 0
     /// Proposals that a node is lost.
-    package var lost = 0
+    package var nodeLosses = 0
     /// Proposals that a site is cut off.
-    package var cutOff = 0
+    package var sitePartitions = 0
     /// Proposals that complete a change of a site's partition timeout.
-    package var settled = 0
+    package var timeoutChanges = 0
     /// Terms that had a leader.
     package var terms = 0
     /// Membership changes requested by the voter plan.
@@ -441,13 +443,13 @@ package struct ClusterStatistics: Sendable {
     /// Messages that agents sent to each other.
     package var messages = 0
     /// Messages that a network partition dropped.
-    package var cut = 0
+    package var partitionDrops = 0
     /// Messages that were lost by chance.
     package var lostMessages = 0
     /// Messages that were delivered twice.
-    package var repeated = 0
+    package var duplicatedMessages = 0
     /// Messages that were delayed by up to three extra seconds.
-    package var late = 0
+    package var delayedMessages = 0
     /// Syncs of a disk that took 200 ms to 1.5 s.
     package var stalls = 0
     /// Writes that a crash left unfinished: lost, or torn between two records.
@@ -455,7 +457,7 @@ package struct ClusterStatistics: Sendable {
     /// Reads and lease grants for which the leader relied on its own lease.
     package var leaseReads = 0
     /// Histories whose linearizability search reached its limit.
-    package var undecided = 0
+    package var undecidedHistories = 0
     /// Virtual time that passed.
     package var milliseconds = 0
 

@@ -29,7 +29,7 @@ package struct IdleTrafficStudy: Sendable, Encodable {
         let profile = ClusterProfile(quiet: agents, voters: 5)
         let world = ClusterSimulation(seed, options, profile, .defaults, SeededGenerator(seed: seed), origin: origin)
         // Register the nodes in the initial state, because replicating each registration would take quadratic time.
-        for agent in world.agents { _ = world.values.founding.apply(.node(.registerNode(agent.registration))) }
+        for agent in world.agents { _ = world.values.initialState.apply(.node(.registerNode(agent.registration))) }
         for agent in world.agents { agent.start() }
         // Allow time for an election, and for two idle periods.
         _ = world.advance(to: (.seconds(5) + SimulatedIdleBackoff.delay + SimulatedIdleBackoff.period * 2).nanoseconds)
@@ -42,7 +42,7 @@ package struct IdleTrafficStudy: Sendable, Encodable {
     }
 
     private mutating func watch(_ world: ClusterSimulation, under leaderAgent: SimulatedAgent, for seconds: Int) {
-        let before = world.sent
+        let before = world.sentMessageCounts
         let end = world.now + Duration.seconds(seconds).nanoseconds
         while world.now < end, world.checkers.violations.isEmpty {
             _ = world.advance(to: world.now + world.periodicInterval)
@@ -51,7 +51,7 @@ package struct IdleTrafficStudy: Sendable, Encodable {
             }
         }
         for agent in world.agents {
-            let rate = Double(world.sent[agent.number] - before[agent.number]) / Double(seconds)
+            let rate = Double(world.sentMessageCounts[agent.number] - before[agent.number]) / Double(seconds)
             mean += rate / Double(agents)
             if agent === leaderAgent {
                 leader = rate

@@ -62,7 +62,7 @@ package struct LeaderStudy: Sendable, Encodable {
         let hasSites = measure == .siteLoss || measure == .farSiteLoss
         // With several sites, start with one voter and let the leader choose the others and the election timeout.
         var profile = ClusterProfile(quiet: agents, voters: hasSites ? 1 : voters)
-        var times = ClusterSimulation.Times.defaults
+        var times = ClusterSimulation.TimingSettings.defaults
         if hasSites {
             profile.siteCount = 3
             profile.interSiteDelay = measure == .siteLoss ? 20_000_000 : 150_000_000
@@ -89,7 +89,7 @@ extension ClusterSimulation {
     fileprivate func measure(_ measure: LeaderStudy.Measure, minutes: Int) -> Double? {
         for agent in agents { agent.start() }
         // Wait for an election and all registrations, plus a random offset to avoid aligning with any timer.
-        let warmUpEnd = (profile.siteCount > 1 ? 10 : 5) * second + Int64(draw(0..<1000)) * 1_000_000
+        let warmUpEnd = (profile.siteCount > 1 ? 10 : 5) * second + Int64(randomInt(0..<1000)) * 1_000_000
         _ = write(until: warmUpEnd) { false }
         guard let leader = agents.first(where: { $0.raft?.isLeader == true }), let term = leader.raft?.term else {
             return nil
@@ -111,7 +111,7 @@ extension ClusterSimulation {
             return elapsed
         case .handOver:
             try? leader.raft?.transferLeadership(now: leader.now)
-            leader.drain()
+            leader.drainReadies()
             return time(
                 since: start,
                 advance(to: limit) { self.checkers.committed.last.map { $0.term > term } ?? false }
@@ -141,7 +141,7 @@ extension ClusterSimulation {
         while now < end {
             for agent in agents where agent.raft?.isLeader == true {
                 agent.propose(values.proposal(of: .job(.note([])), padding: 100), for: .nobody)
-                agent.drain()
+                agent.drainReadies()
             }
             // A client whose write failed tries again soon.
             let pause = agents.contains { $0.raft?.isLeader == true } ? 100_000_000 : 5_000_000 as Int64
@@ -165,7 +165,7 @@ extension ClusterSimulation {
     private func allLeasesRenewed(except crashedAgent: SimulatedAgent, since moment: Int64) -> Bool {
         agents.allSatisfy { agent in
             guard agent.number != crashedAgent.number else { return true }
-            return agent.lease.deadline.map { $0 >= agent.clock.local(at: moment) + fencing.partitionTimeout }
+            return agent.lease.deadline.map { $0 >= agent.clock.monotonicTime(at: moment) + fencing.partitionTimeout }
                 ?? false
         }
     }

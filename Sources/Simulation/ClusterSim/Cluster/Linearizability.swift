@@ -8,7 +8,7 @@ protocol RecordedOperation {
     /// When the result arrived, or nil if it is unknown whether the operation has taken or will take effect.
     var end: Int64? { get }
     /// Whether the operation can be ignored, because it changes nothing and returned no result.
-    var isVoid: Bool { get }
+    var isIgnorable: Bool { get }
 
     /// The possible states after the operation; empty if its result contradicts `state`.
     func successors(of state: State) -> [State]
@@ -39,10 +39,10 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
     private var linearizedCount = 0
     /// The number of operations that returned a result, all of which the search must place.
     private let answeredCount: Int
-    private var hasGivenUp = false
+    private var hasReachedLimit = false
 
     private init(_ operations: [Operation], searchLimit: Int) {
-        self.operations = operations.filter { !$0.isVoid }.sorted { $0.start < $1.start }
+        self.operations = operations.filter { !$0.isIgnorable }.sorted { $0.start < $1.start }
         self.searchLimit = searchLimit
         done = [UInt64](repeating: 0, count: (self.operations.count + 63) / 64)
         answeredCount = self.operations.count { $0.end != nil }
@@ -52,7 +52,7 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
     static func verdict(_ operations: [Operation], searchLimit: Int = 200_000) -> Verdict {
         var checker = LinearizabilityChecker(operations, searchLimit: searchLimit)
         if checker.search(from: 0, Operation.initial) { return .linearizable }
-        return checker.hasGivenUp ? .unknown : .notLinearizable
+        return checker.hasReachedLimit ? .unknown : .notLinearizable
     }
 
     private func isDone(_ number: Int) -> Bool { done[number / 64] & (1 << UInt64(number % 64)) != 0 }
@@ -61,7 +61,7 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
     private mutating func search(from first: Int, _ state: Operation.State) -> Bool {
         if linearizedCount == answeredCount { return true }
         guard visited.count < searchLimit else {
-            hasGivenUp = true
+            hasReachedLimit = true
             return false
         }
         guard visited.insert(SearchState(done: done, state: state)).inserted else { return false }
@@ -82,7 +82,7 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
             for after in operations[number].successors(of: state) where search(from: next, after) { return true }
             done[number / 64] &= ~(1 << UInt64(number % 64))
             linearizedCount -= increment
-            if hasGivenUp { return false }
+            if hasReachedLimit { return false }
         }
         return false
     }
@@ -126,7 +126,7 @@ struct RegisterOperation: RecordedOperation, Sendable, Equatable {
     var end: Int64?
     var result: Result?
 
-    var isVoid: Bool { result == nil && (kind == .read || kind == .cancel) }
+    var isIgnorable: Bool { result == nil && (kind == .read || kind == .cancel) }
 
     /// A job may end at any time before the operation, so a live state also explains an `ended` result.
     func successors(of state: State) -> [State] {

@@ -6,18 +6,18 @@ import Raft
 enum Packet {
     case raft(Message)
     /// A lease request, whose `Renewal` is echoed in the reply.
-    case ping(Renewal, revision: UInt64)
-    case grant(index: LogIndex, Renewal)
+    case leaseRequest(Renewal, revision: UInt64)
+    case leaseGrant(index: LogIndex, Renewal)
     /// The sender's process has exited, and its kernel has closed the connection.
-    case hangUp
+    case connectionClosed
     case request(number: UInt64, ClusterRequest)
     case reply(number: UInt64, ClusterReply)
 
     /// Whether the network may duplicate the message.
     var mayBeDuplicated: Bool {
         switch self {
-        case .raft, .ping, .grant: true
-        case .request, .reply, .hangUp: false
+        case .raft, .leaseRequest, .leaseGrant: true
+        case .request, .reply, .connectionClosed: false
         }
     }
 }

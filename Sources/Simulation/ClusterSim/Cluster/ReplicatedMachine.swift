@@ -17,7 +17,7 @@ struct ValueTable {
     private(set) var commands: [Command] = []
     private var states: [ClusterState] = []
     /// The state before the first entry.
-    var founding = ClusterState()
+    var initialState = ClusterState()
 
     /// Stores a command, and returns its table index as bytes followed by `padding` filler bytes.
     mutating func proposal(of command: Command, padding: Int) -> [UInt8] {
@@ -34,7 +34,7 @@ struct ValueTable {
 
     /// The state in a snapshot, or the initial state if there is no snapshot.
     func state(_ bytes: [UInt8]) -> ClusterState? {
-        bytes.isEmpty ? founding : Self.number(bytes).map { states[$0] }
+        bytes.isEmpty ? initialState : Self.number(bytes).map { states[$0] }
     }
 
     private static func bytes(_ number: UInt64, padding: Int) -> [UInt8] {

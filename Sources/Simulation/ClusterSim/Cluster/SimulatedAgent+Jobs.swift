@@ -19,11 +19,11 @@ struct SimulatedContainer {
     let number: UInt64
     var phase = Phase.creating
     /// When the supervisor freezes the container unless the lease is renewed; nil for never.
-    var fence: ContinuousClock.Instant?
+    var fenceDeadline: ContinuousClock.Instant?
     /// Whether the supervisor kills the container because the lease expired while the container was not running.
     var isFenced = false
     /// Whether a restarted agent has overlooked it.
-    var isForgotten = false
+    var isOrphaned = false
 
     var isGone: Bool { if case .gone = phase { true } else { false } }
     /// Whether the container is gone or frozen.
@@ -45,11 +45,11 @@ extension SimulatedAgent {
     func periodicPass() {
         if world.now % (4 * world.periodicInterval) < world.periodicInterval || lease.deadline == nil { requestLease() }
         register()
-        control()
-        lead()
+        reconcileContainers()
+        runLeaderPass()
         forwardStaleDecisions()
         world.proposeRevocation(at: self)
-        drain()
+        drainReadies()
         world.schedule(.periodicPass(number, generation: generation), after: world.periodicInterval)
     }
 
@@ -66,7 +66,7 @@ extension SimulatedAgent {
         propose(bytes, for: isForwardedIfStale ? .decision(bytes, until: now + .seconds(3)) : .nobody)
     }
 
-    var wall: Timestamp { clock.wall(at: world.now) }
+    var wallTime: Timestamp { clock.wallTime(at: world.now) }
 
     private func register() {
         if let record = machine.state.node(node), record.state == .active { return }
@@ -81,14 +81,14 @@ extension SimulatedAgent {
             address: "\(node):7420",
             vcpus: 4,
             memory: .gibibytes(8),
-            time: wall
+            time: wallTime
         )
     }
 
     /// Reconciles the containers with the applied state.
-    func control() {
+    func reconcileContainers() {
         for job in machine.state.liveJobs where job.node == node || job.assignedNode == node { reconcileJob(job) }
-        for container in containers where !container.isForgotten {
+        for container in containers where !container.isOrphaned {
             let record = machine.state.job(container.job)
             let isWanted =
                 record.map {
@@ -110,27 +110,30 @@ extension SimulatedAgent {
     }
 
     private func reconcileJob(_ job: JobRecord) {
-        let ownContainer = containers.last { $0.job == job.id && $0.incarnation == job.incarnation && !$0.isForgotten }
+        let ownContainer = containers.last { $0.job == job.id && $0.incarnation == job.incarnation && !$0.isOrphaned }
         let key = "\(job.id) \(job.incarnation) "
         switch job.task {
         // These agents do not migrate jobs; `MigrationSimulation` covers that.
         case .none, .receive: break
         case .wait(let until):
             // The job's previous container may still be stopping on this node.
-            guard job.assignedNode == node, mayRun, until.map({ $0 <= wall }) ?? true,
-                !containers.contains(where: { $0.job == job.id && !$0.isGone && !$0.isForgotten })
+            guard job.assignedNode == node, mayRun, until.map({ $0 <= wallTime }) ?? true,
+                !containers.contains(where: { $0.job == job.id && !$0.isGone && !$0.isOrphaned })
             else { return }
-            propose(.job(.begin(job: job.id, node: node, time: wall)), as: key + "begin")
+            propose(.job(.begin(job: job.id, node: node, time: wallTime)), as: key + "begin")
         case .start, .restore:
             guard job.node == node else { return }
             if let ownContainer {
                 if ownContainer.phase == .running {
-                    propose(.job(.started(job: job.id, incarnation: job.incarnation, time: wall)), as: key + "started")
+                    propose(
+                        .job(.started(job: job.id, incarnation: job.incarnation, time: wallTime)),
+                        as: key + "started"
+                    )
                 } else if let exit = ownContainer.exit {
                     report(exit, of: job)
                 }
             } else if mayRun {
-                let older = containers.last { $0.job == job.id && !$0.isForgotten }
+                let older = containers.last { $0.job == job.id && !$0.isOrphaned }
                 if let older, !older.isGone { return kill(older.number) }
                 create(job)
             }
@@ -154,7 +157,13 @@ extension SimulatedAgent {
     private func report(_ exit: ContainerExit, of job: JobRecord) {
         propose(
             .job(
-                .exited(job: job.id, incarnation: job.incarnation, exit: exit, consumed: .milliseconds(10), time: wall)
+                .exited(
+                    job: job.id,
+                    incarnation: job.incarnation,
+                    exit: exit,
+                    consumed: .milliseconds(10),
+                    time: wallTime
+                )
             ),
             as: "\(job.id) \(job.incarnation) exited"
         )
@@ -169,7 +178,7 @@ extension SimulatedAgent {
     private func create(_ job: JobRecord) {
         world.lastContainer += 1
         var container = SimulatedContainer(job: job.id, incarnation: job.incarnation, number: world.lastContainer)
-        container.fence = deadlineForSupervisors
+        container.fenceDeadline = deadlineForSupervisors
         containers.append(container)
         scheduleFence(container)
         world.statistics.containers += 1
@@ -181,10 +190,10 @@ extension SimulatedAgent {
     /// Passes the lease's new expiry to the supervisors.
     func renewFences() {
         guard let deadline = deadlineForSupervisors else { return }
-        for index in containers.indices where !containers[index].isForgotten {
-            guard let fence = containers[index].fence else { continue }
+        for index in containers.indices where !containers[index].isOrphaned {
+            guard let fence = containers[index].fenceDeadline else { continue }
             let isTooLate = !lease.allows(fence, at: now) && !bugs.contains(.keepsLongLease)
-            if fence < deadline || isTooLate { containers[index].fence = deadline }
+            if fence < deadline || isTooLate { containers[index].fenceDeadline = deadline }
             if isTooLate { scheduleFence(containers[index]) }
         }
     }
@@ -195,7 +204,7 @@ extension SimulatedAgent {
         else { return }
         let container = containers[index]
         containers[index].phase = .running
-        world.statistics.thawed += 1
+        world.statistics.thawedContainers += 1
         world.checkers.noteRunning(
             container.job,
             container.incarnation,
@@ -204,12 +213,12 @@ extension SimulatedAgent {
             at: world.now
         )
         scheduleFence(container)
-        if isDone { world.schedule(.container(self.number, number, .done), after: world.runTime()) }
+        if isDone { world.schedule(.container(self.number, number, .done), after: world.randomRunTime()) }
     }
 
     private func scheduleFence(_ container: SimulatedContainer) {
-        guard let fence = container.fence else { return }
-        world.queue.push(.container(number, container.number, .fenced), at: max(world.now, clock.global(fence)))
+        guard let fence = container.fenceDeadline else { return }
+        world.queue.push(.container(number, container.number, .fenced), at: max(world.now, clock.trueTime(fence)))
     }
 
     private func kill(_ container: UInt64) {
@@ -236,7 +245,9 @@ extension SimulatedAgent {
         switch step {
         case .created:
             guard containers[index].phase == .creating else { return }
-            if let fence = containers[index].fence, now >= fence { return containers[index].phase = .gone(.fenced) }
+            if let fence = containers[index].fenceDeadline, now >= fence {
+                return containers[index].phase = .gone(.fenced)
+            }
             containers[index].phase = .running
             world.checkers.noteRunning(
                 job,
@@ -246,18 +257,18 @@ extension SimulatedAgent {
                 at: world.now
             )
             world.addToDigest(container)
-            world.schedule(.container(number, container, .done), after: world.runTime())
+            world.schedule(.container(number, container, .done), after: world.randomRunTime())
         case .done:
             if case .frozen = containers[index].phase { containers[index].phase = .frozen(isDone: true) }
             guard containers[index].phase == .running else { return }
-            let exit = world.exit()
+            let exit = world.randomExit()
             world.checkers.flows.exits[job, default: []].append(exit)
             end(index, exit)
         case .fenced:
-            guard let fence = containers[index].fence, !containers[index].isGone else { return }
+            guard let fence = containers[index].fenceDeadline, !containers[index].isGone else { return }
             if now < fence { return scheduleFence(containers[index]) }
             if case .frozen = containers[index].phase { return }
-            world.statistics.fenced += 1
+            world.statistics.fencedContainers += 1
             guard containers[index].phase != .running else { return stop(container, with: .frozen) }
             containers[index].isFenced = true
             kill(container)

@@ -6,7 +6,7 @@ import Raft
 /// The leader's controllers in a simulated agent.
 extension SimulatedAgent {
     /// Declares silent nodes lost, places jobs and adjusts the voters.
-    func lead() {
+    func runLeaderPass() {
         guard let raft, raft.isLeader, let liveness, liveness.term == raft.term else { return }
         if world.profile.siteCount > 1 {
             // As in the real agent, wait until every committed entry is applied, so that the sites' partition timeouts
@@ -17,9 +17,9 @@ extension SimulatedAgent {
         }
         let suspects = suspects(by: liveness)
         for record in machine.state.nodes where record.state.isLive && mayDeclareLost(record, by: liveness) {
-            world.statistics.lost += 1
-            proposeHere(
-                .node(.nodeLost(node: record.node, reason: "It did not answer.", time: wall)),
+            world.statistics.nodeLosses += 1
+            proposeLocally(
+                .node(.nodeLost(node: record.node, reason: "It did not answer.", time: wallTime)),
                 as: "lost \(record.node)"
             )
             world.noteDeclaringLost(record.node, by: number)
@@ -27,14 +27,14 @@ extension SimulatedAgent {
         if world.options.hasFlows {
             let isNewLeadership = world.flowTerm.map { $0 < raft.term } ?? true
             if isNewLeadership { world.flowTerm = raft.term }
-            for (key, command) in flowCommands(isNewLeadership: isNewLeadership) { proposeHere(command, as: key) }
+            for (key, command) in flowCommands(isNewLeadership: isNewLeadership) { proposeLocally(command, as: key) }
         }
-        if bugs.contains(.takesJobsOfSilentNode) { takeJobs(of: suspects) }
-        for command in Placement.plan(machine.state, suspects: suspects, now: wall) {
+        if bugs.contains(.takesJobsOfSilentNode) { reassignJobs(of: suspects) }
+        for command in Placement.plan(machine.state, suspects: suspects, now: wallTime) {
             switch command {
-            case .job(.assign(let job, _, _, _, _)): proposeHere(command, as: "\(job) assign")
-            case .job(.unassign(let job, _, _, _)): proposeHere(command, as: "\(job) unassign")
-            case .job(.waiting(let job, _, _, _)): proposeHere(command, as: "\(job) waiting")
+            case .job(.assign(let job, _, _, _, _)): proposeLocally(command, as: "\(job) assign")
+            case .job(.unassign(let job, _, _, _)): proposeLocally(command, as: "\(job) unassign")
+            case .job(.waiting(let job, _, _, _)): proposeLocally(command, as: "\(job) waiting")
             default: world.checkers.report("placement: proposes \(command)")
             }
         }
@@ -46,7 +46,7 @@ extension SimulatedAgent {
         Set(machine.state.nodes.map(\.node).filter { liveness.silence(of: $0, at: now) > world.silenceLimit })
     }
 
-    private func takeJobs(of silent: Set<NodeID>) {
+    private func reassignJobs(of silent: Set<NodeID>) {
         for job in machine.state.activeJobs where job.state.mayHaveContainer && job.node.map(silent.contains) ?? false {
             let command = Command.job(
                 .exited(
@@ -54,25 +54,25 @@ extension SimulatedAgent {
                     incarnation: job.incarnation,
                     exit: .lost,
                     consumed: nil,
-                    time: wall
+                    time: wallTime
                 )
             )
-            proposeHere(command, as: "\(job.id) \(job.incarnation) taken")
+            proposeLocally(command, as: "\(job.id) \(job.incarnation) taken")
         }
     }
 
     private func reconcileSites(_ liveness: NodeLiveness, voters: [RaftMemberID]) {
         let voters = voters.map(\.rawValue)
-        for command in sitePlan.commands(machine.state, liveness: liveness, voters: voters, at: now, now: wall) {
+        for command in sitePlan.commands(machine.state, liveness: liveness, voters: voters, at: now, now: wallTime) {
             switch command {
             case .site(.setCutOff(let site, let since, _)):
-                if since != nil { world.statistics.cutOff += 1 }
-                proposeHere(command, as: "\(site) cut off")
+                if since != nil { world.statistics.sitePartitions += 1 }
+                proposeLocally(command, as: "\(site) cut off")
             case .site(.settlePartitionTimeout(let site, _)):
-                world.statistics.settled += 1
-                proposeHere(command, as: "\(site) settled")
-            case .site: proposeHere(command, as: "timing settled")
-            default: proposeHere(command, as: "note")
+                world.statistics.timeoutChanges += 1
+                proposeLocally(command, as: "\(site) settled")
+            case .site: proposeLocally(command, as: "timing settled")
+            default: proposeLocally(command, as: "note")
             }
         }
     }
@@ -90,7 +90,7 @@ extension SimulatedAgent {
     }
 
     /// Proposes to the local log only, because a leader's decisions are valid only in its own term.
-    private func proposeHere(_ command: Command, as key: String) {
+    private func proposeLocally(_ command: Command, as key: String) {
         guard raft?.isLeader == true else { return }
         propose(command, as: key, isForwardedIfStale: bugs.contains(.forwardsStaleDecisions))
     }
@@ -107,9 +107,9 @@ extension SimulatedAgent {
     // MARK: Voters
 
     /// Records a node's lease request, so that the choice of voters can consider how long the node has been responsive.
-    func noteAnswering(_ node: NodeID) {
+    func recordResponsiveNode(_ node: NodeID) {
         let silence = liveness?.silence(of: node, at: now) ?? .zero
-        if answeringSince[node] == nil || silence > world.silenceLimit { answeringSince[node] = now }
+        if responsiveSince[node] == nil || silence > world.silenceLimit { responsiveSince[node] = now }
     }
 
     private func adjustVoters(_ liveness: NodeLiveness) {
@@ -120,13 +120,13 @@ extension SimulatedAgent {
         let members = membership.members.map { id in
             let other = world.agents[Int(id.rawValue) - 1]
             let silence = liveness.silence(of: other.node, at: now)
-            let isBeingRevoked = id == excluded || machine.state.isRevoked(other.identity)
+            let isBeingRevoked = id == memberBeingRevoked || machine.state.isRevoked(other.identity)
             if silence > world.silenceLimit || isBeingRevoked, id != member { silent.insert(id) }
             let observedHealth: VoterMember.Health =
                 isBeingRevoked
                 ? .revoked
                 : silence > world.silenceLimit
-                    ? .silent(silence) : .live((answeringSince[other.node] ?? now).duration(to: now))
+                    ? .silent(silence) : .live((responsiveSince[other.node] ?? now).duration(to: now))
             return VoterMember(
                 node: other.node,
                 member: id.rawValue,
@@ -138,11 +138,11 @@ extension SimulatedAgent {
             )
         }
         let step = world.voterPlan.next(members, leader: member.rawValue).step
-        let distantMembers = TimingPlan.remoteVoters(members, from: member.rawValue, after: step)
+        let distantMembers = ElectionTimeoutPlan.remoteVoters(members, from: member.rawValue, after: step)
         let roundTrips =
             distantMembers.isEmpty ? [] : raft.peers.filter { distantMembers.contains($0.id.rawValue) }.map(\.roundTrip)
-        if let command = timing.command(machine.state, roundTrips: roundTrips, at: now, now: wall) {
-            return proposeHere(command, as: "timing")
+        if let command = timing.command(machine.state, roundTrips: roundTrips, at: now, now: wallTime) {
+            return proposeLocally(command, as: "timing")
         }
         let steps: [MembershipChange.Step]
         switch step {

@@ -22,7 +22,7 @@ struct SimulatedIdleBackoff {
 
     mutating func noteActivity(at now: ContinuousClock.Instant) { lastActivity = now }
 
-    mutating func leaderIs(_ member: RaftMemberID?, at now: @autoclosure () -> ContinuousClock.Instant) {
+    mutating func setLeader(_ member: RaftMemberID?, at now: @autoclosure () -> ContinuousClock.Instant) {
         if member != leader {
             leader = member
             lastActivity = now()
@@ -41,35 +41,35 @@ extension SimulatedAgent {
         else {
             return
         }
-        let areFencesWithinLease = containers.compactMap(\.fence).allSatisfy { lease.allows($0, at: now) }
+        let areFencesWithinLease = containers.compactMap(\.fenceDeadline).allSatisfy { lease.allows($0, at: now) }
         let revision = areFencesWithinLease || bugs.contains(.keepsLongLease) ? machine.state.sites.revision : 0
         var renewal = Renewal(sent: now, pause: .zero)
         if world.allowsQuiescence, idleBackoff.isIdle(at: now),
             machine.state.mayRenewLessOften(node, under: leader.node)
         {
-            renewal.pause = world.fencing.pause(renewingEvery: SimulatedIdleBackoff.period)
+            renewal.pause = world.fencing.extraRenewalDelay(renewingEvery: SimulatedIdleBackoff.period)
             world.statistics.pauses += 1
         }
         if leader === self {
-            grant(renewal, to: number, revision: revision)
+            grantLease(renewal, to: number, revision: revision)
         } else {
-            world.send(.ping(renewal, revision: revision), from: number, to: leader.number)
+            world.send(.leaseRequest(renewal, revision: revision), from: number, to: leader.number)
             world.noteLeaseRequested(number)
         }
     }
 
-    func grant(_ renewal: Renewal, to other: Int, revision: UInt64) {
+    func grantLease(_ renewal: Renewal, to other: Int, revision: UInt64) {
         guard raft?.isLeader == true, liveness?.term == raft?.term else { return }
         let requester = world.agents[other]
         let pause = bugs.contains(.countsPauseAsSilence) ? .zero : renewal.pause
         raft?.recordRequest(from: requester.member, pause: pause, now: now)
-        noteAnswering(requester.node)
+        recordResponsiveNode(requester.node)
         liveness?.recordContact(from: requester.node, confirmedRevision: revision, pause: pause, at: now)
         requestRead(for: .node(other, renewal))
     }
 
-    func granted(_ renewal: Renewal, index: LogIndex, by leader: Int) {
-        lease.granted(
+    func handleLeaseGrant(_ renewal: Renewal, index: LogIndex, by leader: Int) {
+        lease.recordGrant(
             index: bugs.contains(.ignoresIndexOfGrant) ? 0 : index,
             toRequestSentAt: bugs.contains(.countsLeaseFromAnswer) ? now : renewal.sent,
             at: now

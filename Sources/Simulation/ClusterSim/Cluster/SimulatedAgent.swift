@@ -33,22 +33,22 @@ final class SimulatedAgent {
     private var nextTick: Int64 = .max
     /// The highest term that the process has reported as durable, or loaded from disk.
     private var durableTerm = Term.zero
-    private var work: [Ready] = []
+    private var pendingReadies: [Ready] = []
     var machine = ReplicatedMachine()
     private var previousState = ClusterState()
     var lease: NodeLease
     var liveness: NodeLiveness?
     var idleBackoff = SimulatedIdleBackoff()
     var sitePlan = SitePlan()
-    var timing: TimingPlan
+    var timing: ElectionTimeoutPlan
     /// The member that this leader is about to revoke.
-    var excluded: RaftMemberID?
+    var memberBeingRevoked: RaftMemberID?
     /// The start of each node's unbroken series of lease requests to this leader.
-    var answeringSince: [NodeID: ContinuousClock.Instant] = [:]
-    private var waiting: [LogIndex: (term: Term, requester: Requester)] = [:]
+    var responsiveSince: [NodeID: ContinuousClock.Instant] = [:]
+    private var pendingProposals: [LogIndex: (term: Term, requester: Requester)] = [:]
     private var reads: [UInt64: Requester] = [:]
     private var readers: [(index: LogIndex, requester: Requester)] = []
-    private var forwarded: [UInt64: Requester] = [:]
+    private var forwardedRequests: [UInt64: Requester] = [:]
     private var lastNumber: UInt64 = 0
     /// When each proposal may be retried if it has had no effect.
     var cooldowns: [String: ContinuousClock.Instant] = [:]
@@ -62,7 +62,7 @@ final class SimulatedAgent {
         var share: Int64
 
         /// The time at which the process runs again; nil if it is running now.
-        func wake(after now: Int64) -> Int64? {
+        func nextRunTime(after now: Int64) -> Int64? {
             let phase = now % period
             return now >= until || phase < share ? nil : now + period - phase
         }
@@ -75,7 +75,7 @@ final class SimulatedAgent {
         node = NodeID(rawValue: "node-\(number + 1)")
         member = RaftMemberID(rawValue: UInt64(number + 1))
         site = SiteID(rawValue: world.profile.siteCount == 1 ? "site" : "site-\(number % world.profile.siteCount)")
-        timing = TimingPlan(builtIn: world.raftConfiguration.electionTimeout)
+        timing = ElectionTimeoutPlan(defaultTimeout: world.raftConfiguration.electionTimeout)
         identity = "spiffe://cluster/site/\(site)/node/node-\(number + 1)"
         disk = SimulatedDisk(founding: membership, bugs: world.options.bugs)
         lease = NodeLease(configuration: world.fencing)
@@ -85,7 +85,7 @@ final class SimulatedAgent {
     let identity: String
     var bugs: ClusterBugs { world.options.bugs }
     var isUp: Bool { raft != nil }
-    var now: ContinuousClock.Instant { clock.local(at: world.now) }
+    var now: ContinuousClock.Instant { clock.monotonicTime(at: world.now) }
 
     // MARK: Starts and crashes
 
@@ -119,13 +119,13 @@ final class SimulatedAgent {
         busyUntil = world.now
         durableTerm = durable.hardState.term
         if bugs.contains(.forgetsContainers) {
-            for index in containers.indices { containers[index].isForgotten = true }
+            for index in containers.indices { containers[index].isOrphaned = true }
         }
         world.schedule(
             .periodicPass(number, generation: generation),
             after: Int64.random(in: 0...world.periodicInterval, using: &world.generator)
         )
-        drain()
+        drainReadies()
     }
 
     /// Ends the process; with `losesPower` the machine's containers end too.
@@ -135,17 +135,19 @@ final class SimulatedAgent {
         generation += 1
         world.statistics.tornWrites += disk.crash(using: &world.generator)
         starvation = nil
-        work = []
-        waiting = [:]
+        pendingReadies = []
+        pendingProposals = [:]
         reads = [:]
         readers = []
-        forwarded = [:]
+        forwardedRequests = [:]
         cooldowns = [:]
         staleDecisions = []
         if losesPower {
             loseContainers()
         } else if world.allowsQuiescence {
-            for other in world.agents.indices where other != number { world.send(.hangUp, from: number, to: other) }
+            for other in world.agents.indices where other != number {
+                world.send(.connectionClosed, from: number, to: other)
+            }
         }
     }
 
@@ -157,11 +159,11 @@ final class SimulatedAgent {
         if world.allowsQuiescence, world.now < nextTick { return }
         nextTick = .max
         raft?.tick(now: now)
-        drain()
+        drainReadies()
     }
 
     /// Takes the Raft node's pending output, starts processing it, and schedules the next tick.
-    func drain() {
+    func drainReadies() {
         while let ready = raft?.ready() {
             noteLeadership()
             send(ready.immediateMessages)
@@ -169,13 +171,13 @@ final class SimulatedAgent {
                 world.checkers.noteAppended(ready.entries, by: member) { disk.term(at: $0) }
                 disk.write(ready)
             }
-            work.append(ready)
+            pendingReadies.append(ready)
             if bugs.contains(.sendsEarly) { send(ready.messages) }
-            if work.count == 1 { processPendingWork() }
+            if pendingReadies.count == 1 { processPendingWork() }
         }
         noteLeadership()
         guard let deadline = raft?.deadline else { return }
-        let due = max(world.now, clock.global(deadline))
+        let due = max(world.now, clock.trueTime(deadline))
         if due < nextTick {
             nextTick = due
             world.queue.push(.tick(number, generation: generation), at: due)
@@ -183,14 +185,14 @@ final class SimulatedAgent {
     }
 
     private func noteLeadership() {
-        idleBackoff.leaderIs(raft?.leader, at: now)
+        idleBackoff.setLeader(raft?.leader, at: now)
         guard raft?.isLeader == true, let raft else { return }
         // A sole voter leads before its term is durable, but sends nothing until then, so a crash there is harmless.
         if durableTerm >= raft.term { world.checkers.noteLeader(member, term: raft.term, log: disk.log) }
         guard liveness?.term != raft.term else { return }
         world.statistics.terms += 1
-        answeringSince = [:]
-        excluded = nil
+        responsiveSince = [:]
+        memberBeingRevoked = nil
         if bugs.contains(.keepsLivenessOverTerms), let old = liveness {
             liveness = NodeLiveness(
                 configuration: world.fencing,
@@ -204,31 +206,31 @@ final class SimulatedAgent {
 
     /// Processes pending work in order, until an item has to wait for a disk sync.
     private func processPendingWork() {
-        while let ready = work.first {
+        while let ready = pendingReadies.first {
             guard ready.needsPersisting, !bugs.contains(.forgetsSync) else {
                 if ready.needsPersisting {
-                    world.schedule(.synced(number, generation: generation), after: world.syncTime())
+                    world.schedule(.synced(number, generation: generation), after: world.randomSyncTime())
                 }
                 finishOldest()
                 continue
             }
-            let time = max(world.syncTime(), diskStalledUntil - world.now)
+            let time = max(world.randomSyncTime(), diskStalledUntil - world.now)
             if world.profile.blocksOnDisk { busyUntil = max(busyUntil, world.now + time) }
             return world.schedule(.synced(number, generation: generation), after: time)
         }
     }
 
-    func synced() {
+    func handleDiskSync() {
         disk.syncOldest()
         if !bugs.contains(.forgetsSync) { finishOldest() }
         processPendingWork()
-        drain()
+        drainReadies()
     }
 
     /// Completes the oldest work after its write: acknowledges it to Raft, sends, applies and replies.
     private func finishOldest() {
-        guard !work.isEmpty else { return }
-        let ready = work.removeFirst()
+        guard !pendingReadies.isEmpty else { return }
+        let ready = pendingReadies.removeFirst()
         raft?.persisted(ready.number, now: now)
         durableTerm = max(durableTerm, ready.hardState?.term ?? .zero)
         if !bugs.contains(.sendsEarly) { send(ready.messages) }
@@ -245,7 +247,7 @@ final class SimulatedAgent {
             renewFences()
         }
         apply(ready.committed)
-        for answer in ready.reads { take(answer) }
+        for answer in ready.reads { handleReadAnswer(answer) }
         serveReaders()
         compactIfLong()
     }
@@ -255,7 +257,7 @@ final class SimulatedAgent {
     }
 
     private func compactIfLong() {
-        guard work.isEmpty, let raft, raft.appliedIndex == machine.applied,
+        guard pendingReadies.isEmpty, let raft, raft.appliedIndex == machine.applied,
             raft.appliedIndex >= raft.snapshot(after: world.profile.compactionThreshold),
             let metadata = raft.snapshotMetadata(at: raft.appliedIndex)
         else { return }
@@ -276,7 +278,7 @@ final class SimulatedAgent {
             var outcome: Outcome?
             if case .proposal(let bytes) = entry.payload, var command = world.values.command(bytes) {
                 if bugs.contains(.readsClockWhileApplying), case .job(.started(let job, let incarnation, _)) = command {
-                    command = .job(.started(job: job, incarnation: incarnation, time: clock.wall(at: world.now)))
+                    command = .job(.started(job: job, incarnation: incarnation, time: clock.wallTime(at: world.now)))
                 }
                 outcome = machine.state.apply(command)
                 if case .node(.nodeLost(node, _, _)) = command, outcome?.acceptance != nil { lease.withdraw() }
@@ -284,7 +286,7 @@ final class SimulatedAgent {
             world.checkers.noteApplied(entry, outcome: outcome, state: machine.state, by: number)
             world.addToDigest(entry.index &+ machine.state.lastDecision << 32)
             store(outcome?.acceptance?.decisions ?? [])
-            guard let waiter = waiting.removeValue(forKey: entry.index) else { continue }
+            guard let waiter = pendingProposals.removeValue(forKey: entry.index) else { continue }
             if waiter.term == entry.term, let outcome {
                 answer(waiter.requester, .outcome(outcome))
             } else {
@@ -295,7 +297,7 @@ final class SimulatedAgent {
         raft?.applied(through: last.index)
         followState()
         renewFences()
-        control()
+        reconcileContainers()
     }
 
     private func followState() {
@@ -305,7 +307,7 @@ final class SimulatedAgent {
         raft?.extendTimeouts(ownTimeout: election.longer, commonTimeout: election.shorter)
         raft?.defersToOtherCandidates = machine.state.sites.firstJoined != nil
         lease.applySiteTimeout(machine.state.partitionTimeout(usedBy: node, member: member.rawValue, at: site), at: now)
-        lease.applied(through: machine.applied)
+        lease.recordApplied(through: machine.applied)
     }
 
     /// Adds decisions to the agent's own history, which a restart does not undo.
@@ -328,15 +330,15 @@ final class SimulatedAgent {
         switch packet {
         case .raft(let message):
             raft?.receive(message, now: now)
-        case .ping(let renewal, let revision): grant(renewal, to: sender, revision: revision)
-        case .grant(let index, let renewal): granted(renewal, index: index, by: sender)
-        case .hangUp: lostConnection(to: sender)
+        case .leaseRequest(let renewal, let revision): grantLease(renewal, to: sender, revision: revision)
+        case .leaseGrant(let index, let renewal): handleLeaseGrant(renewal, index: index, by: sender)
+        case .connectionClosed: lostConnection(to: sender)
         case .request(let number, .propose(let bytes)): propose(bytes, for: .agent(sender, number: number))
         case .request(let number, .readIndex): requestRead(for: .agent(sender, number: number))
         case .reply(let number, let reply):
-            if let requester = forwarded.removeValue(forKey: number) { answer(requester, reply) }
+            if let requester = forwardedRequests.removeValue(forKey: number) { answer(requester, reply) }
         }
-        drain()
+        drainReadies()
     }
 
     /// Puts a command into the log, here or through the leader.
@@ -350,7 +352,7 @@ final class SimulatedAgent {
                 case .appended(let term, let range) = receipt
             else { return answer(requester, .unavailable) }
             if bugs.contains(.acknowledgesBeforeCommit), acknowledgeEarly(bytes, to: requester) { return }
-            waiting[range.lowerBound] = (term, requester)
+            pendingProposals[range.lowerBound] = (term, requester)
         } else if case .agent = requester {
             // Forward only once: the sender will soon learn of the new leader.
             answer(requester, .unavailable)
@@ -371,7 +373,7 @@ final class SimulatedAgent {
         lastNumber += 1
         // Include the process number, so that request IDs are unique across restarts.
         let number = UInt64(generation) << 32 | lastNumber
-        forwarded[number] = requester
+        forwardedRequests[number] = requester
         world.send(.request(number: number, request), from: self.number, to: Int(leader.rawValue) - 1)
     }
 
@@ -406,7 +408,7 @@ final class SimulatedAgent {
         }
     }
 
-    private func take(_ read: ReadAnswer) {
+    private func handleReadAnswer(_ read: ReadIndexResult) {
         guard let requester = reads.removeValue(forKey: read.context) else { return }
         answer(requester, read.index.map { .index($0) } ?? .unavailable)
     }
@@ -445,9 +447,9 @@ final class SimulatedAgent {
             // The leader has just heard from the node, so no later entry can declare it lost while this lease lasts.
             let index = raft.lastIndex
             if other == number {
-                granted(renewal, index: index, by: number)
+                handleLeaseGrant(renewal, index: index, by: number)
             } else {
-                world.send(.grant(index: index, renewal), from: number, to: other)
+                world.send(.leaseGrant(index: index, renewal), from: number, to: other)
             }
         }
     }

@@ -13,16 +13,16 @@ extension ClusterSimulation {
             job.idempotencyKey = nil
             job.flow = Flow()
             job.specification.name += ".\(name)"
-            job.specification.retries.limit = draw(0..<2)
+            job.specification.retries.limit = randomInt(0..<2)
             job.flow?.parent = submission.id
             change(&job)
             return job
         }
-        let array = job("array") { $0.specification.array = .init(indices: .init(count: 8), atOnce: draw(2..<7)) }
+        let array = job("array") { $0.specification.array = .init(indices: .init(count: 8), atOnce: randomInt(2..<7)) }
         let schedule = job("schedule") {
             var schedule = JobSpecification.Schedule(when: "R\(FlowChecker.runCount)//PT1S")
             schedule.missed = .all
-            schedule.overlap = draw(0..<2) == 0 ? .wait : .allow
+            schedule.overlap = randomInt(0..<2) == 0 ? .wait : .allow
             $0.specification.schedule = schedule
             $0.flow?.schedule = ScheduleStatus(
                 due: Timestamp(seconds: submission.time.seconds.rounded(.down)),
@@ -51,7 +51,7 @@ extension SimulatedAgent {
     /// Each command is paired with the key that rate-limits its retries.
     func flowCommands(isNewLeadership: Bool) -> [(String, Command)] {
         var commands: [(String, Command)] = []
-        for case .flow(.processDueRun(let job, let due, var next, let time)) in machine.state.dueRuns(at: wall) {
+        for case .flow(.processDueRun(let job, let due, var next, let time)) in machine.state.dueRuns(at: wallTime) {
             if isNewLeadership, bugs.contains(.countsRunsFromElection) { next = next.map { max($0, time) } }
             commands.append(("\(job) \(due)", .flow(.processDueRun(job: job, due: due, next: next, time: time))))
         }
@@ -62,7 +62,7 @@ extension SimulatedAgent {
                     index: nil,
                     onlyFailed: false,
                     by: job.submitter,
-                    time: wall
+                    time: wallTime
                 )
                 commands.append(("\(job.id) anew", .flow(restart)))
             }
@@ -72,7 +72,7 @@ extension SimulatedAgent {
                     incarnation: job.incarnation,
                     exit: .exited(code: 0),
                     consumed: nil,
-                    time: wall
+                    time: wallTime
                 )
                 commands.append(("\(job.id) done", .job(done)))
             }
@@ -93,14 +93,14 @@ struct FlowChecker {
     /// The exits of the containers that ran to completion.
     var exits: [JobID: [ContainerExit]] = [:]
 
-    private static func work(_ job: JobRecord) -> String {
+    private static func workKey(_ job: JobRecord) -> String {
         let time = job.flow?.variables?.first { $0.name == "GODWIT_TURN_TIME" }
         return time.map { "\(job.specification.name.prefix { $0 != "[" }) at \($0.value)" } ?? job.specification.name
     }
 
     /// Checks a job after a committed change.
     mutating func violation(in job: JobRecord, _ state: ClusterState) -> String? {
-        let work = Self.work(job)
+        let work = Self.workKey(job)
         if jobs.updateValue(job.id, forKey: work) ?? job.id != job.id || ended.contains(work) && !job.state.isFinal {
             return "started twice: \(work), now as \(job.id)"
         }

@@ -82,17 +82,17 @@ struct SimulatedClock {
     let wallError: Int64
 
     /// The monotonic clock's reading at a moment of true time.
-    func local(at now: Int64) -> ContinuousClock.Instant {
+    func monotonicTime(at now: Int64) -> ContinuousClock.Instant {
         origin + .nanoseconds(offset + Int64(Double(now) * rate))
     }
 
     /// The true time at which the monotonic clock shows `instant`, rounded up so that no timer fires early.
-    func global(_ instant: ContinuousClock.Instant) -> Int64 {
+    func trueTime(_ instant: ContinuousClock.Instant) -> Int64 {
         Int64(Double(origin.duration(to: instant).nanoseconds - offset) / rate) + 1000
     }
 
     /// The wall clock's reading at a moment of true time.
-    func wall(at now: Int64) -> Timestamp {
+    func wallTime(at now: Int64) -> Timestamp {
         Timestamp(rawValue: 1_700_000_000_000_000_000 + wallError + Int64(Double(now) * rate))
     }
 }

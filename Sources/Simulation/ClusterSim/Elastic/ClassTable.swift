@@ -6,11 +6,11 @@ import Queueing
 package struct SimulatedClass: Sendable, Equatable {
     package var settings: MachineClass
     /// The number of machines that are on at the start, if more than the minimum.
-    package var initial = 0
+    package var initialCount = 0
     /// The maximum deviation from the configured boot time, in seconds.
-    package var spread = 0.0
+    package var bootJitter = 0.0
     /// The seconds from a stop order until billing ends.
-    package var shutdown = 0.0
+    package var shutdownSeconds = 0.0
     /// The provider refuses machines beyond this number.
     package var quota = Int.max
     /// The fraction of started machines that never join the cluster, and also of stop requests that are lost.
@@ -63,7 +63,7 @@ package struct ClassTable: Sendable {
             throw TableProblem("no line names the columns; begin with class,cpus,maximum,boot.")
         }
         for column in table.columns where !["", "note", "notes", "comment", "remarks"].contains(column) {
-            try Self.require(column)
+            try Self.requireColumn(column)
         }
         try table.forEachRow { rows.append($0) }
         guard (1...100).contains(rows.count) else { throw TableProblem("write 1 to 100 classes below the header.") }
@@ -76,7 +76,7 @@ package struct ClassTable: Sendable {
         guard sides.count == 2, keyParts.count == 2 else {
             throw TableProblem("'\(change)' is not a valid override; write it like large.maximum=4.")
         }
-        try Self.require(keyParts[1])
+        try Self.requireColumn(keyParts[1])
         let matchingRows = rows.indices.filter { keyParts[0] == "*" || rows[$0]["class"] == keyParts[0] }
         guard !matchingRows.isEmpty else {
             let names = rows.compactMap { $0["class"] }.joined(separator: ", ")
@@ -89,7 +89,7 @@ package struct ClassTable: Sendable {
             }
             rows[row].columns[keyParts[1]] = rows[row].cells.count
             rows[row].cells.append(text)
-            rows[row].place += " with \(change)"
+            rows[row].location += " with \(change)"
         }
     }
 
@@ -97,7 +97,7 @@ package struct ClassTable: Sendable {
     package func classes() throws(TableProblem) -> [SimulatedClass] {
         var classes: [SimulatedClass] = []
         for row in rows {
-            let new = try Self.simulated(Self.settings(row), row)
+            let new = try Self.simulatedClass(Self.settings(row), row)
             guard !classes.contains(where: { $0.settings.name == new.settings.name }) else {
                 throw row.problem("class", "\(new.settings.name) is defined twice; give it another name")
             }
@@ -112,7 +112,7 @@ package struct ClassTable: Sendable {
         return classes
     }
 
-    private static func require(_ column: String) throws(TableProblem) {
+    private static func requireColumn(_ column: String) throws(TableProblem) {
         let names = columns.map(\.name)
         guard !names.contains(column) else { return }
         let remedy = closestText(to: column, among: names).map { "write \($0)" }
@@ -140,17 +140,17 @@ package struct ClassTable: Sendable {
             // Matches an agent's `limits.containers`.
             jobs: 1000
         )
-        var settings = MachineClass(name: name, capacity: capacity, maximum: maximum, boot: boot)
+        var settings = MachineClass(name: name, capacity: capacity, maximum: maximum, bootSeconds: boot)
         let gpuBytes = try row.number("gpu_memory", in: 0x1p20...0x1p44) { Double(try ByteCount(text: $0).rawValue) }
         settings.gpuMemory = gpuBytes.map { ByteCount(rawValue: Int64($0)) }
         settings.minimum = try row.count("minimum", limit: maximum) ?? 0
-        settings.spare = try row.count("spare", limit: maximum) ?? 0
+        settings.spareMachines = try row.count("spare", limit: maximum) ?? 0
         settings.spareMilliCPUs = Int64(try row.number("spare_cpus", in: 0...1e9).map { $0 * 1000 } ?? 0)
-        settings.idle = try row.seconds("idle")
-        settings.wake = try row.seconds("wake")
-        settings.bootLimit = try row.seconds("boot_limit", minimum: 1)
-        settings.shutdownLimit = try row.seconds("shutdown_limit", minimum: 1) ?? settings.shutdownLimit
-        settings.pause = try row.seconds("pause", minimum: 1) ?? settings.pause
+        settings.idleTimeout = try row.seconds("idle")
+        settings.wakeSeconds = try row.seconds("wake")
+        settings.bootTimeout = try row.seconds("boot_limit", minimum: 1)
+        settings.shutdownTimeout = try row.seconds("shutdown_limit", minimum: 1) ?? settings.shutdownTimeout
+        settings.initialBackoff = try row.seconds("pause", minimum: 1) ?? settings.initialBackoff
         settings.price = try row.number("price", in: 0...1e9) ?? 0
         for (column, days) in [("budget_day", 1.0), ("budget_month", 30)] {
             guard let amount = try row.number(column, in: 0...1e12) else { continue }
@@ -159,12 +159,14 @@ package struct ClassTable: Sendable {
         return settings
     }
 
-    private static func simulated(_ settings: MachineClass, _ row: TextTable.Row) throws(TableProblem) -> SimulatedClass
-    {
+    private static func simulatedClass(
+        _ settings: MachineClass,
+        _ row: TextTable.Row
+    ) throws(TableProblem) -> SimulatedClass {
         var simulated = SimulatedClass(settings)
-        simulated.initial = try row.count("on", limit: settings.maximum) ?? 0
-        simulated.spread = try row.seconds("spread") ?? 0
-        simulated.shutdown = try row.seconds("shutdown") ?? 0
+        simulated.initialCount = try row.count("on", limit: settings.maximum) ?? 0
+        simulated.bootJitter = try row.seconds("spread") ?? 0
+        simulated.shutdownSeconds = try row.seconds("shutdown") ?? 0
         simulated.quota = try row.count("quota", limit: machineLimit) ?? .max
         simulated.failureRate = try row.number("failures", in: 0...0.99) ?? 0
         simulated.lifetime = try row.seconds("lifetime", minimum: 1)

@@ -8,7 +8,7 @@ package struct ElasticReplay {
     private enum Event {
         case submission
         case end(job: Int, run: Int)
-        case answer(SimulatedProvider.Answer)
+        case providerEvent(SimulatedProvider.ProviderEvent)
         case reconcile
     }
 
@@ -18,12 +18,12 @@ package struct ElasticReplay {
         var lastPass = -Double.infinity
         var nextPass = Double.infinity
         /// When a job last ended.
-        var progress = 0.0
+        var lastJobEnd = 0.0
         var submission = 0.0
     }
 
     private let policy: ScalingPolicy
-    private let setup: Double
+    private let setupSeconds: Double
     private let maximumRunTime: Double
     private let poolsOfClass: [[Int]]
     private let jobs: [ReplayJobs.Job]
@@ -37,13 +37,13 @@ package struct ElasticReplay {
 
     private var now = 0.0
     /// The submission time of each job submitted so far.
-    private var submissions: [Double] = []
+    private var submissionTimes: [Double] = []
     /// The scheduled jobs that have yet to arrive, the next one last.
     private var scheduled: [Int]
     /// The current run of each job.
     private var runs: [(number: Int, machines: [Int], start: Double)?]
     /// The jobs on each machine.
-    private var residents: [[Int]]
+    private var jobsByMachine: [[Int]]
     /// The number of runs started so far.
     private var runCount = 0
     private var runningCount = 0
@@ -63,20 +63,20 @@ package struct ElasticReplay {
         let classes = policy.applied(to: classes)
         let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsRunTimes: knowsRunTimes)
         self.policy = policy
-        setup = trace.setup
+        setupSeconds = trace.setupSeconds
         jobs = prepared.jobs
-        maximumRunTime = trace.setup + prepared.jobs.reduce(0) { max($0, $1.length) }
+        maximumRunTime = trace.setupSeconds + prepared.jobs.reduce(0) { max($0, $1.runSeconds) }
         poolsOfClass = classes.indices.map { classIndex in
             prepared.pools.indices.filter { prepared.pools[$0].contains(classIndex) }
         }
         scheduled = prepared.jobs.indices.filter { prepared.jobs[$0].isScheduled }.reversed()
         runs = Array(repeating: nil, count: prepared.jobs.count)
-        submissions.reserveCapacity(prepared.jobs.count)
+        submissionTimes.reserveCapacity(prepared.jobs.count)
         fleet = Fleet(classes.map(\.settings), now: 0)
         provider = SimulatedProvider(classes, machineCount: fleet.machines.count, seed: seed)
         reactive = ReactivePolicy(isSerial: policy == .serial)
         isSetUp = fleet.machines.map { _ in false }
-        residents = fleet.machines.map { _ in [] }
+        jobsByMachine = fleet.machines.map { _ in [] }
         statistics = ReplayStatistics(prepared, of: trace, classes: classes, machineCount: fleet.machines.count)
 
         queue.usesFirstFit = true
@@ -96,7 +96,7 @@ package struct ElasticReplay {
             queue.setGPUs(devices, of: number, machine: number)
         }
         for (classIndex, simulated) in classes.enumerated() {
-            let count = min(simulated.quota, max(simulated.initial, simulated.settings.minimum))
+            let count = min(simulated.quota, max(simulated.initialCount, simulated.settings.minimum))
             for machine in fleet.machines(of: classIndex).prefix(count) {
                 provider.startBilling(machine, classIndex: classIndex, now: 0)
                 fleet.adopt(machine, now: 0)
@@ -109,7 +109,7 @@ package struct ElasticReplay {
     /// Runs until all jobs have ended and scale-down is complete; `log` receives each scaling action and warning.
     package consuming func run(log: ((Double, String) -> Void)? = nil) -> ReplayReport {
         self.log = log
-        expectSubmission()
+        scheduleNextSubmission()
         requestPass(at: 0)
         push(.reconcile, at: 0)
         while let first = events.firstTime, case let time = Double(bitPattern: UInt64(first)), !isOver(at: time) {
@@ -117,21 +117,21 @@ package struct ElasticReplay {
             var hasChanged = false
             while events.firstTime == first, let (_, event) = events.pop() { hasChanged = handle(event) || hasChanged }
             if hasChanged {
-                pass()
-                if !fleet.isFixed { requestPass(at: now) }
+                runSchedulerPass()
+                if !fleet.isFixedSize { requestPass(at: now) }
             }
             if now >= times.nextPass { reconcile() }
             statistics.sample(waiting: queue.waitingCount, running: runningCount, on: onCount, provider, now: now)
         }
-        return statistics.close(provider)
+        return statistics.finalReport(provider)
     }
 
     /// The number of jobs submitted so far.
-    private var submitted: Int { submissions.count }
+    private var submittedCount: Int { submissionTimes.count }
     private var isDone: Bool { statistics.doneCount == jobs.count }
 
     private func isOver(at time: Double) -> Bool {
-        time > max(times.progress, times.submission) + ReplayStatistics.stuckAfter + maximumRunTime
+        time > max(times.lastJobEnd, times.submission) + ReplayStatistics.stuckAfter + maximumRunTime
     }
 
     /// Schedules an event, keyed by the time's bit pattern, because non-negative doubles sort like their bit patterns.
@@ -148,11 +148,13 @@ package struct ElasticReplay {
             guard let run = runs[job], run.number == number else { return false }
             release(job)
             queue.recordRunTime(now - run.start, of: jobs[job].entry.account)
-            let isOnTime = jobs[job].deadline.map { now <= submissions[job] + $0 } ?? false
-            statistics.end(waited: run.start - submissions[job], meetsDeadline: isOnTime, now: now)
-            times.progress = now
-            if statistics.doneCount == submitted, !isDone, jobs[submitted].submitted == nil { expectSubmission() }
-        case .answer(let answer):
+            let isOnTime = jobs[job].deadline.map { now <= submissionTimes[job] + $0 } ?? false
+            statistics.recordCompletion(waited: run.start - submissionTimes[job], meetsDeadline: isOnTime, now: now)
+            times.lastJobEnd = now
+            if statistics.doneCount == submittedCount, !isDone, jobs[submittedCount].submitted == nil {
+                scheduleNextSubmission()
+            }
+        case .providerEvent(let answer):
             // Ignore failures after the last job, or permanent machines would fail and restart forever.
             guard !(isDone && answer.event == .lost) else { return false }
             return handleProviderEvent(answer)
@@ -162,20 +164,20 @@ package struct ElasticReplay {
 
     // MARK: Jobs
 
-    private mutating func expectSubmission() {
-        guard submitted < jobs.count else { return }
-        times.submission = jobs[submitted].submitted ?? now + (jobs[submitted].pause ?? 0)
+    private mutating func scheduleNextSubmission() {
+        guard submittedCount < jobs.count else { return }
+        times.submission = jobs[submittedCount].submitted ?? now + (jobs[submittedCount].blockDelay ?? 0)
         push(.submission, at: times.submission)
     }
 
     /// Submits the next job, or the next block: a group of jobs that arrive together after all earlier ones have ended.
     private mutating func submit() {
-        let isBlock = jobs[submitted].submitted == nil
+        let isBlock = jobs[submittedCount].submitted == nil
         repeat {
-            queue.add(entry(of: submitted, at: now))
-            submissions.append(now)
-        } while isBlock && submitted < jobs.count && jobs[submitted].pause == nil
-        if !isBlock { expectSubmission() }
+            queue.add(entry(of: submittedCount, at: now))
+            submissionTimes.append(now)
+        } while isBlock && submittedCount < jobs.count && jobs[submittedCount].blockDelay == nil
+        if !isBlock { scheduleNextSubmission() }
     }
 
     private func entry(of job: Int, at time: Double) -> QueueEntry {
@@ -184,7 +186,7 @@ package struct ElasticReplay {
         return entry
     }
 
-    private mutating func pass() {
+    private mutating func runSchedulerPass() {
         // Fair-share usage decays over days, so once a minute is enough.
         if now >= times.lastUsageUpdate + 60 {
             queue.accrueUsage(seconds: now - times.lastUsageUpdate)
@@ -194,20 +196,20 @@ package struct ElasticReplay {
         while let offer = queue.next(in: &pass) {
             let job = offer.entry.rank.index
             let machines = queue.preferredNodes(of: offer)
-            queue.run(offer.entry, on: machines, since: now)
+            queue.markRunning(offer.entry, on: machines, since: now)
             runCount += 1
             runningCount += 1
             runs[job] = (runCount, machines, now)
             let isReady = machines.allSatisfy { isSetUp[$0] }
-            push(.end(job: job, run: runCount), at: now + jobs[job].length + (isReady ? 0 : setup))
+            push(.end(job: job, run: runCount), at: now + jobs[job].runSeconds + (isReady ? 0 : setupSeconds))
             for machine in machines {
-                statistics.arrive(on: machine, now: now)
-                fleet.hold(offer.entry.size, on: machine, now: now)
-                residents[machine].append(job)
+                statistics.addJob(on: machine, now: now)
+                fleet.recordAllocation(offer.entry.size, on: machine, now: now)
+                jobsByMachine[machine].append(job)
                 isSetUp[machine] = true
             }
         }
-        queue.end(pass)
+        queue.endPass(pass)
     }
 
     private mutating func release(_ job: Int) {
@@ -215,9 +217,9 @@ package struct ElasticReplay {
         runningCount -= 1
         queue.remove(jobs[job].entry.id)
         for machine in machines {
-            residents[machine].removeAll { $0 == job }
-            fleet.hold(jobs[job].entry.size, count: -1, on: machine, now: now)
-            statistics.leave(machine, classIndex: fleet.machines[machine].classIndex, now: now)
+            jobsByMachine[machine].removeAll { $0 == job }
+            fleet.recordAllocation(jobs[job].entry.size, count: -1, on: machine, now: now)
+            statistics.removeJob(machine, classIndex: fleet.machines[machine].classIndex, now: now)
         }
     }
 
@@ -233,7 +235,7 @@ package struct ElasticReplay {
     private mutating func reconcile() {
         times.lastPass = now
         times.nextPass = .infinity
-        while let next = scheduled.last, next < submitted { scheduled.removeLast() }
+        while let next = scheduled.last, next < submittedCount { scheduled.removeLast() }
         var upcoming = [(entry: QueueEntry, time: Double)]()
         var later = Double.infinity
         for job in scheduled.reversed() {
@@ -244,16 +246,16 @@ package struct ElasticReplay {
             }
             upcoming.append((entry(of: job, at: time), time))
         }
-        let demand = Demand(queue: queue, pools: poolsOfClass, upcoming: upcoming)
+        let demand = Demand(queue: queue, pools: poolsOfClass, upcomingJobs: upcoming)
         let plan =
             policy == .reactive || policy == .serial
             ? reactive.reconcile(at: demand, &fleet, now: now) : fleet.reconcile(at: demand, now: now)
         for warning in plan.warnings { log?(now, warning.message) }
-        for order in plan.orders { carryOut(order) }
-        if plan.orders.contains(where: { $0.action == .undrain }) { pass() }
+        for order in plan.orders { execute(order) }
+        if plan.orders.contains(where: { $0.action == .undrain }) { runSchedulerPass() }
         // After the last job, only scale-down matters.
         guard !isDone || fleet.classes.indices.contains(where: hasSurplus) else { return }
-        requestPass(at: min(plan.deadline, later))
+        requestPass(at: min(plan.nextPassTime, later))
     }
 
     /// Whether a class has machines that scale-down will stop.
@@ -262,28 +264,28 @@ package struct ElasticReplay {
             || fleet.machines(of: classIndex).contains { fleet.machines[$0].power == .stopping }
     }
 
-    private mutating func carryOut(_ order: Order) {
+    private mutating func execute(_ order: ScalingOrder) {
         let classIndex = fleet.machines[order.machine].classIndex
         log?(now, fleet.message(for: order))
         switch order.action {
         case .start, .wake: statistics.report.classes[classIndex].starts += 1
-        case .drain: queue.close(order.machine)
-        case .undrain: queue.open(order.machine, to: poolsOfClass[classIndex])
+        case .drain: queue.closeNode(order.machine)
+        case .undrain: queue.openNode(order.machine, to: poolsOfClass[classIndex])
         case .suspend, .destroy:
-            queue.close(order.machine)
+            queue.closeNode(order.machine)
             switch order.reason {
             case .notStopped: break
             case .notJoined: statistics.report.classes[classIndex].failures += 1
             default: onCount -= 1
             }
         }
-        if let (answer, time) = provider.carryOut(order, classIndex: classIndex, now: now) {
-            push(.answer(answer), at: time)
+        if let (answer, time) = provider.execute(order, classIndex: classIndex, now: now) {
+            push(.providerEvent(answer), at: time)
         }
-        statistics.count(provider, classIndex: classIndex)
+        statistics.recordMachineCount(provider, classIndex: classIndex)
     }
 
-    private mutating func handleProviderEvent(_ answer: SimulatedProvider.Answer) -> Bool {
+    private mutating func handleProviderEvent(_ answer: SimulatedProvider.ProviderEvent) -> Bool {
         let number = answer.machine
         let machine = fleet.machines[answer.machine]
         let since = provider.paidSince[number]
@@ -300,23 +302,23 @@ package struct ElasticReplay {
             log?(now, "The provider refuses \(machine.name).")
         case .lost:
             statistics.report.classes[machine.classIndex].failures += 1
-            for job in residents[number].sorted() {
+            for job in jobsByMachine[number].sorted() {
                 release(job)
-                queue.add(entry(of: job, at: submissions[job]))
+                queue.add(entry(of: job, at: submissionTimes[job]))
                 statistics.report.lostRuns += 1
             }
         }
-        if let order { carryOut(order) }
+        if let order { execute(order) }
         return true
     }
 
     private mutating func markJoined(_ machine: Int) {
         let classIndex = fleet.machines[machine].classIndex
-        queue.open(machine, to: poolsOfClass[classIndex])
+        queue.openNode(machine, to: poolsOfClass[classIndex])
         isSetUp[machine] = false
         onCount += 1
-        if let (answer, time) = provider.loss(of: machine, classIndex: classIndex, now: now) {
-            push(.answer(answer), at: time)
+        if let (answer, time) = provider.randomFailure(of: machine, classIndex: classIndex, now: now) {
+            push(.providerEvent(answer), at: time)
         }
     }
 }

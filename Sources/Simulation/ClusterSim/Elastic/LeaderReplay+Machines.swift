@@ -18,11 +18,11 @@ struct ReplayedMachines {
     var plan = ScalingPlan()
     var observation = MachineObservation()
     /// For each machine, the latest power transition that was passed on to the provider.
-    var ordered: [Int: MachineStep] = [:]
+    var requestedTransitions: [Int: MachinePhaseID] = [:]
     /// Machines that were destroyed rather than suspended, and so need a full start.
     var destroyed: Set<Int> = []
     /// Machines that were requested from the provider and have not joined the cluster yet.
-    var unjoined: Set<Int> = []
+    var pendingJoins: Set<Int> = []
     var tokenCount = 0
     var lastPass = -Double.infinity
     var nextPass = 0.0
@@ -37,7 +37,7 @@ struct ReplayedMachines {
             return settings
         }
         for (classIndex, settings) in classes.enumerated() {
-            names += (0..<settings.maximum).map(settings.machine)
+            names += (0..<settings.maximum).map(settings.machineName)
             classIndices += Array(repeating: classIndex, count: settings.maximum)
         }
         for (number, name) in names.enumerated() { numbers[name] = number }
@@ -65,14 +65,14 @@ extension ClassSettings {
         memory = .init(rawValue: min(machineClass.capacity.memoryBytes, 1 << 50))
         minimum = machineClass.minimum
         maximum = machineClass.maximum
-        spare = machineClass.spare
+        spare = machineClass.spareMachines
         spareVCPUs = VCPUCount(Double(machineClass.spareMilliCPUs) / 1000)
-        idle = machineClass.idle.map { .seconds($0) }
-        boot = .seconds(max(1, machineClass.wake ?? machineClass.boot))
-        suspends = machineClass.wake != nil
-        bootLimit = .seconds(machineClass.effectiveBootLimit)
-        shutdownLimit = .seconds(machineClass.shutdownLimit)
-        pause = .seconds(max(1, machineClass.pause))
+        idle = machineClass.idleTimeout.map { .seconds($0) }
+        boot = .seconds(max(1, machineClass.wakeSeconds ?? machineClass.bootSeconds))
+        suspends = machineClass.wakeSeconds != nil
+        bootLimit = .seconds(machineClass.effectiveBootTimeout)
+        shutdownLimit = .seconds(machineClass.shutdownTimeout)
+        pause = .seconds(max(1, machineClass.initialBackoff))
         price = machineClass.price
         for budget in machineClass.budgets where price > 0 {
             if budget.period == 86400 { dayBudget = budget.amount } else { monthBudget = budget.amount }
@@ -106,8 +106,8 @@ extension LeaderReplay {
         var decision = MachineDecision(revision: state.machines.revision, time: now)
         for (classIndex, simulated) in machines.provider.classes.enumerated() {
             let settings = machines.classes[classIndex]
-            let wanted = max(simulated.initial, simulated.settings.minimum)
-            for name in (0..<min(wanted, simulated.quota, settings.maximum)).map(settings.machine) {
+            let wanted = max(simulated.initialCount, simulated.settings.minimum)
+            for name in (0..<min(wanted, simulated.quota, settings.maximum)).map(settings.machineName) {
                 var record = state.machines.record(name, of: settings, at: now)
                 record.power = .on
                 record.token = "first"
@@ -117,7 +117,7 @@ extension LeaderReplay {
         try apply(.machine(.decideMachines(decision)))
         for number in decision.machines.compactMap({ machines.numbers[$0.name] }) {
             machines.provider.startBilling(number, classIndex: machines.classIndices[number], now: 0)
-            statistics.count(machines.provider, classIndex: machines.classIndices[number])
+            statistics.recordMachineCount(machines.provider, classIndex: machines.classIndices[number])
             try join(number)
         }
     }
@@ -125,7 +125,9 @@ extension LeaderReplay {
     /// Runs an autoscaling pass if one is due or 10 s have passed, and sends its orders to the provider.
     mutating func scale() throws(Refusal) {
         guard seconds >= min(machines.nextPass, machines.lastPass + 10) else { return }
-        machines.observation.silences = Dictionary(uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) })
+        machines.observation.heartbeatAges = Dictionary(
+            uniqueKeysWithValues: nodes.keys.map { (machines.names[$0], .zero) }
+        )
         var count = machines.tokenCount
         let outcome = machines.plan.reconcile(at: state, machines.observation, now: now) {
             count += 1
@@ -145,16 +147,16 @@ extension LeaderReplay {
 
     private mutating func sendProviderOrder(_ record: MachineRecord) throws(Refusal) {
         guard let number = machines.numbers[record.name] else { return }
-        let step = MachineStep(record)
+        let step = MachinePhaseID(record)
         let classIndex = machines.classIndices[number]
-        if let old = machines.ordered[number], old != step { machines.observation.reports[old] = nil }
+        if let old = machines.requestedTransitions[number], old != step { machines.observation.reports[old] = nil }
         if record.power == .draining, machines.observation.reports[step] == nil, state.jobsLeft(on: record.name).isEmpty
         {
-            machines.observation.reports[step] = .emptied(keeper: ReplayedMachines.leader)
+            machines.observation.reports[step] = .outputEvacuated(keeper: ReplayedMachines.leader)
             machines.requestPass(at: seconds)
         }
-        guard machines.ordered.updateValue(step, forKey: number) != step else { return }
-        let action: Order.Action
+        guard machines.requestedTransitions.updateValue(step, forKey: number) != step else { return }
+        let action: ScalingOrder.Action
         switch record.power {
         case .booting:
             action = machines.classes[classIndex].suspends && machines.destroyed.remove(number) == nil ? .wake : .start
@@ -162,19 +164,19 @@ extension LeaderReplay {
         case .stopping:
             action = record.suspends ? .suspend : .destroy
             if action == .destroy { machines.destroyed.insert(number) }
-            if machines.unjoined.remove(number) != nil { statistics.report.classes[classIndex].failures += 1 }
+            if machines.pendingJoins.remove(number) != nil { statistics.report.classes[classIndex].failures += 1 }
             try stopAgent(number)
         case .off, .suspended, .on, .draining: return
         }
-        if record.power == .booting { machines.unjoined.insert(number) }
-        let order = Order(machine: number, action: action, reason: .asked)
-        if let (answer, time) = machines.provider.carryOut(order, classIndex: classIndex, now: seconds) {
-            push(.answer(answer), at: time)
+        if record.power == .booting { machines.pendingJoins.insert(number) }
+        let order = ScalingOrder(machine: number, action: action, reason: .asked)
+        if let (answer, time) = machines.provider.execute(order, classIndex: classIndex, now: seconds) {
+            push(.providerEvent(answer), at: time)
         }
-        statistics.count(machines.provider, classIndex: classIndex)
+        statistics.recordMachineCount(machines.provider, classIndex: classIndex)
     }
 
-    mutating func handleProviderEvent(_ answer: SimulatedProvider.Answer) throws(Refusal) {
+    mutating func handleProviderEvent(_ answer: SimulatedProvider.ProviderEvent) throws(Refusal) {
         let number = answer.machine
         let classIndex = machines.classIndices[answer.machine]
         let since = machines.provider.paidSince[number]
@@ -185,11 +187,11 @@ extension LeaderReplay {
         switch (answer.event, record.power) {
         case (.joined, .booting): try join(number)
         case (.refused, .booting):
-            machines.observation.reports[MachineStep(record)] = .refused("its quota is used up")
-            machines.unjoined.remove(number)
+            machines.observation.reports[MachinePhaseID(record)] = .refused("its quota is used up")
+            machines.pendingJoins.remove(number)
             statistics.report.classes[classIndex].failures += 1
         case (.stopped, .stopping):
-            machines.observation.reports[MachineStep(record)] = record.suspends ? .suspended : .gone
+            machines.observation.reports[MachinePhaseID(record)] = record.suspends ? .suspended : .gone
             if isDone { statistics.recordLateStop(classIndex: classIndex, paidSince: since, now: seconds) }
         case (.lost, _) where nodes[number] != nil:
             statistics.report.classes[classIndex].failures += 1
@@ -211,9 +213,9 @@ extension LeaderReplay {
             if settings.gpus > 0 { $0.gpuDevices = GPUDevice.planned(settings.gpus, of: settings.gpuKind) }
         }
         nodes[number] = ReplayedNode(vcpus: settings.vcpus.rawValue)
-        machines.unjoined.remove(number)
-        if let (answer, time) = machines.provider.loss(of: number, classIndex: classIndex, now: seconds) {
-            push(.answer(answer), at: time)
+        machines.pendingJoins.remove(number)
+        if let (answer, time) = machines.provider.randomFailure(of: number, classIndex: classIndex, now: seconds) {
+            push(.providerEvent(answer), at: time)
         }
     }
 

@@ -11,16 +11,16 @@ import Queueing
 /// its vCPUs.
 package struct LeaderReplay {
     enum Event {
-        case answer(SimulatedProvider.Answer)
+        case providerEvent(SimulatedProvider.ProviderEvent)
         /// A migrating job resumes.
-        case arrival(NodeSimulator.Resident)
+        case migrationEnd(NodeSimulator.HostedJob)
     }
 
     /// A job that has started.
     private struct Run {
         var start: Double
         /// CPU seconds that earlier containers have used.
-        var before = 0.0
+        var earlierCPUSeconds = 0.0
     }
 
     /// The largest trace; more jobs would take minutes to replay.
@@ -42,13 +42,13 @@ package struct LeaderReplay {
     private var scheduler = Scheduler()
     private var rescue = RescuePlan()
     private let jobs: [ReplayJobs.Job]
-    private var submitted = 0
+    private var submittedCount = 0
     private var runs: [JobID: Run] = [:]
     /// When a job last arrived or ended.
-    private var progress = 0.0
+    private var lastProgressTime = 0.0
 
     var now: Timestamp { Self.origin + .seconds(seconds) }
-    var isDone: Bool { submitted == jobs.count && state.count(of: .live) == 0 }
+    var isDone: Bool { submittedCount == jobs.count && state.count(of: .live) == 0 }
 
     /// Prepares a replay, and throws if the state refuses the cluster's settings.
     init(_ prepared: ReplayJobs, of trace: JobTrace, classes: [SimulatedClass], seed: UInt64) throws(Refusal) {
@@ -62,7 +62,8 @@ package struct LeaderReplay {
             throw Refusal(.invalid, "Deadline replay does not support jobs on several nodes.")
         }
         jobs = prepared.jobs
-        let span = jobs.reduce(jobs.last?.submitted ?? 0) { $0 + $1.length } + (jobs.compactMap(\.deadline).max() ?? 0)
+        let span =
+            jobs.reduce(jobs.last?.submitted ?? 0) { $0 + $1.runSeconds } + (jobs.compactMap(\.deadline).max() ?? 0)
         guard span < Self.timeLimit / 2 else { throw Refusal(.exhausted, "The jobs may take more than a century.") }
         machines = ReplayedMachines(classes, pools: prepared.pools, seed: seed)
         statistics = ReplayStatistics(prepared, of: trace, classes: classes, machineCount: machines.names.count)
@@ -86,19 +87,21 @@ package struct LeaderReplay {
         self.log = log
         // A job that has waited for a week is stuck, unless it may be waiting for a new budget period.
         let hasBudget = machines.classes.contains { $0.dayBudget != nil || $0.monthBudget != nil }
-        let stallLimit = (hasBudget ? ReplayStatistics.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
+        let stallLimit = (hasBudget ? ReplayStatistics.stuckAfter : 7 * 86400) + (jobs.map(\.runSeconds).max() ?? 0)
         do throws(Refusal) {
             while true {
                 try processDueEvents()
                 guard !isDone || hasSurplus else { break }
-                let next = nextMoment()
-                guard next < min(Self.timeLimit, submitted < jobs.count ? .infinity : progress + stallLimit) else {
+                let next = nextStepTime()
+                guard
+                    next < min(Self.timeLimit, submittedCount < jobs.count ? .infinity : lastProgressTime + stallLimit)
+                else {
                     break
                 }
                 try advance(to: next)
             }
         } catch { throw TableProblem("after \(Int(seconds)) s the replay cannot go on; please report this. \(error)") }
-        return statistics.close(machines.provider)
+        return statistics.finalReport(machines.provider)
     }
 
     mutating func apply(_ command: Command) throws(Refusal) {
@@ -107,41 +110,41 @@ package struct LeaderReplay {
 
     mutating func push(_ event: Event, at time: Double) { events.push(event, at: Int64(time.magnitude.bitPattern)) }
 
-    private var nextEvent: Double { events.firstTime.map { Double(bitPattern: UInt64($0)) } ?? .infinity }
+    private var nextEventTime: Double { events.firstTime.map { Double(bitPattern: UInt64($0)) } ?? .infinity }
 
     // MARK: Time
 
     /// Processes all events, submissions and scheduling work that are due at the current time.
     private mutating func processDueEvents() throws(Refusal) {
-        while nextEvent <= seconds, let (_, event) = events.pop() {
+        while nextEventTime <= seconds, let (_, event) = events.pop() {
             switch event {
-            case .answer(let answer): try handleProviderEvent(answer)
-            case .arrival(let resident): try arrive(resident)
+            case .providerEvent(let answer): try handleProviderEvent(answer)
+            case .migrationEnd(let resident): try finishMigration(resident)
             }
         }
         try startJobs()
-        while submitted < jobs.count, jobs[submitted].submitted ?? 0 <= seconds {
-            try submit(jobs[submitted], as: JobID(rawValue: "\(submitted)"))
-            submitted += 1
-            progress = seconds
+        while submittedCount < jobs.count, jobs[submittedCount].submitted ?? 0 <= seconds {
+            try submit(jobs[submittedCount], as: JobID(rawValue: "\(submittedCount)"))
+            submittedCount += 1
+            lastProgressTime = seconds
             try startJobs()
         }
         if nodes.values.contains(where: \.hasDeadlines) {
-            for step in rescue.steps(state, now: now) { try move(step) }
+            for step in rescue.steps(state, now: now) { try migrate(step) }
         }
         try scale()
         try startJobs()
         let moment = now
-        for number in nodes.keys { nodes[number]?.decide(now: moment) }
+        for number in nodes.keys { nodes[number]?.updateAllocations(now: moment) }
         let waiting = state.count(of: .live) - runs.count
         statistics.sample(waiting: waiting, running: runs.count, on: nodes.count, machines.provider, now: seconds)
     }
 
-    private func nextMoment() -> Double {
+    private func nextStepTime() -> Double {
         var next = min(
-            nextEvent,
+            nextEventTime,
             machines.nextPass,
-            submitted < jobs.count ? jobs[submitted].submitted ?? 0 : .infinity
+            submittedCount < jobs.count ? jobs[submittedCount].submitted ?? 0 : .infinity
         )
         for node in nodes.values { next = min(next, seconds + node.nextEnd) }
         for job in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(100) {
@@ -161,7 +164,7 @@ package struct LeaderReplay {
         var readings = [LedgerReading]()
         var ended = [(machine: Int, job: JobID)]()
         for (number, node) in nodes.sorted(by: { $0.key < $1.key }) {
-            for resident in node.residents {
+            for resident in node.hostedJobs {
                 let id = resident.job.declared.id
                 if resident.ended != nil { ended.append((number, id)) }
                 guard resident.job.declared.objective != nil, let record = state.job(id) else { continue }
@@ -178,13 +181,13 @@ package struct LeaderReplay {
     }
 
     /// The CPU time of a job's current container.
-    private func containerCPUTime(of resident: NodeSimulator.Resident) -> Duration {
-        .seconds(resident.consumed - (runs[resident.job.declared.id]?.before ?? 0))
+    private func containerCPUTime(of resident: NodeSimulator.HostedJob) -> Duration {
+        .seconds(resident.consumed - (runs[resident.job.declared.id]?.earlierCPUSeconds ?? 0))
     }
 
     // MARK: Jobs
 
-    private func traced(_ id: JobID) -> ReplayJobs.Job { jobs[Int(id.rawValue) ?? 0] }
+    private func traceJob(_ id: JobID) -> ReplayJobs.Job { jobs[Int(id.rawValue) ?? 0] }
 
     private mutating func submit(_ traced: ReplayJobs.Job, as id: JobID) throws(Refusal) {
         let entry = traced.entry
@@ -200,7 +203,7 @@ package struct LeaderReplay {
         job.scheduling.account = AccountID(rawValue: user.rawValue)
         var admission: AdmissionSummary?
         if let frame = traced.deadline {
-            job.objective = .cpuTime(amount: .seconds(traced.length * cpus), frame: .seconds(frame))
+            job.objective = .cpuTime(amount: .seconds(traced.runSeconds * cpus), frame: .seconds(frame))
             admission = admit(job, by: user)
             if admission?.verdict.isAdmitted != true { statistics.report.deadlinesRefused += 1 }
             log?(seconds, "\(job.name): \(admission?.reason ?? "")")
@@ -214,17 +217,17 @@ package struct LeaderReplay {
     }
 
     private mutating func admit(_ job: JobSpecification, by user: UserID) -> AdmissionSummary {
-        let dryRun = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
-        let targetNode = (dryRun.start?.node ?? dryRun.laterNode).flatMap(state.node)
+        let dryRun = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionQueueLimit)
+        let targetNode = (dryRun.start?.node ?? dryRun.eventualNode).flatMap(state.node)
         let runningJobs = targetNode.flatMap { machines.numbers[$0.node] }.flatMap { nodes[$0]?.views } ?? []
         let answer = QoSController().admit(
             JobView(id: JobID(rawValue: "candidate"), specification: job, submitted: now),
-            among: runningJobs + dryRun.competitors.map(view),
+            among: runningJobs + dryRun.competingJobs.map(view),
             capacity: targetNode?.vcpus ?? job.resources.cpus,
             now: now
         )
         var forecast = SubmissionForecast(AdmissionSummary(answer), dryRun)
-        forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
+        forecast.reviseVerdict(for: job, by: user, in: state, suspects: [], now: now)
         return forecast.admission
     }
 
@@ -254,37 +257,43 @@ package struct LeaderReplay {
         try apply(.job(.started(job: id, incarnation: incarnation, time: now)))
         guard let record = state.job(id) else { return }
         let cpus = record.specification.resources.cpus.rawValue
-        let work = SimulatedJob.Segment.compute(cpuSeconds: traced(id).length * cpus, width: cpus)
+        let work = SimulatedJob.Segment.compute(cpuSeconds: traceJob(id).runSeconds * cpus, width: cpus)
         let job = SimulatedJob(declared: view(record), segments: [work])
         nodes[machine]?.add(job)
         runs[id] = Run(start: seconds)
-        statistics.arrive(on: machine, now: seconds)
+        statistics.addJob(on: machine, now: seconds)
     }
 
     private mutating func end(_ id: JobID, on machine: Int) throws(Refusal) {
-        guard let record = state.job(id), let resident = take(id, from: machine), let run = runs[id] else { return }
+        guard let record = state.job(id), let resident = removeJob(id, from: machine), let run = runs[id] else {
+            return
+        }
         let incarnation = record.incarnation
         let consumed = containerCPUTime(of: resident)
         try apply(
             .job(.exited(job: id, incarnation: incarnation, exit: .exited(code: 0), consumed: consumed, time: now))
         )
         let isOnTime = record.deadline.map { now <= $0 + .milliseconds(1) } ?? false
-        statistics.end(waited: run.start - (traced(id).submitted ?? 0), meetsDeadline: isOnTime, now: seconds)
+        statistics.recordCompletion(
+            waited: run.start - (traceJob(id).submitted ?? 0),
+            meetsDeadline: isOnTime,
+            now: seconds
+        )
         runs[id] = nil
-        progress = seconds
+        lastProgressTime = seconds
         machines.requestPass(at: seconds)
     }
 
-    private mutating func take(_ id: JobID, from machine: Int) -> NodeSimulator.Resident? {
+    private mutating func removeJob(_ id: JobID, from machine: Int) -> NodeSimulator.HostedJob? {
         guard let resident = nodes[machine]?.remove(id) else { return nil }
-        statistics.leave(machine, classIndex: machines.classIndices[machine], now: seconds)
+        statistics.removeJob(machine, classIndex: machines.classIndices[machine], now: seconds)
         return resident
     }
 
     /// Discards the progress of the jobs on a failed machine.
     mutating func loseJobs(on machine: Int) {
-        for resident in nodes[machine]?.residents ?? [] {
-            _ = take(resident.job.declared.id, from: machine)
+        for resident in nodes[machine]?.hostedJobs ?? [] {
+            _ = removeJob(resident.job.declared.id, from: machine)
             runs[resident.job.declared.id] = nil
             statistics.report.lostRuns += 1
         }
@@ -293,16 +302,17 @@ package struct LeaderReplay {
     // MARK: Migrations
 
     /// Migrates a job, with the downtime of the rescue plan's default model.
-    private mutating func move(_ step: RescuePlan.Step) throws(Refusal) {
-        guard case .move = step.action, let source = state.job(step.job)?.node.flatMap({ machines.numbers[$0] }) else {
+    private mutating func migrate(_ step: RescuePlan.Step) throws(Refusal) {
+        guard case .migrate = step.action, let source = state.job(step.job)?.node.flatMap({ machines.numbers[$0] })
+        else {
             return
         }
         for command in RescuePlan.commands([step], now: now) { try apply(command) }
         guard let record = state.job(step.job), let number = record.migration?.number,
-            let resident = take(step.job, from: source)
+            let resident = removeJob(step.job, from: source)
         else { return }
         let bytes = record.memoryLimit ?? rescue.assumedSize
-        let pause = rescue.pause + .seconds(Double(bytes.rawValue) / Double(rescue.bytesPerSecond))
+        let pause = rescue.baseDowntime + .seconds(Double(bytes.rawValue) / Double(rescue.bytesPerSecond))
         let handover = Migration.Handover(
             frozen: now,
             downtime: .zero,
@@ -311,25 +321,25 @@ package struct LeaderReplay {
         )
         try apply(.migration(.migrationPrepared(job: step.job, number: number, time: now)))
         try apply(.migration(.handOver(job: step.job, number: number, handover: handover, time: now)))
-        push(.arrival(resident), at: seconds + pause.inSeconds)
+        push(.migrationEnd(resident), at: seconds + pause.inSeconds)
         statistics.report.moves += 1
         log?(seconds, "\(record.specification.name): \(step.reason)")
     }
 
     /// Resumes a job at its destination, or at its source if only the destination was lost meanwhile.
-    private mutating func arrive(_ resident: NodeSimulator.Resident) throws(Refusal) {
+    private mutating func finishMigration(_ resident: NodeSimulator.HostedJob) throws(Refusal) {
         let id = resident.job.declared.id
         guard let record = state.job(id), record.state.mayHaveContainer, let node = record.node,
             let machine = machines.numbers[node]
         else { return runs[id] = nil }
-        guard nodes[machine]?.residents.contains(where: { $0.job.declared.id == id }) == false else { return }
+        guard nodes[machine]?.hostedJobs.contains(where: { $0.job.declared.id == id }) == false else { return }
         if let migration = record.migration {
             try apply(.job(.started(job: id, incarnation: record.incarnation, time: now)))
             try apply(.migration(.migrationDrained(job: id, number: migration.number, sent: .zero, time: now)))
-            runs[id]?.before = resident.consumed
+            runs[id]?.earlierCPUSeconds = resident.consumed
         }
         nodes[machine]?.insert(resident)
-        statistics.arrive(on: machine, now: seconds)
+        statistics.addJob(on: machine, now: seconds)
         machines.requestPass(at: seconds)
     }
 }

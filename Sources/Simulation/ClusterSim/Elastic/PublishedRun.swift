@@ -49,15 +49,15 @@ package struct PublishedRun: Sendable {
     /// times.
     package static func earliestEnd(of trace: JobTrace, on classes: [SimulatedClass]) -> Double? {
         guard trace.jobs.allSatisfy({ $0.submitted == nil }) else { return nil }
-        var seconds = trace.jobs.reduce(0) { $0 + $1.length }
+        var seconds = trace.jobs.reduce(0) { $0 + $1.runSeconds }
         var count = 0.0
         for simulated in classes {
             let settings = simulated.settings
-            let booted = settings.maximum - max(simulated.initial, settings.minimum)
-            seconds += Double(booted) * ((settings.wake ?? settings.boot) - simulated.spread)
-            seconds += Double(settings.maximum) * trace.setup
+            let booted = settings.maximum - max(simulated.initialCount, settings.minimum)
+            seconds += Double(booted) * ((settings.wakeSeconds ?? settings.bootSeconds) - simulated.bootJitter)
+            seconds += Double(settings.maximum) * trace.setupSeconds
             count += Double(settings.maximum)
         }
-        return seconds / count + trace.jobs.reduce(0) { $0 + ($1.pause ?? 0) }
+        return seconds / count + trace.jobs.reduce(0) { $0 + ($1.blockDelay ?? 0) }
     }
 }

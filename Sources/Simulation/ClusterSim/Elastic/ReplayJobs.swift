@@ -8,9 +8,9 @@ struct ReplayJobs {
         /// The queue entry, whose `rank.index` is the job's index in this list.
         var entry: QueueEntry
         /// The actual run time in seconds.
-        var length: Double
+        var runSeconds: Double
         var submitted: Double?
-        var pause: Double?
+        var blockDelay: Double?
         var deadline: Double?
         var isScheduled: Bool
         var gpuShare: ByteCount?
@@ -37,7 +37,7 @@ struct ReplayJobs {
         let hasShares = trace.jobs.contains { $0.gpuShare != nil }
         let largestGPUMemory = classes.compactMap(\.gpuMemory).max() ?? .zero
         for traced in trace.jobs {
-            pause = traced.pause.map { $0 + (pause ?? 0) } ?? pause
+            pause = traced.blockDelay.map { $0 + (pause ?? 0) } ?? pause
             let namesClass = names.contains(traced.nodeClass)
             guard namesClass || traced.nodeClass == "any" || trace.isFromBatchSystem else {
                 throw TableProblem(
@@ -90,17 +90,17 @@ struct ReplayJobs {
             entry.account = accounts[traced.account] ?? accounts.count
             if entry.account == accounts.count { accounts[traced.account] = entry.account }
             if knowsRunTimes {
-                entry.expectedDuration = max(1, (traced.declared ?? traced.length) * slowdown)
-                entry.duration = entry.expectedDuration + trace.setup
+                entry.expectedDuration = max(1, (traced.declaredSeconds ?? traced.runSeconds) * slowdown)
+                entry.duration = entry.expectedDuration + trace.setupSeconds
             }
             if nodeCount > 1 { entry.gang = QueueEntry.Gang(count: Int(nodeCount)) }
             entry.rank.index = jobs.count
             jobs.append(
                 Job(
                     entry: entry,
-                    length: traced.length * slowdown,
+                    runSeconds: traced.runSeconds * slowdown,
                     submitted: traced.submitted,
-                    pause: pause.take(),
+                    blockDelay: pause.take(),
                     deadline: traced.deadline,
                     isScheduled: traced.isScheduled,
                     gpuShare: traced.gpuShare

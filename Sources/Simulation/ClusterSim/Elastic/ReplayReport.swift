@@ -80,7 +80,7 @@ package struct ReplayReport: Sendable, Codable, Equatable {
     /// The cost of all classes.
     package var cost: Double { classes.reduce(0) { $0 + $1.cost } }
 
-    mutating func take(waits: [Double]) {
+    mutating func summarize(waits: [Double]) {
         let sorted = waits.sorted()
         guard let longest = sorted.last else { return }
         done = sorted.count

@@ -12,12 +12,12 @@ struct ReplayStatistics {
     private var log = SampleLog()
     private var waits: [Double] = []
     /// Each machine's number of jobs, and since when it has been busy.
-    private var uses: [(count: Int, since: Double)]
+    private var machineLoads: [(count: Int, since: Double)]
     private var usedCount = 0
 
     init(_ jobs: ReplayJobs, of trace: JobTrace, classes: [SimulatedClass], machineCount: Int) {
         jobCount = jobs.jobs.count
-        uses = Array(repeating: (0, 0), count: machineCount)
+        machineLoads = Array(repeating: (0, 0), count: machineCount)
         report.notes = trace.notes + jobs.notes
         report.classes = classes.map { .init(name: $0.settings.name) }
         report.deadlines = jobs.jobs.count { $0.deadline != nil }
@@ -26,22 +26,22 @@ struct ReplayStatistics {
     /// Jobs that ran to their end.
     var doneCount: Int { waits.count }
 
-    mutating func arrive(on machine: Int, now: Double) {
-        if uses[machine].count == 0 {
-            uses[machine].since = now
+    mutating func addJob(on machine: Int, now: Double) {
+        if machineLoads[machine].count == 0 {
+            machineLoads[machine].since = now
             usedCount += 1
         }
-        uses[machine].count += 1
+        machineLoads[machine].count += 1
     }
 
-    mutating func leave(_ machine: Int, classIndex: Int, now: Double) {
-        uses[machine].count -= 1
-        guard uses[machine].count == 0 else { return }
-        report.classes[classIndex].busySeconds += now - uses[machine].since
+    mutating func removeJob(_ machine: Int, classIndex: Int, now: Double) {
+        machineLoads[machine].count -= 1
+        guard machineLoads[machine].count == 0 else { return }
+        report.classes[classIndex].busySeconds += now - machineLoads[machine].since
         usedCount -= 1
     }
 
-    mutating func end(waited: Double, meetsDeadline: Bool, now: Double) {
+    mutating func recordCompletion(waited: Double, meetsDeadline: Bool, now: Double) {
         waits.append(waited)
         report.end = now
         if meetsDeadline { report.deadlinesMet += 1 }
@@ -53,7 +53,7 @@ struct ReplayStatistics {
     }
 
     /// Records the current number of machines in a class.
-    mutating func count(_ provider: SimulatedProvider, classIndex: Int) {
+    mutating func recordMachineCount(_ provider: SimulatedProvider, classIndex: Int) {
         report.classes[classIndex].peak = max(report.classes[classIndex].peak, provider.counts[classIndex])
     }
 
@@ -73,8 +73,8 @@ struct ReplayStatistics {
     }
 
     /// Completes the report, taking node hours and cost from the provider's billing.
-    mutating func close(_ provider: SimulatedProvider) -> ReplayReport {
-        report.take(waits: waits)
+    mutating func finalReport(_ provider: SimulatedProvider) -> ReplayReport {
+        report.summarize(waits: waits)
         report.stuck = jobCount - waits.count
         report.samples = log.samples
         for (classIndex, simulated) in provider.classes.enumerated() {

@@ -32,7 +32,7 @@ struct ReactivePolicy {
     /// The cooldown after starting a machine, in seconds, during which no machine is stopped.
     static var coolDown: Double { 300 }
     /// The default idle timeout in seconds.
-    static var idle: Double { 1200 }
+    static var idleTimeout: Double { 1200 }
 
     let isSerial: Bool
     private var lastOrder = -Double.infinity
@@ -40,9 +40,9 @@ struct ReactivePolicy {
 
     init(isSerial: Bool) { self.isSerial = isSerial }
 
-    mutating func reconcile(at demand: Demand, _ fleet: inout Fleet, now: Double) -> Plan {
-        var plan = Plan()
-        fleet.enforceLimits(&plan, now: now)
+    mutating func reconcile(at demand: Demand, _ fleet: inout Fleet, now: Double) -> FleetPlan {
+        var plan = FleetPlan()
+        fleet.enforceTimeouts(&plan, now: now)
         waitingSince = demand.queue.waitingCount > 0 ? waitingSince ?? now : nil
         var booting = fleet.machines.indices.filter { fleet.machines[$0].power == .booting }
         for machine in machinesToStart(demand, fleet, booting: booting, now: now) where !isSerial || booting.isEmpty {
@@ -56,9 +56,9 @@ struct ReactivePolicy {
             for machine in fleet.machines(of: classIndex).reversed() where count > settings.minimum {
                 guard fleet.machines[machine].power == .on, fleet.machines[machine].jobCount == 0 else { continue }
                 let since = fleet.machines[machine].lastUsed
-                let end = max(coolDownEnd, since + (settings.idle ?? Self.idle))
+                let end = max(coolDownEnd, since + (settings.idleTimeout ?? Self.idleTimeout))
                 if end > now {
-                    plan.deadline = min(plan.deadline, end)
+                    plan.nextPassTime = min(plan.nextPassTime, end)
                 } else {
                     plan.orders.append(fleet.stop(machine, because: .idle(now - since), now: now))
                     count -= 1
@@ -67,9 +67,9 @@ struct ReactivePolicy {
         }
         if let waitingSince {
             let due = waitingSince + Self.threshold
-            plan.deadline = min(plan.deadline, due > now ? due : now + 60)
+            plan.nextPassTime = min(plan.nextPassTime, due > now ? due : now + 60)
         }
-        if !plan.orders.isEmpty { plan.deadline = min(plan.deadline, now + 60) }
+        if !plan.orders.isEmpty { plan.nextPassTime = min(plan.nextPassTime, now + 60) }
         return plan
     }
 
@@ -78,7 +78,7 @@ struct ReactivePolicy {
         var free = [Int]()
         var found = Set<Int>()
         for (classIndex, settings) in fleet.classes.enumerated() where !fleet.isBackingOff(classIndex, now: now) {
-            let unpaid = fleet.machines(of: classIndex).filter { !fleet.machines[$0].power.isPaid }
+            let unpaid = fleet.machines(of: classIndex).filter { !fleet.machines[$0].power.isBilled }
             found.formUnion(unpaid.prefix(max(0, settings.minimum - (settings.maximum - unpaid.count))))
             free += unpaid
         }
@@ -86,7 +86,7 @@ struct ReactivePolicy {
         var simulator = QueueSimulator(demand.queue, now: now)
         for (machines, isNew) in [(booting, false), (free, true)] {
             for machine in machines {
-                simulator.queue.open(machine, to: demand.pools[fleet.machines[machine].classIndex])
+                simulator.queue.openNode(machine, to: demand.pools[fleet.machines[machine].classIndex])
             }
             simulator.schedulePass(at: now)
             let nodes = (simulator.step() ?? []).map(\.node)

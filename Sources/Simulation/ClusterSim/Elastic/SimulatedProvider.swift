@@ -5,7 +5,7 @@ import Queueing
 /// A cloud provider with each class's delays and failure rates, which does its own billing.
 struct SimulatedProvider {
     /// A future event of a machine, which is dropped if the machine is recreated first.
-    struct Answer {
+    struct ProviderEvent {
         var machine: Int
         var generation: Int
         var event: Machine.Event
@@ -40,35 +40,38 @@ struct SimulatedProvider {
     }
 
     /// Executes an order, and returns the resulting event and its time, if there is one.
-    mutating func carryOut(_ order: Order, classIndex: Int, now: Double) -> (answer: Answer, time: Double)? {
+    mutating func execute(_ order: ScalingOrder, classIndex: Int, now: Double) -> (answer: ProviderEvent, time: Double)?
+    {
         let machine = order.machine
         let simulated = classes[classIndex]
-        func answer(_ event: Machine.Event) -> Answer {
-            Answer(machine: machine, generation: generations[machine], event: event)
+        func answer(_ event: Machine.Event) -> ProviderEvent {
+            ProviderEvent(machine: machine, generation: generations[machine], event: event)
         }
         switch order.action {
         case .start, .wake:
             guard counts[classIndex] < simulated.quota else { return (answer(.refused), now) }
             startBilling(machine, classIndex: classIndex, now: now)
-            let meanDelay = order.action == .wake ? simulated.settings.wake ?? 0 : simulated.settings.boot
-            let seconds = max(0, meanDelay + simulated.spread * (2 * random.unit() - 1))
+            let meanDelay = order.action == .wake ? simulated.settings.wakeSeconds ?? 0 : simulated.settings.bootSeconds
+            let seconds = max(0, meanDelay + simulated.bootJitter * (2 * random.unit() - 1))
             return random.unit() < simulated.failureRate ? nil : (answer(.joined), now + seconds)
         case .suspend, .destroy:
-            return random.unit() < simulated.failureRate ? nil : (answer(.stopped), now + simulated.shutdown)
+            return random.unit() < simulated.failureRate ? nil : (answer(.stopped), now + simulated.shutdownSeconds)
         case .drain, .undrain: return nil
         }
     }
 
     /// Picks a random failure time for a machine that has just joined, up to twice its class's mean lifetime.
-    mutating func loss(of machine: Int, classIndex: Int, now: Double) -> (answer: Answer, time: Double)? {
+    mutating func randomFailure(of machine: Int, classIndex: Int, now: Double) -> (answer: ProviderEvent, time: Double)?
+    {
         guard let lifetime = classes[classIndex].lifetime else { return nil }
         return (
-            Answer(machine: machine, generation: generations[machine], event: .lost), now + 2 * lifetime * random.unit()
+            ProviderEvent(machine: machine, generation: generations[machine], event: .lost),
+            now + 2 * lifetime * random.unit()
         )
     }
 
     /// Applies an event, and returns false if it is stale.
-    mutating func deliver(_ answer: Answer, classIndex: Int, now: Double) -> Bool {
+    mutating func deliver(_ answer: ProviderEvent, classIndex: Int, now: Double) -> Bool {
         guard answer.generation == generations[answer.machine] else { return false }
         if answer.event == .stopped, let since = paidSince[answer.machine].take() {
             paidSeconds[classIndex] += now - since
@@ -87,6 +90,6 @@ struct SimulatedProvider {
     func hasSurplus(_ classIndex: Int, keepsSpare: Bool) -> Bool {
         let settings = classes[classIndex].settings
         let slots = Int((settings.spareMilliCPUs + settings.capacity.milliCPUs - 1) / settings.capacity.milliCPUs)
-        return counts[classIndex] > max(settings.minimum, keepsSpare ? max(settings.spare, slots) : 0)
+        return counts[classIndex] > max(settings.minimum, keepsSpare ? max(settings.spareMachines, slots) : 0)
     }
 }

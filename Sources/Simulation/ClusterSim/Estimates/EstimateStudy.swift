@@ -74,13 +74,13 @@ package struct EstimateStudy: Sendable, Encodable, Equatable {
                 for result in results {
                     missed.add(result.isLate)
                     used += result.used.cpuTime.inSeconds
-                    reserved += result.reserved
-                    booked += result.booked
+                    reserved += result.allocatedSeconds
+                    booked += result.firstEstimateSeconds
                     countAlarm(result, fault: nil)
                 }
                 let victim = Int(random.unit() * Double(jobs.count))
-                let seconds = results[victim].frame.inSeconds * random.between(1.1...2)
-                jobs[victim] = programs[victim].disturbed(jobs[victim], by: fault, seconds: seconds)
+                let seconds = results[victim].relativeDeadline.inSeconds * random.between(1.1...2)
+                jobs[victim] = programs[victim].withFault(jobs[victim], by: fault, seconds: seconds)
                 for (index, result) in node.run(jobs, of: programs).enumerated() {
                     countAlarm(result, fault: index == victim ? fault : nil)
                 }
@@ -92,7 +92,7 @@ package struct EstimateStudy: Sendable, Encodable, Equatable {
 
     private mutating func countAlarm(_ result: EstimatedMixRun.Job, fault: Fault?) {
         guard result.isLate else { return falseAlarms.add(result.firstAlarm != nil) }
-        let isEarly = result.firstAlarm.map { $0 < result.frame / 2 } ?? false
+        let isEarly = result.firstAlarm.map { $0 < result.relativeDeadline / 2 } ?? false
         warned.add(isEarly)
         warnedByFault[fault?.rawValue ?? "none", default: Tally()].add(isEarly)
     }
@@ -107,7 +107,7 @@ package struct EstimateStudy: Sendable, Encodable, Equatable {
             let factor = 1 + random.between(-variation...variation)
             return $0.run(factor: factor, arrival: random.unit() < 0.5 ? 0 : random.between(0...400).rounded())
         }
-        let ends = JobMix.witness(jobs, capacity: EstimatedMixRun.capacity, &random)
+        let ends = JobMix.feasibleEndTimes(jobs, capacity: EstimatedMixRun.capacity, &random)
         let meanSlack = random.between(JobMix.Shape().slack)
         for index in jobs.indices {
             let needed = ends[index] - jobs[index].declared.submitted.seconds

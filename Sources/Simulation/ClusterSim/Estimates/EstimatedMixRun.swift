@@ -7,7 +7,7 @@ import QoS
 struct EstimatedMixRun {
     /// What is known and measured of one job.
     struct Job {
-        let frame: Duration
+        let relativeDeadline: Duration
         var used = RunSample()
         var progress: ReportedProgress?
         var estimate: WorkEstimate?
@@ -15,22 +15,22 @@ struct EstimatedMixRun {
         /// Its run time at its last admission check.
         var lastCheck = Duration.zero
         /// The CPU seconds of its first estimate.
-        var booked = 0.0
+        var firstEstimateSeconds = 0.0
         /// The vCPU seconds that were allocated to it.
-        var reserved = 0.0
+        var allocatedSeconds = 0.0
         /// The time from its submission until it was first at risk.
         var firstAlarm: Duration?
 
-        var isLate: Bool { used.runTime > frame }
+        var isLate: Bool { used.runTime > relativeDeadline }
 
         /// Adds the job's progress, estimate and admission status to the node's measurements.
-        fileprivate func completing(_ measured: JobView) -> JobView {
+        fileprivate func annotatedView(_ measured: JobView) -> JobView {
             var view = measured
             view.progress = progress
             view.runTime = used.runTime
             guard let estimate else { return view }
             view.estimate = estimate
-            view.objective = .cpuTime(amount: estimate.cpuTime.expected, frame: frame)
+            view.objective = .cpuTime(amount: estimate.cpuTime.expected, frame: relativeDeadline)
             view.unestimatedFrame = nil
             view.isUnadmitted = !isAdmitted
             return view
@@ -43,11 +43,11 @@ struct EstimatedMixRun {
             var estimator = WorkEstimator()
             estimator.earlierRuns = earlierRuns
             estimator.used = used
-            if let progress { estimator.use(progress) }
+            if let progress { estimator.setProgress(progress) }
             guard let latest = estimator.estimate else { return false }
             guard let stored = estimate?.cpuTime else {
                 estimate = latest
-                booked = latest.cpuTime.expected.inSeconds
+                firstEstimateSeconds = latest.cpuTime.expected.inSeconds
                 return true
             }
             let changes = [latest.cpuTime.expected / stored.expected - 1, latest.cpuTime.high / stored.high - 1]
@@ -70,34 +70,34 @@ struct EstimatedMixRun {
     func run(_ mix: [SimulatedJob], of programs: [RepeatedProgram]) -> [Job] {
         let capacity = VCPUCount(Self.capacity)
         let work = mix.map(\.cpuSeconds)
-        var jobs = mix.map { Job(frame: $0.declared.unestimatedFrame ?? .zero) }
+        var jobs = mix.map { Job(relativeDeadline: $0.declared.unestimatedFrame ?? .zero) }
         var controller = QoSController()
         var node = NodeSimulator(capacity: Self.capacity)
-        node.add(Self.neighbour, allocation: 0)
+        node.add(Self.competingJob, allocation: 0)
         var running: [(job: Int, resident: Int)] = []
         var second = 0
-        while node.residents.count <= mix.count || !running.isEmpty {
+        while node.hostedJobs.count <= mix.count || !running.isEmpty {
             let now = Timestamp(seconds: Double(second))
             for index in mix.indices where mix[index].declared.submitted == now {
-                running.append((index, node.residents.count))
+                running.append((index, node.hostedJobs.count))
                 var job = mix[index]
                 job.declared.reportsProgress = readsProgress
                 node.add(job, allocation: 0)
             }
             var views = running.map { index, resident in
                 let step: Double? = jobs[index].used.runTime > .zero ? 1 : nil
-                return jobs[index].completing(node.view(resident, step: step, reportsPressure: reportsPressure))
+                return jobs[index].annotatedView(node.view(resident, step: step, reportsPressure: reportsPressure))
             }
             for (position, (index, _)) in running.enumerated()
             where second.isMultiple(of: Self.ledgerPeriod) || views[position].submitted == now {
                 if jobs[index].updateEstimate(earlierRuns: programs[index].earlierRuns) {
                     jobs[index].lastCheck = jobs[index].used.runTime
-                    let candidate = jobs[index].completing(views[position])
+                    let candidate = jobs[index].annotatedView(views[position])
                     let admitted = views.filter { $0.isUnadmitted == false && $0.id != candidate.id }
                     let answer = controller.admit(candidate, among: admitted, capacity: capacity, now: now)
                     jobs[index].isAdmitted = answer.verdict == .feasible
                 }
-                views[position] = jobs[index].completing(views[position])
+                views[position] = jobs[index].annotatedView(views[position])
             }
             views.append(node.view(0, step: 1, reportsPressure: reportsPressure))
             let allocations = controller.decide(jobs: views, capacity: capacity, now: now)
@@ -107,7 +107,7 @@ struct EstimatedMixRun {
             node.advance(1)
             second += 1
             for ((index, position), decided) in zip(running, allocations) {
-                let resident = node.residents[position]
+                let resident = node.hostedJobs[position]
                 record(resident, decided, at: node.time, in: &jobs[index])
                 let fraction = programs[index].reportedFraction(done: resident.consumed / work[index])
                 guard readsProgress, fraction > 0 else { continue }
@@ -115,28 +115,28 @@ struct EstimatedMixRun {
                 let point = ReportedProgress.Point(fraction: fraction, cpuTime: used.cpuTime, runTime: used.runTime)
                 jobs[index].progress = jobs[index].progress?.adding(point) ?? ReportedProgress(point)
             }
-            running.removeAll { node.residents[$0.resident].ended != nil }
+            running.removeAll { node.hostedJobs[$0.resident].ended != nil }
         }
         return jobs
     }
 
     private func record(
-        _ resident: NodeSimulator.Resident,
+        _ resident: NodeSimulator.HostedJob,
         _ decided: JobAllocation,
         at time: Double,
         in job: inout Job
     ) {
         if decided.condition == .atRisk, job.firstAlarm == nil { job.firstAlarm = job.used.runTime }
         let runTime = (resident.ended ?? time) - resident.job.declared.submitted.seconds
-        job.reserved += resident.allocation * (runTime - job.used.runTime.inSeconds)
+        job.allocatedSeconds += resident.allocation * (runTime - job.used.runTime.inSeconds)
         job.used.runTime = .seconds(runTime)
         job.used.cpuTime = .seconds(resident.consumed)
-        guard resident.stepStarved == 0, resident.stepUsage > 0 else { return }
+        guard resident.stepStallSeconds == 0, resident.stepUsage > 0 else { return }
         let threads = VCPUCount(max(1, (resident.stepUsage - 0.2).rounded(.up)))
         job.used.parallelism = max(job.used.parallelism ?? .zero, threads)
     }
 
-    private static var neighbour: SimulatedJob {
+    private static var competingJob: SimulatedJob {
         var view = JobView(id: JobID(rawValue: "greedy"), submitted: .epoch)
         view.parallelism = VCPUCount(capacity)
         return SimulatedJob(declared: view, segments: [.compute(cpuSeconds: 1e7, width: capacity)])

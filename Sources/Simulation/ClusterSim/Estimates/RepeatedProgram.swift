@@ -11,9 +11,9 @@ struct RepeatedProgram {
     private let cpus: Double
     private let threads: Double
     /// The fraction of its run time in which it reads input before it computes.
-    private let reading: Double
+    private let inputFraction: Double
     /// The fraction of each step in which it waits.
-    private let waiting: Double
+    private let waitFraction: Double
     private let steps: Int
     /// The fraction by which the first steps take less CPU time than the mean, and the last steps take more.
     private let skew: Double
@@ -24,8 +24,8 @@ struct RepeatedProgram {
         runTime = Self.runTimes[Int(random.unit() * Double(Self.runTimes.count))]
         cpus = random.unit() < 0.3 ? 1 : 2
         threads = random.unit() < 0.3 ? 1 : cpus
-        reading = random.unit() < 0.3 ? random.between(0...0.1) : 0
-        waiting = random.unit() < 0.3 ? random.between(0.1...0.6) : 0
+        inputFraction = random.unit() < 0.3 ? random.between(0...0.1) : 0
+        waitFraction = random.unit() < 0.3 ? random.between(0.1...0.6) : 0
         steps = Int(random.between(20...100))
         skew = random.between(-0.15...0.15)
     }
@@ -34,17 +34,17 @@ struct RepeatedProgram {
     func run(factor: Double, arrival: Double) -> SimulatedJob {
         var view = JobView(id: JobID(rawValue: name), submitted: Timestamp(seconds: arrival))
         view.parallelism = VCPUCount(cpus)
-        let step = factor * runTime * (1 - reading) / Double(steps)
-        var segments: [SimulatedJob.Segment] = [.wait(seconds: factor * runTime * reading)]
+        let step = factor * runTime * (1 - inputFraction) / Double(steps)
+        var segments: [SimulatedJob.Segment] = [.wait(seconds: factor * runTime * inputFraction)]
         for _ in 0..<steps {
-            segments.append(.wait(seconds: step * waiting))
-            segments.append(.compute(cpuSeconds: step * (1 - waiting) * threads, width: threads))
+            segments.append(.wait(seconds: step * waitFraction))
+            segments.append(.compute(cpuSeconds: step * (1 - waitFraction) * threads, width: threads))
         }
         return SimulatedJob(declared: view, segments: segments)
     }
 
     /// Injects a fault into a run; `slowInput` and `moreWork` stretch the run to `seconds` on an idle node.
-    func disturbed(_ job: SimulatedJob, by fault: EstimateStudy.Fault, seconds: Double) -> SimulatedJob {
+    func withFault(_ job: SimulatedJob, by fault: EstimateStudy.Fault, seconds: Double) -> SimulatedJob {
         var result = job
         switch fault {
         case .moreWork:

@@ -45,7 +45,7 @@ extension GangSimulation {
             hasActed = false
             for (name, node) in nodes.sorted(by: { $0.key < $1.key }) where node.hangsUntil <= now {
                 for job in state.jobsLeft(on: name) where job.state != .running {
-                    guard profile != .faults || draw(0...3) > 0, let current = state.job(job.id) else { continue }
+                    guard profile != .faults || randomInt(0...3) > 0, let current = state.job(job.id) else { continue }
                     if step(current, on: name), profile != .faults { hasActed = true }
                 }
             }
@@ -121,7 +121,7 @@ extension GangSimulation {
             stored: .mebibytes(1),
             consumed: job.ledger.total,
             completedIterations: 0,
-            seal: ImageSeal(key: 1, digest: String(repeating: "0", count: 64))
+            seal: ImageEncryptionInfo(key: 1, digest: String(repeating: "0", count: 64))
         )
         apply(.checkpoint(.checkpointRecorded(job: job.id, entry: entry, time: now)))
     }
@@ -136,12 +136,12 @@ extension GangSimulation {
     mutating func runNodes() {
         let now = now
         for name in nodes.keys.sorted() {
-            nodes[name]?.cpus.decide(now: now - .seconds(1))
+            nodes[name]?.cpus.updateAllocations(now: now - .seconds(1))
             nodes[name]?.cpus.advance(1)
             for job in state.jobsLeft(on: name) where job.state == .running {
                 var isDone = job.runTime(at: now).inSeconds >= lengths[job.parent ?? job.id] ?? 0
                 if job.deadline != nil,
-                    let resident = nodes[name]?.cpus.residents.first(where: { $0.job.declared.id == job.id })
+                    let resident = nodes[name]?.cpus.hostedJobs.first(where: { $0.job.declared.id == job.id })
                 {
                     let reading = LedgerReading(
                         job: job.id,

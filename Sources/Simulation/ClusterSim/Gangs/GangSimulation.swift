@@ -38,9 +38,9 @@ package struct GangSimulation {
 
     static let vcpus = 4.0
     /// The seconds during which gangs, deadlines and faults arrive.
-    private let arrivalTime: Int
+    private let arrivalPeriod: Int
     /// The seconds after which a run fails, far more than all gangs would need in sequence.
-    private var timeLimit: Int { 250 + 9 * arrivalTime }
+    private var timeLimit: Int { 250 + 9 * arrivalPeriod }
 
     let profile: Profile
     let injectedBug: InjectedBug?
@@ -56,8 +56,8 @@ package struct GangSimulation {
 
     var now: Timestamp { Timestamp(seconds: Double(1_700_000_000 + second)) }
 
-    package init(seed: UInt64, profile: Profile, arrivalTime: Int = 150, injectedBug: InjectedBug? = nil) {
-        self.arrivalTime = arrivalTime
+    package init(seed: UInt64, profile: Profile, arrivalPeriod: Int = 150, injectedBug: InjectedBug? = nil) {
+        self.arrivalPeriod = arrivalPeriod
         random = SeededGenerator(seed: seed)
         self.profile = profile
         self.injectedBug = injectedBug
@@ -67,7 +67,7 @@ package struct GangSimulation {
     package consuming func run() -> Report {
         for number in 1...5 { join(number) }
         while report.violations.isEmpty {
-            if second < arrivalTime {
+            if second < arrivalPeriod {
                 submitArrivals()
                 if profile == .faults { injectFault() }
             } else {
@@ -86,7 +86,9 @@ package struct GangSimulation {
         return report
     }
 
-    mutating func draw(_ range: ClosedRange<Int>) -> Int { range.lowerBound + Int(random.next() % UInt64(range.count)) }
+    mutating func randomInt(_ range: ClosedRange<Int>) -> Int {
+        range.lowerBound + Int(random.next() % UInt64(range.count))
+    }
 
     mutating func check(_ holds: Bool, _ violation: @autoclosure () -> String) {
         if !holds { report.violations.append("\(violation()) (after \(second) s)") }
@@ -131,7 +133,7 @@ package struct GangSimulation {
 
     private mutating func newJob(_ kind: String, cpus: ClosedRange<Int>) -> JobSpecification {
         var job = JobSpecification(name: "\(kind)\(lengths.count)", kind: .batch, image: .rootFolder(path: "/"))
-        job.resources.cpus = VCPUCount(Double(draw(cpus)))
+        job.resources.cpus = VCPUCount(Double(randomInt(cpus)))
         job.resources.memory = .mebibytes(100)
         job.retries.limit = 100
         job.retries.maximumBackoff = .seconds(2)
@@ -140,8 +142,8 @@ package struct GangSimulation {
 
     private mutating func submitSmallJob() {
         var job = newJob("small", cpus: 1...3)
-        let length = draw(20...60)
-        job.scheduling.timeLimit = .seconds(length + draw(5...20))
+        let length = randomInt(20...60)
+        job.scheduling.timeLimit = .seconds(length + randomInt(5...20))
         job.scheduling.priority = injectedBug == .favoursSmallJobs ? 1 : 0
         job.checkpoint.recovery = .restart
         submit(job, length: Double(length))
@@ -157,29 +159,29 @@ package struct GangSimulation {
             submit(job, length: 50)
         } else if second % 25 == 1 {
             var job = newJob("gang", cpus: 2...4)
-            var gang = GangSettings(count: draw(2...5))
-            let length = draw(20...90)
+            var gang = GangSettings(count: randomInt(2...5))
+            let length = randomInt(20...90)
             gang.spansSites = gang.count > 3
-            gang.launch = draw(0...1) == 0 ? .mpi : .all
+            gang.launch = randomInt(0...1) == 0 ? .mpi : .all
             gang.startTimeout = .seconds(10)
-            if profile == .deadlines, second > 1, draw(0...1) == 0 {
+            if profile == .deadlines, second > 1, randomInt(0...1) == 0 {
                 gang.runTime = .seconds(length)
                 let work = Duration.seconds(length) * job.resources.cpus.rawValue
-                job.objective = .cpuTime(amount: work, frame: .seconds(length + draw(20...200)))
-            } else if draw(0...3) > 0 {
+                job.objective = .cpuTime(amount: work, frame: .seconds(length + randomInt(20...200)))
+            } else if randomInt(0...3) > 0 {
                 job.scheduling.timeLimit = .seconds(length + 20)
             }
             job.gang = gang
             job.network = JobSpecification.Network()
-            job.container.isExclusive = draw(0...4) == 0 ? true : nil
+            job.container.isExclusive = randomInt(0...4) == 0 ? true : nil
             submit(job, length: Double(length))
-        } else if profile == .deadlines, second == 2 || draw(0...9) == 0 {
+        } else if profile == .deadlines, second == 2 || randomInt(0...9) == 0 {
             var job = newJob("urgent", cpus: 2...4)
-            let length = draw(10...40)
+            let length = randomInt(10...40)
             let work = Double(length) * job.resources.cpus.rawValue
             job.objective = .cpuTime(
                 amount: .seconds(work),
-                frame: .seconds(length + (second == 2 ? 20 : draw(5...40)))
+                frame: .seconds(length + (second == 2 ? 20 : randomInt(5...40)))
             )
             submit(job, length: work)
         }
@@ -187,21 +189,21 @@ package struct GangSimulation {
 
     private mutating func submit(_ job: JobSpecification, length: Double) {
         let id = JobID(rawValue: job.name)
-        let user = UserID(rawValue: "u\(draw(0...1))")
+        let user = UserID(rawValue: "u\(randomInt(0...1))")
         var submission = Submission(id: id, specification: job, submitter: user, time: now)
         lengths[id] = length
         guard job.objective != nil else { return apply(.job(.submit(submission))) }
         scheduler.sync(to: state, now: now)
-        let dryRun = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
-        let runningJobs = (dryRun.start?.node ?? dryRun.laterNode).map(state.jobsLeft) ?? []
+        let dryRun = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionQueueLimit)
+        let runningJobs = (dryRun.start?.node ?? dryRun.eventualNode).map(state.jobsLeft) ?? []
         let answer = QoSController().admit(
             JobView(id: id, specification: job, submitted: now),
-            among: (runningJobs + dryRun.competitors).map(\.view),
+            among: (runningJobs + dryRun.competingJobs).map(\.view),
             capacity: VCPUCount(Self.vcpus),
             now: now
         )
         var forecast = SubmissionForecast(AdmissionSummary(answer), dryRun)
-        forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
+        forecast.reviseVerdict(for: job, by: user, in: state, suspects: [], now: now)
         guard forecast.admission.verdict.isAdmitted else { return }
         submission.admission = forecast.admission
         apply(.job(.submit(submission)))
@@ -210,11 +212,11 @@ package struct GangSimulation {
     // MARK: Faults
 
     private mutating func injectFault() {
-        let name = NodeID(rawValue: "n\(draw(1...5))")
+        let name = NodeID(rawValue: "n\(randomInt(1...5))")
         let user = UserID(rawValue: "root")
         guard let node = nodes[name] else { return }
         let member = node.containers.keys.sorted().compactMap(state.job).first { $0.role == .member }
-        switch draw(0...40) {
+        switch randomInt(0...40) {
         case 0:
             nodes[name] = nil
             apply(.node(.nodeLost(node: name, reason: "silent", time: now)))

@@ -86,7 +86,7 @@ package struct GossipStudy: Sendable, Encodable {
         if let first = pool.reports(.died, of: name).first(where: { $0.at >= start }) {
             firstSeconds.append(Double(first.at - start) / 1e9)
         }
-        falseVerdicts += pool.falseVerdicts { pool.isUp($0) && $0 >= shape.starved }.count
+        falseVerdicts += pool.falsePositives { pool.isUp($0) && $0 >= shape.starved }.count
         runs += 1
     }
 }

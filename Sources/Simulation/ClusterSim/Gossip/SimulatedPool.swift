@@ -19,7 +19,7 @@ package struct SimulatedPool {
         /// Additional loss rates, by sending node.
         package var lossFrom: [Int: Double] = [:]
         /// Whether the link from one node to another is cut.
-        package var isCut: @Sendable (Int, Int) -> Bool = { _, _ in false }
+        package var isPartitioned: @Sendable (Int, Int) -> Bool = { _, _ in false }
         /// Whether stream (TCP) probes work in addition to datagrams.
         package var hasStreams = true
 
@@ -53,7 +53,7 @@ package struct SimulatedPool {
         /// Nanoseconds of virtual time.
         package let at: Int64
         /// The node that reports.
-        package let by: Int
+        package let reporter: Int
         package let event: MembershipEvent
     }
 
@@ -88,7 +88,7 @@ package struct SimulatedPool {
     /// The bytes of full state exchanges.
     package private(set) var streamBytes: UInt64 = 0
     /// A running hash of all delivered datagrams, for checking that two runs are identical.
-    package private(set) var trace: UInt64 = 0
+    package private(set) var trafficDigest: UInt64 = 0
     private var steps = TimerQueue<Step>()
     private var generator: SeededGenerator
     private var indices: [MemberEndpoint: Int] = [:]
@@ -150,7 +150,7 @@ package struct SimulatedPool {
         indices[Self.endpoint(index)] = index
         if let seeds {
             let endpoints = seeds.map { Self.endpoint($0) }
-            act(on: index) { $0.join(seeds: endpoints, now: $1) }
+            withMembership(on: index) { $0.join(seeds: endpoints, now: $1) }
         } else {
             schedule(index)
         }
@@ -160,7 +160,7 @@ package struct SimulatedPool {
     /// Restarts a node at the same address, knowing only its seeds.
     package mutating func restart(_ index: Int, incarnation: UInt32, seeds: [Int]) throws {
         nodes[index].membership = try Membership(
-            node: nodes[index].membership.own.node,
+            node: nodes[index].membership.localMember.node,
             endpoint: nodes[index].endpoint,
             incarnation: MemberIncarnation(rawValue: incarnation),
             configuration: configuration,
@@ -170,7 +170,7 @@ package struct SimulatedPool {
         nodes[index].processState = .always
         nodes[index].tickAt = .max
         let endpoints = seeds.map { nodes[$0].endpoint }
-        act(on: index) { $0.join(seeds: endpoints, now: $1) }
+        withMembership(on: index) { $0.join(seeds: endpoints, now: $1) }
     }
 
     /// Kills a node without notifying its peers.
@@ -195,7 +195,7 @@ package struct SimulatedPool {
     }
 
     /// Calls a node's membership, and executes the resulting effects.
-    package mutating func act(
+    package mutating func withMembership(
         on index: Int,
         _ body: (inout Membership, ContinuousClock.Instant) throws -> Void
     ) rethrows {
@@ -225,7 +225,7 @@ package struct SimulatedPool {
     }
 
     private mutating func run(until end: Int64, _ isDone: (Self) -> Bool) {
-        while let next = steps.first, next <= end, let step = steps.popDue(at: end) {
+        while let next = steps.nextDeadline, next <= end, let step = steps.popDue(at: end) {
             now = max(now, next)
             perform(step)
         }
@@ -242,7 +242,7 @@ package struct SimulatedPool {
             executeEffects(index)
         case .datagram(let from, let to, let bytes):
             guard isReadyOrPostpone(to, step) else { return }
-            trace = (trace ^ UInt64(now) ^ UInt64(bytes.count)) &* 0x0000_0100_0000_01B3
+            trafficDigest = (trafficDigest ^ UInt64(now) ^ UInt64(bytes.count)) &* 0x0000_0100_0000_01B3
             // All members run the same version, so decoding must succeed.
             let span = bytes.span
             do { try nodes[to].membership.receive(span, from: nodes[from].endpoint, now: instant) } catch {
@@ -305,7 +305,7 @@ package struct SimulatedPool {
             case .send(let bytes, let endpoint):
                 packets += 1
                 packetBytes += UInt64(bytes.count)
-                guard let to = indices[endpoint], !network.isCut(index, to) else { continue }
+                guard let to = indices[endpoint], !network.isPartitioned(index, to) else { continue }
                 let loss = network.loss(from: index, to: to)
                 if loss > 0, generator.unit() < loss { continue }
                 steps.add(.datagram(from: index, to: to, bytes), at: now + randomLatency())
@@ -322,7 +322,7 @@ package struct SimulatedPool {
                 }
                 steps.add(.request(id, from: index, to: to, request), at: now + 3 * randomLatency())
             case .report(let event):
-                let record = Record(at: now, by: index, event: event)
+                let record = Record(at: now, reporter: index, event: event)
                 if keepsRecords { records.append(record) }
             }
         }
@@ -331,7 +331,7 @@ package struct SimulatedPool {
 
     /// Whether a stream works, which requires less than 50 % loss in each direction.
     private func isReachable(_ from: Int, _ to: Int) -> Bool {
-        !network.isCut(from, to) && !network.isCut(to, from) && network.loss(from: from, to: to) < 0.5
+        !network.isPartitioned(from, to) && !network.isPartitioned(to, from) && network.loss(from: from, to: to) < 0.5
             && network.loss(from: to, to: from) < 0.5
     }
 
@@ -375,19 +375,19 @@ extension SimulatedPool {
 
     /// Whether all live nodes consider the given node to have died or left.
     package func allDetectedDeparture(of index: Int) -> Bool {
-        let key = MemberKey(nodes[index].membership.own.node)
+        let key = MemberKey(nodes[index].membership.localMember.node)
         return liveNodes.allSatisfy { nodes[$0].membership.members[key]?.status.isLive != true }
     }
 
     /// The false positives: healthy nodes that a healthy node declared dead.
-    package func falseVerdicts(_ isHealthy: (Int) -> Bool) -> [Record] {
+    package func falsePositives(_ isHealthy: (Int) -> Bool) -> [Record] {
         var indices: [NodeID: Int] = [:]
-        for (index, node) in nodes.enumerated() { indices[node.membership.own.node] = index }
+        for (index, node) in nodes.enumerated() { indices[node.membership.localMember.node] = index }
         return records.filter { record in
             guard case .changed(let member, .died) = record.event, let index = indices[member.node] else {
                 return false
             }
-            return isHealthy(index) && isHealthy(record.by)
+            return isHealthy(index) && isHealthy(record.reporter)
         }
     }
 

@@ -36,15 +36,15 @@ package struct SimulatedSites {
     /// The fraction of datagrams between sites that are lost.
     package var interSiteLoss = 0.01
     /// Whether the link from one site to another is cut.
-    package var isCut: @Sendable (Int, Int) -> Bool = { _, _ in false }
+    package var isPartitioned: @Sendable (Int, Int) -> Bool = { _, _ in false }
 
     package private(set) var nodes: [Node] = []
     /// Nanoseconds of virtual time since the start.
     package private(set) var now: Int64 = 0
     /// The bytes sent within sites, including 62 per datagram for encryption and the UDP and IPv4 headers.
-    package private(set) var bytesInside: UInt64 = 0
+    package private(set) var intraSiteBytes: UInt64 = 0
     /// The bytes sent between sites, with the same overhead.
-    package private(set) var bytesBetween: UInt64 = 0
+    package private(set) var interSiteBytes: UInt64 = 0
 
     private let seed: UInt64
     private let origin: ContinuousClock.Instant
@@ -85,7 +85,7 @@ package struct SimulatedSites {
         // Build each pool's member table once, and reuse it for all members of that pool.
         for index in nodes.indices {
             let plan = PoolPlan(own: nodes[index].plan, nodes: all)
-            for pool in plan.isGateway ? [plan.home, .common] : [plan.home] {
+            for pool in plan.isGateway ? [plan.homePool, .common] : [plan.homePool] {
                 let table =
                     tables[pool]
                     ?? MemberTable(
@@ -136,7 +136,7 @@ package struct SimulatedSites {
     package mutating func crash(_ index: Int) { nodes[index].isUp = false }
 
     /// Calls a node's membership, and executes the resulting effects.
-    package mutating func act(
+    package mutating func withMembership(
         on index: Int,
         _ pool: PoolName,
         _ body: (inout Membership, ContinuousClock.Instant) -> Void
@@ -148,7 +148,7 @@ package struct SimulatedSites {
     }
 
     /// A node's combined view of the members of all its pools.
-    package func view(of index: Int) -> [SeenMember] {
+    package func view(of index: Int) -> [ObservedMember] {
         PoolSnapshot.combined(nodes[index].pools.values.map { PoolSnapshot($0) })
     }
 
@@ -173,7 +173,7 @@ package struct SimulatedSites {
     }
 
     private mutating func run(until end: Int64) {
-        while let next = steps.first, next <= end, let step = steps.popDue(at: end) {
+        while let next = steps.nextDeadline, next <= end, let step = steps.popDue(at: end) {
             now = max(now, next)
             perform(step)
         }
@@ -185,11 +185,11 @@ package struct SimulatedSites {
         case .tick(let index, let pool):
             guard nodes[index].isUp, tickAt[index][pool, default: .max] <= now else { return }
             tickAt[index][pool] = nil
-            act(on: index, pool) { $0.tick(now: $1) }
+            withMembership(on: index, pool) { $0.tick(now: $1) }
         case .datagram(let from, let to, let pool, let bytes):
             let source = nodes[from].endpoint
             guard nodes[to].isUp else { return }
-            act(on: to, pool) { membership, now in
+            withMembership(on: to, pool) { membership, now in
                 do { try membership.receive(bytes.span, from: source, now: now) } catch {
                     preconditionFailure("a member's datagram was refused: \(error)")
                 }
@@ -197,34 +197,36 @@ package struct SimulatedSites {
         case .request(let id, let from, let to, let pool, let bytes):
             var answer: [UInt8]?
             if nodes[to].isUp {
-                act(on: to, pool) { membership, now in answer = try? membership.answerExchange(bytes.span, now: now) }
+                withMembership(on: to, pool) { membership, now in
+                    answer = try? membership.answerExchange(bytes.span, now: now)
+                }
             }
             guard let answer else { return steps.add(.failure(id, to: from, pool), at: now + randomLatency(from, to)) }
-            count(bytes.count + answer.count, from, to)
+            countTraffic(bytes.count + answer.count, from, to)
             steps.add(.answer(id, to: from, pool, answer), at: now + randomLatency(from, to))
         case .answer(let id, let to, let pool, let bytes):
             guard nodes[to].isUp else { return }
-            act(on: to, pool) { membership, now in
+            withMembership(on: to, pool) { membership, now in
                 do { try membership.exchangeSucceeded(id, answer: bytes.span, now: now) } catch {
                     preconditionFailure("a member's answer was refused: \(error)")
                 }
             }
         case .failure(let id, let to, let pool):
             guard nodes[to].isUp else { return }
-            act(on: to, pool) { $0.exchangeFailed(id, now: $1) }
+            withMembership(on: to, pool) { $0.exchangeFailed(id, now: $1) }
         case .streamProbe(let sequence, let from, let to, let pool):
             guard nodes[to].isUp else { return }
             steps.add(.streamAnswer(sequence, to: from, pool), at: now + randomLatency(from, to))
         case .streamAnswer(let sequence, let to, let pool):
             guard nodes[to].isUp else { return }
-            act(on: to, pool) { $0.streamProbeSucceeded(sequence, now: $1) }
+            withMembership(on: to, pool) { $0.streamProbeSucceeded(sequence, now: $1) }
         case .relay(let index):
             guard nodes[index].isUp else { return }
             steps.add(.relay(index), at: now + 100_000_000)
             for pool in nodes[index].pools.keys.sorted() {
                 guard let changes = nodes[index].pools[pool]?.takeChanges(), !changes.isEmpty else { continue }
                 for other in nodes[index].pools.keys.sorted() where other != pool {
-                    act(on: index, other) { $0.mergeBridged(changes, now: $1) }
+                    withMembership(on: index, other) { $0.mergeBridged(changes, now: $1) }
                 }
             }
         }
@@ -235,15 +237,15 @@ package struct SimulatedSites {
             switch effect {
             case .send(let bytes, let endpoint):
                 guard let to = indices[endpoint] else { continue }
-                count(bytes.count + 62, index, to)
-                guard isOpen(index, to) else { continue }
+                countTraffic(bytes.count + 62, index, to)
+                guard isReachable(index, to) else { continue }
                 if nodes[index].site != nodes[to].site, generator.unit() < interSiteLoss { continue }
                 steps.add(.datagram(from: index, to: to, pool, bytes), at: now + randomLatency(index, to))
             case .probeStream(let sequence, _, let endpoint):
-                guard let to = indices[endpoint], isOpen(index, to) else { continue }
+                guard let to = indices[endpoint], isReachable(index, to) else { continue }
                 steps.add(.streamProbe(sequence, from: index, to: to, pool), at: now + 3 * randomLatency(index, to))
             case .exchange(let id, let request, let endpoint):
-                guard let to = indices[endpoint], isOpen(index, to), isOpen(to, index) else {
+                guard let to = indices[endpoint], isReachable(index, to), isReachable(to, index) else {
                     steps.add(.failure(id, to: index, pool), at: now + 1_000_000_000)
                     continue
                 }
@@ -254,13 +256,13 @@ package struct SimulatedSites {
         schedule(index, pool)
     }
 
-    private func isOpen(_ from: Int, _ to: Int) -> Bool { !isCut(nodes[from].site, nodes[to].site) }
+    private func isReachable(_ from: Int, _ to: Int) -> Bool { !isPartitioned(nodes[from].site, nodes[to].site) }
 
-    private mutating func count(_ bytes: Int, _ from: Int, _ to: Int) {
+    private mutating func countTraffic(_ bytes: Int, _ from: Int, _ to: Int) {
         if nodes[from].site == nodes[to].site {
-            bytesInside += UInt64(bytes)
+            intraSiteBytes += UInt64(bytes)
         } else {
-            bytesBetween += UInt64(bytes)
+            interSiteBytes += UInt64(bytes)
         }
     }
 

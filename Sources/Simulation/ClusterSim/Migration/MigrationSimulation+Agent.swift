@@ -14,7 +14,7 @@ extension MigrationSimulation {
         for command in log[..<applied] { _ = state.apply(command) }
         machines[machine].agent = SimulatedMigrationAgent(state: state, applied: applied)
         reportFailure("agent \(machine) starts with \(applied) of \(log.count) entries")
-        adopt(machine)
+        adoptContainers(machine)
         reconcile(machine)
     }
 
@@ -31,24 +31,26 @@ extension MigrationSimulation {
     ///
     /// The agent thaws and adopts the job's container. If a disk marker shows that the job may have been handed over to
     /// a migration's destination, the agent first asks the leader which node owns it. Unknown containers are killed.
-    private mutating func adopt(_ machine: Int) {
+    private mutating func adoptContainers(_ machine: Int) {
         let node = machines[machine].node
         for container in machines[machine].containers {
             let incarnation = container.incarnation
-            if let mark = machines[machine].mark, mark.incarnation == incarnation, injectedBug != .thawsWhatItFinds {
+            if let mark = machines[machine].handoverMarker, mark.incarnation == incarnation,
+                injectedBug != .thawsWhatItFinds
+            {
                 let request = MigrationSourceRequest(
                     job: Self.job,
                     number: mark.number,
                     incarnation: incarnation,
                     hasAddress: hasAddress
                 )
-                if injectedBug == .opensWhatItFinds { open(machine, incarnation) }
+                if injectedBug == .opensWhatItFinds { connectContainer(machine, incarnation) }
                 let operation = MigrationSourceOperation(resuming: request, now: instant)
                 machines[machine].agent?.source = operation
                 continue
             }
             machines[machine].freeze(incarnation, false)
-            open(machine, incarnation)
+            connectContainer(machine, incarnation)
             guard let record = machines[machine].agent?.state.job(Self.job), record.node == node,
                 record.incarnation == incarnation, record.state.mayHaveContainer
             else {
@@ -58,7 +60,7 @@ extension MigrationSimulation {
             propose(machine, .job(.adopted(job: Self.job, incarnation: incarnation, time: now)), .ordinary)
         }
         if machines[machine].agent?.source == nil {
-            machines[machine].mark = nil
+            machines[machine].handoverMarker = nil
             // No migration is being resumed, so no memory dump is needed any more.
             machines[machine].dumps = []
         }
@@ -81,7 +83,7 @@ extension MigrationSimulation {
         guard let agent = machines[machine].agent, let record = agent.state.job(Self.job) else { return }
         notifyOperations(machine, record)
         if machines[machine].agent?.source == nil, machines[machine].agent?.destination == nil {
-            begin(machine, record)
+            beginMigrationTask(machine, record)
         }
         executeEffects(machine)
         guard machines[machine].agent?.source == nil, machines[machine].agent?.destination == nil else { return }
@@ -121,14 +123,14 @@ extension MigrationSimulation {
     private mutating func applyVerdict(_ machine: Int, _ verdict: MigrationVerdict) {
         switch verdict {
         case .handedOver: sendToSource(machine, .handedOver)
-        case .isOurs: sendToSource(machine, .isOurs(reason: "The state assigns the job here"))
+        case .isOurs: sendToSource(machine, .ownershipRetained(reason: "The state assigns the job here"))
         case .released: sendToSource(machine, .released)
         case .undecided: break
         }
     }
 
     /// Starts the migration task that the state assigns to this machine.
-    private mutating func begin(_ machine: Int, _ record: JobRecord) {
+    private mutating func beginMigrationTask(_ machine: Int, _ record: JobRecord) {
         let node = machines[machine].node
         guard let migration = record.migration, let task = record.migrationTask(on: node) else { return }
         switch task {
@@ -143,7 +145,7 @@ extension MigrationSimulation {
                 job: Self.job,
                 number: migration.number,
                 incarnation: incarnation,
-                isLazy: chance(60),
+                usesPostCopy: chance(60),
                 hasAddress: hasAddress
             )
             let operation = MigrationSourceOperation(request, now: instant)
@@ -155,9 +157,9 @@ extension MigrationSimulation {
             if !hasFaults { limits.fetchPackets = .seconds(1000) }
             let operation = MigrationDestinationOperation(
                 isHandedOver: migration.isHandedOver,
-                isLazy: migration.handover?.isLazy ?? false,
+                usesPostCopy: migration.handover?.isLazy ?? false,
                 hasAddress: hasAddress,
-                limits: limits,
+                timeouts: limits,
                 now: instant
             )
             machines[machine].agent?.destination = operation
@@ -182,13 +184,14 @@ extension MigrationSimulation {
     /// Reconciles a job that is not migrating.
     private mutating func reconcileWithoutMigration(_ machine: Int, _ record: JobRecord) {
         let node = machines[machine].node
-        for incarnation in machines[machine].agent?.ended ?? [] {
+        for incarnation in machines[machine].agent?.unreportedExits ?? [] {
             let exited = Command.job(
                 .exited(job: Self.job, incarnation: incarnation, exit: .lost, consumed: nil, time: now)
             )
             propose(machine, exited, .exit(incarnation))
         }
-        guard machines[machine].agent?.ended.isEmpty == true, machines[machine].agent?.isReporting == false else {
+        guard machines[machine].agent?.unreportedExits.isEmpty == true, machines[machine].agent?.isReporting == false
+        else {
             return
         }
         for container in machines[machine].containers
@@ -225,7 +228,7 @@ extension MigrationSimulation {
 
     mutating func tick(_ machine: Int) {
         guard machines[machine].agent != nil else { return }
-        for incarnation in machines[machine].agent?.ended ?? []
+        for incarnation in machines[machine].agent?.unreportedExits ?? []
         where machines[machine].agent?.source?.request.incarnation == incarnation {
             sendToSource(machine, .containerEnded)
         }
@@ -247,11 +250,11 @@ extension MigrationSimulation {
     }
 
     private mutating func executeEffects(_ machine: Int) {
-        for effect in machines[machine].agent?.source?.drainEffects() ?? [] { carryOut(machine, effect) }
-        for effect in machines[machine].agent?.destination?.drainEffects() ?? [] { carryOut(machine, effect) }
+        for effect in machines[machine].agent?.source?.drainEffects() ?? [] { execute(machine, effect) }
+        for effect in machines[machine].agent?.destination?.drainEffects() ?? [] { execute(machine, effect) }
     }
 
-    private mutating func carryOut(_ machine: Int, _ effect: MigrationSourceEffect) {
+    private mutating func execute(_ machine: Int, _ effect: MigrationSourceEffect) {
         guard let request = machines[machine].agent?.source?.request else { return }
         switch effect {
         case .prepare, .freeze, .dump, .captureLayer, .mark, .thaw, .stop:
@@ -261,7 +264,7 @@ extension MigrationSimulation {
                 frozen: now,
                 downtime: downtime,
                 bytes: .mebibytes(64),
-                isLazy: request.isLazy
+                isLazy: request.usesPostCopy
             )
             let command = Command.migration(
                 .handOver(job: Self.job, number: request.number, handover: handover, time: now)
@@ -284,28 +287,28 @@ extension MigrationSimulation {
             machines[machine].agent?.steps.removeAll { if case .source = $0 { true } else { false } }
         case .removeWorkFiles:
             machines[machine].dumps.remove(request.number)
-            machines[machine].agent?.heldMemory.remove(request.number)
-            if machines[machine].mark?.number == request.number { machines[machine].mark = nil }
+            machines[machine].agent?.servedPostCopies.remove(request.number)
+            if machines[machine].handoverMarker?.number == request.number { machines[machine].handoverMarker = nil }
         case .finished(let outcome):
             reportFailure("source \(machine): \(outcome)")
             // The real agent awaits its pending steps, so a late thaw never affects the next migration.
             machines[machine].agent?.steps.removeAll { if case .source = $0 { true } else { false } }
             machines[machine].agent?.source = nil
-            machines[machine].agent?.offer = nil
+            machines[machine].agent?.frameOffer = nil
             machines[machine].agent?.handedOverFrames = nil
         case .offerNetwork:
             if let migration = machines[machine].agent?.state.job(Self.job)?.migration,
                 migration.number == request.number
             {
-                machines[machine].agent?.offer = (request.number, migration.destination)
+                machines[machine].agent?.frameOffer = (request.number, migration.destination)
             }
         case .leaveNetwork: handOverFrames(machine, request.incarnation)
-        case .takeNetworkBack: takeNetworkBack(machine, request.incarnation)
+        case .takeNetworkBack: reconnectSource(machine, request.incarnation)
         case .liftQuota, .restoreQuota, .serve, .stopServing, .warn: break
         }
     }
 
-    private mutating func carryOut(_ machine: Int, _ effect: MigrationDestinationEffect) {
+    private mutating func execute(_ machine: Int, _ effect: MigrationDestinationEffect) {
         let number = machines[machine].agent?.destinationMigration ?? 0
         let record = machines[machine].agent?.state.job(Self.job)
         switch effect {

@@ -16,7 +16,7 @@ extension MigrationSimulation {
                     machines[machine].containers[index].bufferedFrames?.append(frame)
                     return
                 }
-                if machines[machine].containers[index].isOpen {
+                if machines[machine].containers[index].isConnected {
                     machines[machine].containers[index].received.append(frame)
                     return
                 }
@@ -26,7 +26,7 @@ extension MigrationSimulation {
     }
 
     /// Connects a container to the network, and announces its address.
-    mutating func open(_ machine: Int, _ incarnation: Incarnation) {
+    mutating func connectContainer(_ machine: Int, _ incarnation: Incarnation) {
         guard hasAddress, let index = machines[machine].container(incarnation) else { return }
         machines[machine].reconnect(index)
         addressOwner = machine
@@ -45,14 +45,15 @@ extension MigrationSimulation {
             let source = machines.first(where: { $0.node == migration.source }), source.isReachable,
             let request = source.agent?.source?.request, request.number == migration.number
         else { return false }
-        return source.agent?.offer == nil
+        return source.agent?.frameOffer == nil
     }
 
     /// Fetches the source's buffered packets for the destination, and returns whether that succeeded.
     mutating func fetchPackets(_ machine: Int, _ record: JobRecord?) -> Bool {
         guard let migration = record?.migration, machines[machine].isReachable,
             let source = machines.firstIndex(where: { $0.node == migration.source }), machines[source].isReachable,
-            let offer = machines[source].agent?.offer, offer.number == machines[machine].agent?.destinationMigration,
+            let offer = machines[source].agent?.frameOffer,
+            offer.number == machines[machine].agent?.destinationMigration,
             offer.to == machines[machine].node, let incarnation = restoredIncarnation(machine, record),
             let index = machines[machine].container(incarnation)
         else { return false }
@@ -63,7 +64,7 @@ extension MigrationSimulation {
     }
 
     /// Reconnects the source's container, and replays the packets that were given to the destination.
-    mutating func takeNetworkBack(_ machine: Int, _ incarnation: Incarnation) {
+    mutating func reconnectSource(_ machine: Int, _ incarnation: Incarnation) {
         guard hasAddress, let index = machines[machine].container(incarnation) else { return }
         addressOwner = machine
         let held = machines[machine].agent?.handedOverFrames ?? []
@@ -78,9 +79,9 @@ extension MigrationSimulation {
                 guard Set(container.received).count != container.received.count else { continue }
                 report.violation = "step \(step): \(container.incarnation) on \(machine.node) got a frame twice"
             }
-            guard let mark = machine.mark, let index = machine.container(mark.incarnation),
-                machine.containers[index].isFrozen, let dumped = dumped[mark.number],
-                machines.contains(where: { $0.containers.contains { $0.move == mark.number } })
+            guard let mark = machine.handoverMarker, let index = machine.container(mark.incarnation),
+                machine.containers[index].isFrozen, let dumped = framesAtDump[mark.number],
+                machines.contains(where: { $0.containers.contains { $0.migrationNumber == mark.number } })
             else { continue }
             if machine.containers[index].received.count != dumped.count {
                 report.violation = "step \(step): \(mark.incarnation) on \(machine.node) took frames after its dump"

@@ -14,8 +14,8 @@ extension MigrationSimulation {
         }
         let fails = hasFaults && !haveFaultsEnded && chance(12)
         switch step {
-        case .source(let effect): end(machine, effect, fails: fails)
-        case .destination(let effect): end(machine, effect, fails: fails)
+        case .source(let effect): completeEffect(machine, effect, fails: fails)
+        case .destination(let effect): completeEffect(machine, effect, fails: fails)
         case .prepare(let number):
             let node = machines[machine].node
             propose(
@@ -28,7 +28,7 @@ extension MigrationSimulation {
                 .ordinary
             )
         case .kill(let incarnation): machines[machine].kill(incarnation)
-        case .drain(let incarnation): drain(machine, incarnation, isCut: fails)
+        case .drain(let incarnation): finishPostCopy(machine, incarnation, isCut: fails)
         case .start(let incarnation):
             // The state may ask for another container by now.
             let task = machines[machine].agent?.state.job(Self.job)?.task
@@ -43,7 +43,7 @@ extension MigrationSimulation {
     /// Fetches a container's remaining post-copy memory from the source.
     ///
     /// If the memory is unavailable, the container is killed, as its supervisor process would do.
-    private mutating func drain(_ machine: Int, _ incarnation: Incarnation, isCut: Bool) {
+    private mutating func finishPostCopy(_ machine: Int, _ incarnation: Incarnation, isCut: Bool) {
         guard let index = machines[machine].container(incarnation),
             let number = machines[machine].containers[index].pendingPostCopy
         else { return }
@@ -61,12 +61,12 @@ extension MigrationSimulation {
     /// The machine whose agent can serve a migration's post-copy memory.
     private func pageServer(of number: UInt64, to machine: Int, isReachable: Bool = true) -> Int? {
         machines.indices.first {
-            $0 != machine && machines[$0].agent?.heldMemory.contains(number) == true
+            $0 != machine && machines[$0].agent?.servedPostCopies.contains(number) == true
                 && (machines[$0].isReachable || !isReachable)
         }
     }
 
-    private mutating func end(_ machine: Int, _ effect: MigrationSourceEffect, fails: Bool) {
+    private mutating func completeEffect(_ machine: Int, _ effect: MigrationSourceEffect, fails: Bool) {
         guard let source = machines[machine].agent?.source else { return }
         let incarnation = source.request.incarnation
         var event: MigrationSourceEvent? =
@@ -85,20 +85,22 @@ extension MigrationSimulation {
         case .dump:
             if !fails {
                 machines[machine].dumps.insert(source.request.number)
-                if source.request.isLazy { machines[machine].agent?.heldMemory.insert(source.request.number) }
+                if source.request.usesPostCopy {
+                    machines[machine].agent?.servedPostCopies.insert(source.request.number)
+                }
             }
             if hasAddress, let index = machines[machine].container(incarnation) {
-                machines[machine].containers[index].isOpen = false
-                dumped[source.request.number] = machines[machine].containers[index].received
+                machines[machine].containers[index].isConnected = false
+                framesAtDump[source.request.number] = machines[machine].containers[index].received
             }
             event = event ?? .dumped
         case .captureLayer: event = event ?? .layerCaptured
         case .mark:
-            if !fails { machines[machine].mark = (incarnation, source.request.number) }
-            event = event ?? .marked
+            if !fails { machines[machine].handoverMarker = (incarnation, source.request.number) }
+            event = event ?? .markerWritten
         case .thaw:
             // Once thawed, the container's memory changes, so it can no longer be served to the destination.
-            machines[machine].agent?.heldMemory.remove(source.request.number)
+            machines[machine].agent?.servedPostCopies.remove(source.request.number)
             if !fails {
                 machines[machine].freeze(incarnation, false)
                 if injectedBug != .thawsLocked, let index = machines[machine].container(incarnation) {
@@ -114,7 +116,7 @@ extension MigrationSimulation {
         if let event { sendToSource(machine, event) }
     }
 
-    private mutating func end(_ machine: Int, _ effect: MigrationDestinationEffect, fails: Bool) {
+    private mutating func completeEffect(_ machine: Int, _ effect: MigrationDestinationEffect, fails: Bool) {
         guard let destination = machines[machine].agent?.destination else { return }
         let record = machines[machine].agent?.state.job(Self.job)
         let failed = MigrationDestinationEvent.failed(
@@ -129,14 +131,15 @@ extension MigrationSimulation {
             let pageServer = machines.first { $0.node == record?.migration?.source }
             if !fails, machines[machine].isReachable, let pageServer, pageServer.isReachable, pageServer.agent != nil,
                 pageServer.dumps.contains(number),
-                record?.migration?.handover?.isLazy != true || pageServer.agent?.heldMemory.contains(number) == true
+                record?.migration?.handover?.isLazy != true
+                    || pageServer.agent?.servedPostCopies.contains(number) == true
             {
                 event = .fetched(bytes: .mebibytes(64))
             } else {
                 // Post-copy memory is lost with the agent that served it.
                 let isGone =
                     record?.migration?.handover?.isLazy == true && pageServer?.isReachable == true
-                    && pageServer?.agent?.heldMemory.contains(number) == false
+                    && pageServer?.agent?.servedPostCopies.contains(number) == false
                 event = .failed(during: .fetching, reason: "It cannot be reached", isFinal: isGone)
             }
             if injectedBug == .restoresEarly, case .fetched = event {
@@ -151,8 +154,8 @@ extension MigrationSimulation {
             if mayRun, !fails || chance(50), machines[machine].container(incarnation) == nil {
                 machines[machine].agent?.hasRun = true
                 if fails { ranBriefly.insert(incarnation) }
-                var container = SimulatedMachine.Container(incarnation: incarnation, move: number)
-                container.received = dumped[number] ?? []
+                var container = SimulatedMachine.Container(incarnation: incarnation, migrationNumber: number)
+                container.received = framesAtDump[number] ?? []
                 if isLazy { container.pendingPostCopy = number }
                 if hasAddress { container.bufferedFrames = [] }
                 machines[machine].containers.append(container)
@@ -177,7 +180,7 @@ extension MigrationSimulation {
             let incarnation = restoredIncarnation(machine, record)
             if !fails || injectedBug == .forgetsToCleanUp {
                 if let incarnation, injectedBug != .forgetsToCleanUp { machines[machine].kill(incarnation) }
-                machines[machine].agent?.ended.removeAll { $0 == incarnation }
+                machines[machine].agent?.unreportedExits.removeAll { $0 == incarnation }
                 event = .cleanedUp
             }
         case .stop:
@@ -214,24 +217,24 @@ extension MigrationSimulation {
         guard machines[proposal.machine].generation == proposal.generation, machines[proposal.machine].agent != nil
         else { return }
         if injectedBug == .thawsWithoutAsking, proposal.purpose == .handOver {
-            sendToSource(proposal.machine, .isOurs(reason: "No answer"))
+            sendToSource(proposal.machine, .ownershipRetained(reason: "No answer"))
             return reconcile(proposal.machine)
         }
         proposals.append(proposal)
     }
 
     /// Handles a proposal's outcome, once the proposer has applied the log up to that command.
-    mutating func answer(_ proposal: SimulatedProposal, _ outcome: Outcome) {
+    mutating func handleOutcome(_ proposal: SimulatedProposal, _ outcome: Outcome) {
         let machine = proposal.machine
         guard let record = machines[machine].agent?.state.job(Self.job) else { return }
         switch proposal.purpose {
         case .ordinary: machines[machine].agent?.isReporting = false
-        case .exit(let incarnation): machines[machine].agent?.ended.removeAll { $0 == incarnation }
+        case .exit(let incarnation): machines[machine].agent?.unreportedExits.removeAll { $0 == incarnation }
         case .handOver, .resolveOwner:
             guard let request = machines[machine].agent?.source?.request else { break }
             switch record.verdict(on: request.incarnation, at: machines[machine].node, migration: request.number) {
             case .handedOver: sendToSource(machine, .handedOver)
-            case .isOurs: sendToSource(machine, .isOurs(reason: "The state assigns the job here"))
+            case .isOurs: sendToSource(machine, .ownershipRetained(reason: "The state assigns the job here"))
             case .released: sendToSource(machine, .released)
             case .undecided:
                 // The migration is still open despite the refusal. Abort it, so that no late proposal can be accepted.
@@ -246,7 +249,7 @@ extension MigrationSimulation {
                 )
                 propose(machine, abort, proposal.purpose)
             }
-        case .giveUp: sendToSource(machine, .isOurs(reason: "It was given up"))
+        case .giveUp: sendToSource(machine, .ownershipRetained(reason: "It was given up"))
         case .announce:
             let isKnown = record.state == .running && record.migration?.phase == .running
             sendToDestination(machine, outcome.acceptance != nil || isKnown ? .accepted : .refused)

@@ -52,7 +52,7 @@ package struct MigrationSimulation {
         /// The violated invariant and the step at which it failed; nil if all held.
         package var violation: String?
         /// Completed migrations.
-        package var moved = 0
+        package var completedMigrations = 0
         /// Post-copy restores that received all their memory.
         package var completedPostCopies = 0
         /// Post-copy restores that were killed because their memory was unavailable.
@@ -96,9 +96,9 @@ package struct MigrationSimulation {
     /// Abandoned proposals that may still be applied.
     var lateProposals: [Command] = []
     /// The time of the leader's last contact with each machine.
-    var contacts: [Int] = [0, 0, 0]
+    var lastContactTimes: [Int] = [0, 0, 0]
     /// The packets that the job had received at each migration's dump.
-    var dumped: [UInt64: [Int]] = [:]
+    var framesAtDump: [UInt64: [Int]] = [:]
     /// The machine to which frames for the job's address go first.
     var addressOwner = 0
     let hasFaults: Bool
@@ -125,7 +125,7 @@ package struct MigrationSimulation {
     /// Runs to the end.
     package mutating func run(steps: Int = 600) -> Report {
         bootstrap()
-        for step in 0..<steps where report.violation == nil { take(step) }
+        for step in 0..<steps where report.violation == nil { runStep(step) }
         endFaults()
         report.received = machines.flatMap(\.containers).last?.received ?? []
         return report
@@ -151,7 +151,7 @@ package struct MigrationSimulation {
         let user = UserID(rawValue: "ada")
         commit(.job(.submit(Submission(id: Self.job, specification: specification, submitter: user, time: now))))
         for machine in machines.indices {
-            machines[machine].lease = Self.leaseTime
+            machines[machine].leaseExpiry = Self.leaseTime
             startAgent(machine)
         }
     }
@@ -182,7 +182,7 @@ package struct MigrationSimulation {
         if outcome.acceptance != nil { checkMigration(command, before) }
         for numbered in outcome.acceptance?.decisions ?? [] {
             switch numbered.decision.kind {
-            case .migrated where numbered.decision.cause.code == .migrationResumed: report.moved += 1
+            case .migrated where numbered.decision.cause.code == .migrationResumed: report.completedMigrations += 1
             case .warned where numbered.decision.cause.code == .migrationFailed: report.keptRunning += 1
             case .restarted: report.restarts += 1
             default: break
@@ -191,7 +191,7 @@ package struct MigrationSimulation {
         return outcome
     }
 
-    private mutating func take(_ step: Int) {
+    private mutating func runStep(_ step: Int) {
         if chance(12) { clock += 1 }
         advanceTimers()
         if hasAddress, chance(30) { sendFrame() }
@@ -206,23 +206,23 @@ package struct MigrationSimulation {
             let isCriticalPhase = record?.migration.map { $0.phase != .preparing } ?? false
             if hasFaults, !haveFaultsEnded, chance(isCriticalPhase ? 60 : 15) { injectFault() }
         }
-        check(step)
+        checkInvariants(step)
     }
 
     /// Renews leases, freezes the containers of machines whose lease has expired, and fires due timers.
     mutating func advanceTimers() {
         for machine in machines.indices {
             if machines[machine].isReachable, machines[machine].agent != nil {
-                contacts[machine] = clock
+                lastContactTimes[machine] = clock
                 // A lease counts only once the agent has applied the decisions about its node.
                 if !hasFaults || machines[machine].agent?.applied == log.count,
                     committedState.node(machines[machine].node)?.state == .active
                 {
-                    machines[machine].lease = clock + Self.leaseTime
+                    machines[machine].leaseExpiry = clock + Self.leaseTime
                     machines[machine].agent?.hasLease = true
                 }
             }
-            if clock >= machines[machine].lease { machines[machine].fence() }
+            if clock >= machines[machine].leaseExpiry { machines[machine].fence() }
             machines[machine].liftFence(of: Self.job, at: clock)
             tick(machine)
         }
@@ -233,11 +233,11 @@ package struct MigrationSimulation {
         let lossTime = injectedBug == .declaresLostEarly ? 4 : Self.lossTime
         for machine in machines.indices {
             let record = committedState.node(machines[machine].node)
-            if record?.state == .active, clock - contacts[machine] > lossTime {
+            if record?.state == .active, clock - lastContactTimes[machine] > lossTime {
                 reportFailure("node \(machines[machine].node) is declared lost")
                 commit(.node(.nodeLost(node: machines[machine].node, reason: "silent", time: now)))
             } else if record?.state == .lost, machines[machine].isReachable, machines[machine].agent != nil,
-                clock >= machines[machine].lease
+                clock >= machines[machine].leaseExpiry
             {
                 commit(registration(machine))
             }
@@ -303,7 +303,7 @@ package struct MigrationSimulation {
         case 9...10, 16...17: for machine in machines.indices { machines[machine].isLinked = true }
         default:
             reportFailure("the leader crashes")
-            contacts = contacts.map { _ in clock }
+            lastContactTimes = lastContactTimes.map { _ in clock }
             // Pending proposals now have an unknown outcome: applied, lost or still in flight.
             for proposal in proposals where chance(50) { lateProposals.append(proposal.command) }
             let lost = proposals
@@ -336,7 +336,7 @@ package struct MigrationSimulation {
         case 0..<8:
             let outcome = commit(proposal.command)
             catchUp(proposal.machine, to: log.count)
-            answer(proposal, outcome)
+            handleOutcome(proposal, outcome)
         case 8:
             // Applied, and the answer is lost.
             commit(proposal.command)
@@ -374,7 +374,7 @@ package struct MigrationSimulation {
         }
     }
 
-    private mutating func check(_ step: Int) {
+    private mutating func checkInvariants(_ step: Int) {
         checkFrames(step)
         let running = machines.flatMap { machine in
             machine.containers.filter { !$0.isFrozen && !$0.isFenced }.map { "\($0.incarnation) on \(machine.node)" }
@@ -393,7 +393,7 @@ package struct MigrationSimulation {
             if machines[machine].agent == nil { startAgent(machine) }
         }
         for step in 0..<6000 where report.violation == nil {
-            take(1_000_000 + step)
+            runStep(1_000_000 + step)
             if hasConverged { return }
         }
         guard report.violation == nil else { return }
@@ -412,8 +412,8 @@ package struct MigrationSimulation {
         }
         let all = machines.flatMap { machine in machine.containers.map { (machine.node, $0) } }
         return all.count == 1 && all[0].0 == record.node && all[0].1.incarnation == record.incarnation
-            && !all[0].1.isFrozen && !all[0].1.isFenced && all[0].1.isOpen && all[0].1.bufferedFrames == nil
-            && machines.allSatisfy { $0.agent?.isIdle == true && $0.mark == nil }
+            && !all[0].1.isFrozen && !all[0].1.isFenced && all[0].1.isConnected && all[0].1.bufferedFrames == nil
+            && machines.allSatisfy { $0.agent?.isIdle == true && $0.handoverMarker == nil }
     }
 }
 

@@ -12,13 +12,13 @@ struct SimulatedMachine: Sendable {
         /// The migration whose source still has some of the container's memory.
         var pendingPostCopy: UInt64?
         /// The migration that brought the container here, or 0 if it started here.
-        var move: UInt64 = 0
+        var migrationNumber: UInt64 = 0
         /// The network frames that the container has received and acknowledged.
         var received: [Int] = []
         /// The buffered incoming packets, or nil while none are being buffered.
         var bufferedFrames: [Int]?
         /// Whether the bridge lets frames in and out.
-        var isOpen = true
+        var isConnected = true
     }
 
     let number: Int
@@ -27,10 +27,10 @@ struct SimulatedMachine: Sendable {
     var isUp = true
     var isLinked = true
     /// The lease's expiry, at which the shims (per-container supervisors) freeze the containers.
-    var lease = 0
+    var leaseExpiry = 0
     var containers: [Container] = []
     /// The disk marker of a container that may have been handed over, with its migration.
-    var mark: (incarnation: Incarnation, number: UInt64)?
+    var handoverMarker: (incarnation: Incarnation, number: UInt64)?
     /// The migrations whose full dump is in memory.
     var dumps: Set<UInt64> = []
     /// The number of agent starts.
@@ -45,7 +45,7 @@ struct SimulatedMachine: Sendable {
 
     var isReachable: Bool { isUp && isLinked }
 
-    func mayRun(at clock: Int) -> Bool { clock < lease && agent?.hasLease == true }
+    func mayRun(at clock: Int) -> Bool { clock < leaseExpiry && agent?.hasLease == true }
 
     func container(_ incarnation: Incarnation) -> Int? { containers.firstIndex { $0.incarnation == incarnation } }
 
@@ -53,7 +53,7 @@ struct SimulatedMachine: Sendable {
     mutating func reconnect(_ index: Int) {
         containers[index].received += containers[index].bufferedFrames ?? []
         containers[index].bufferedFrames = nil
-        containers[index].isOpen = true
+        containers[index].isConnected = true
     }
 
     /// Releases a container's address, and returns its buffered packets.
@@ -61,7 +61,7 @@ struct SimulatedMachine: Sendable {
         guard let index = container(incarnation) else { return [] }
         defer {
             containers[index].bufferedFrames = nil
-            containers[index].isOpen = false
+            containers[index].isConnected = false
         }
         return containers[index].bufferedFrames ?? []
     }
@@ -74,7 +74,7 @@ struct SimulatedMachine: Sendable {
     mutating func kill(_ incarnation: Incarnation) {
         guard let index = container(incarnation) else { return }
         containers.remove(at: index)
-        agent?.ended.append(incarnation)
+        agent?.unreportedExits.append(incarnation)
     }
 
     /// Freezes all containers, as the shims do when the lease expires.
@@ -98,7 +98,7 @@ struct SimulatedMachine: Sendable {
     mutating func crash() {
         isUp = false
         containers = []
-        mark = nil
+        handoverMarker = nil
         dumps = []
     }
 }
@@ -115,11 +115,11 @@ struct SimulatedMigrationAgent: Sendable {
     /// The incarnation to restore, as named in the hand-over.
     var destinationIncarnation: Incarnation?
     /// The destination that may fetch the leaving container's buffered packets.
-    var offer: (number: UInt64, to: NodeID)?
+    var frameOffer: (number: UInt64, to: NodeID)?
     /// The packets that the destination has fetched.
     var handedOverFrames: [Int]?
     /// The migrations whose post-copy memory this agent serves from a frozen container.
-    var heldMemory: Set<UInt64> = []
+    var servedPostCopies: Set<UInt64> = []
     /// Whether the restored container has run.
     var hasRun = false
     /// Whether this process has been granted a lease; a lease from before a restart does not allow starting containers.
@@ -127,7 +127,7 @@ struct SimulatedMigrationAgent: Sendable {
     /// The pending asynchronous steps.
     var steps: [SimulatedStep] = []
     /// Containers whose exit the agent has not reported yet.
-    var ended: [Incarnation] = []
+    var unreportedExits: [Incarnation] = []
     /// Whether a proposal from outside the migration state machines is in flight.
     var isReporting = false
 
@@ -136,7 +136,7 @@ struct SimulatedMigrationAgent: Sendable {
         self.applied = applied
     }
 
-    var isIdle: Bool { source == nil && destination == nil && ended.isEmpty && !isReporting }
+    var isIdle: Bool { source == nil && destination == nil && unreportedExits.isEmpty && !isReporting }
 
     var phaseSummary: String {
         "source \(source.map { $0.phase.rawValue } ?? "-"), destination \(destination.map { $0.phase.rawValue } ?? "-")"

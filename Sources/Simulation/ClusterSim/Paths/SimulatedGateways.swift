@@ -37,7 +37,7 @@ package struct SimulatedGateways {
     private var generator: SeededGenerator
     private var events: [Int: [Event]] = [:]
     private var isAdvertInFlight: [[Bool]]
-    private var maps: [[UInt32: Gateway.Steering]]
+    private var forwardingTables: [[UInt32: Gateway.ForwardingRule]]
     private var exits: [[SiteID: TunnelID]]
     /// For each tunnel end, its WireGuard receiver index, whether its handshake is done, and when that began.
     private var sessions: [TunnelID: (index: UInt32, isDone: Bool, at: Int)] = [:]
@@ -58,7 +58,7 @@ package struct SimulatedGateways {
         numbers = Dictionary(uniqueKeysWithValues: zip(gateways.map(\.node), 0...))
         links = Array(repeating: Array(repeating: nil, count: count), count: count)
         isAdvertInFlight = links.map { $0.map { _ in false } }
-        maps = links.map { _ in [:] }
+        forwardingTables = links.map { _ in [:] }
         exits = links.map { _ in [:] }
         for one in 0..<count { for other in 0..<count { handle(.advert(of: one, to: other)) } }
     }
@@ -90,17 +90,18 @@ package struct SimulatedGateways {
 
     private func path(_ id: TunnelID) -> [Int]? {
         guard let index = sessions[id.reversed]?.index, let start = numbers[id.near.node] else { return nil }
-        let path = follow(index, from: start)
+        let path = traceRoute(index, from: start)
         let passes = zip(path, path.dropFirst()).allSatisfy {
             links[$0][$1].map { $0.carriesData && $0.loss < 1 } == true
         }
-        return passes && dead.isDisjoint(with: path) && maps[path[path.count - 1]][index] == .here(id.reversed)
+        return passes && dead.isDisjoint(with: path)
+            && forwardingTables[path[path.count - 1]][index] == .deliverLocally(id.reversed)
             ? path : nil
     }
 
-    private func follow(_ index: UInt32, from start: Int) -> [Int] {
+    private func traceRoute(_ index: UInt32, from start: Int) -> [Int] {
         var path = [start]
-        while path.count <= gateways.count, case .onward(let hop) = maps[path[path.count - 1]][index] {
+        while path.count <= gateways.count, case .forward(let hop) = forwardingTables[path[path.count - 1]][index] {
             path.append(Int(hop.endpoint.address.rawValue))
         }
         return path
@@ -143,9 +144,9 @@ package struct SimulatedGateways {
 
     private mutating func execute(_ effect: Gateway.Effect, at gateway: Int) {
         switch effect {
-        case .steer(let index, let steering):
-            maps[gateway][index] = steering
-            if follow(index, from: gateway).count > gateways.count { loopCount += 1 }
+        case .setForwardingRule(let index, let steering):
+            forwardingTables[gateway][index] = steering
+            if traceRoute(index, from: gateway).count > gateways.count { loopCount += 1 }
         case .send(let message, _, let hop):
             let to = Int(hop.endpoint.address.rawValue)
             guard let link = links[gateway][to], generator.unit() >= link.loss else { return }

@@ -10,11 +10,11 @@ package struct GPUSimulation: Sendable {
     package struct Job: Sendable {
         var submitted: Double
         /// Its run time alone on a device.
-        var length: Double
+        var runSeconds: Double
         /// The GPU memory requested, or nil for a whole device.
         var share: ByteCount?
         /// The fraction of its run time in which it keeps the device busy.
-        var busy: Double
+        var busyFraction: Double
         var account: String
     }
 
@@ -23,11 +23,11 @@ package struct GPUSimulation: Sendable {
         /// When the last job ended.
         package var end = 0.0
         /// The mean time from submission to start.
-        package var wait = 0.0
+        package var meanWait = 0.0
         /// The mean time from submission to end.
-        package var response = 0.0
+        package var meanResponse = 0.0
         /// The mean response time of the jobs that need a whole device; nil if there are none.
-        package var responseOfLarge: Double?
+        package var meanWholeGPUResponse: Double?
         /// The mean ratio of a job's run time to its run time on an unshared device.
         package var slowdown = 0.0
     }
@@ -37,7 +37,7 @@ package struct GPUSimulation: Sendable {
         var device: [String]
         var start: Double
         /// The remaining seconds if the job had the device alone.
-        var left: Double
+        var remainingSeconds: Double
     }
 
     /// The maximum number of jobs in a run.
@@ -62,7 +62,7 @@ package struct GPUSimulation: Sendable {
     ///
     /// They slow down once their combined demand exceeds the device's time, and context switches add overhead.
     func slowdown(of jobs: [Job]) -> Double {
-        let busy: Double = jobs.reduce(0) { $0 + $1.busy }
+        let busy: Double = jobs.reduce(0) { $0 + $1.busyFraction }
         return jobs.count > 1 ? max(1, busy) * (1 + overhead) : 1
     }
 
@@ -83,10 +83,12 @@ package struct GPUSimulation: Sendable {
             for run in try advance(jobs, until: next) {
                 let job = jobs[run.number]
                 let response = cluster.seconds - job.submitted
-                report.wait += (run.start - job.submitted) / count
-                report.response += response / count
-                report.slowdown += (cluster.seconds - run.start) / job.length / count
-                if job.share == nil { report.responseOfLarge = (report.responseOfLarge ?? 0) + response / largeCount }
+                report.meanWait += (run.start - job.submitted) / count
+                report.meanResponse += response / count
+                report.slowdown += (cluster.seconds - run.start) / job.runSeconds / count
+                if job.share == nil {
+                    report.meanWholeGPUResponse = (report.meanWholeGPUResponse ?? 0) + response / largeCount
+                }
                 ended += 1
             }
         }
@@ -112,7 +114,12 @@ package struct GPUSimulation: Sendable {
                 continue
             }
             runs.append(
-                Run(number: number, device: [node.rawValue] + gpus.ids, start: seconds, left: jobs[number].length)
+                Run(
+                    number: number,
+                    device: [node.rawValue] + gpus.ids,
+                    start: seconds,
+                    remainingSeconds: jobs[number].runSeconds
+                )
             )
         }
     }
@@ -121,15 +128,15 @@ package struct GPUSimulation: Sendable {
     private mutating func advance(_ jobs: [Job], until limit: Double) throws(Refusal) -> [Run] {
         let byDevice = Dictionary(grouping: runs, by: \.device).mapValues { slowdown(of: $0.map { jobs[$0.number] }) }
         let factors: [Double] = runs.map { byDevice[$0.device] ?? 1 }
-        let rest: Double = zip(runs, factors).map { $0.left * $1 }.min() ?? .infinity
+        let rest: Double = zip(runs, factors).map { $0.remainingSeconds * $1 }.min() ?? .infinity
         let next = min(limit, cluster.seconds + rest)
         guard next < 1e9 else {
             throw Refusal(.invalid, "A job never ends. Give the GPUs at least the memory of its share.")
         }
-        for index in runs.indices { runs[index].left -= (next - cluster.seconds) / factors[index] }
+        for index in runs.indices { runs[index].remainingSeconds -= (next - cluster.seconds) / factors[index] }
         try cluster.run(until: next)
-        let ended = runs.filter { $0.left < 1e-6 }
-        runs.removeAll { $0.left < 1e-6 }
+        let ended = runs.filter { $0.remainingSeconds < 1e-6 }
+        runs.removeAll { $0.remainingSeconds < 1e-6 }
         for run in ended {
             let id = JobID(rawValue: "\(run.number)")
             let first = Incarnation(rawValue: 1)
@@ -147,9 +154,9 @@ extension GPUSimulation {
         trace.jobs.filter { $0.gpus == 1 || $0.gpuShare != nil }.map {
             Job(
                 submitted: $0.submitted ?? 0,
-                length: max(0.001, $0.length),
+                runSeconds: max(0.001, $0.runSeconds),
                 share: $0.gpuShare ?? share,
-                busy: busy,
+                busyFraction: busy,
                 account: "u" + $0.account
             )
         }
@@ -168,13 +175,13 @@ extension GPUSimulation {
             time += meanGap * Double(randomBelow(2001)) / 1000
             var job = Job(
                 submitted: time,
-                length: Double(300 + randomBelow(1201)),
-                busy: 1,
+                runSeconds: Double(300 + randomBelow(1201)),
+                busyFraction: 1,
                 account: "u\(randomBelow(2))"
             )
             guard randomBelow(5) > 0 else { return job }
-            job.length = Double(60 + randomBelow(481))
-            job.busy = busy
+            job.runSeconds = Double(60 + randomBelow(481))
+            job.busyFraction = busy
             job.share = ByteCount(rawValue: (memory.rawValue / 40) << randomBelow(4))
             return job
         }

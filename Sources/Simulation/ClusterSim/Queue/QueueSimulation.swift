@@ -12,7 +12,7 @@ package struct QueueSimulation: Sendable {
     package private(set) var seconds = 0.0
     /// The job starts, in order.
     package private(set) var starts: [(name: String, node: NodeID, seconds: Double)] = []
-    private var lengths: [JobID: Double] = [:]
+    private var runTimes: [JobID: Double] = [:]
     /// The pending job ends, the next one last.
     private var ends: [(seconds: Double, job: JobID)] = []
 
@@ -49,9 +49,9 @@ package struct QueueSimulation: Sendable {
     /// Submits a job that runs for `length` seconds, with its name as its ID.
     package mutating func submit(_ job: JobSpecification, by user: UserID, runs length: Double) throws(Refusal) {
         let id = JobID(rawValue: job.name)
-        lengths[id] = length
+        runTimes[id] = length
         // Give each job a distinct submission time.
-        let time = now + .nanoseconds(lengths.count)
+        let time = now + .nanoseconds(runTimes.count)
         try apply(.job(.submit(Submission(id: id, specification: job, submitter: user, time: time))))
     }
 
@@ -70,7 +70,7 @@ package struct QueueSimulation: Sendable {
                 guard case .job(.assign(let job, let node, _, _, _)) = command else { continue }
                 try apply(.job(.begin(job: job, node: node, time: now)))
                 try apply(.job(.started(job: job, incarnation: Incarnation(rawValue: 1), time: now)))
-                let end = seconds + (lengths[job] ?? 0)
+                let end = seconds + (runTimes[job] ?? 0)
                 ends.insert((end, job), at: ends.firstSortedIndex { $0.seconds <= end })
                 starts.append((job.rawValue, node, seconds))
             }
@@ -79,7 +79,7 @@ package struct QueueSimulation: Sendable {
     }
 
     /// Advances time to the next job end, and applies that exit.
-    package mutating func endNext() throws(Refusal) {
+    package mutating func endNextJob() throws(Refusal) {
         guard let (end, job) = ends.popLast() else { return }
         seconds = end
         try apply(
@@ -98,7 +98,7 @@ package struct QueueSimulation: Sendable {
     /// Runs up to a moment, or until nothing runs.
     package mutating func run(until moment: Double? = nil) throws(Refusal) {
         while let next = ends.last, next.seconds <= moment ?? .infinity {
-            try endNext()
+            try endNextJob()
             try scheduleAll()
         }
         seconds = max(seconds, moment ?? 0)
@@ -139,7 +139,7 @@ extension QueueSimulation {
         using random: inout SeededGenerator
     ) -> (job: JobSpecification, user: UserID, length: Double) {
         func randomBelow(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
-        var job = JobSpecification(name: "j\(lengths.count)", kind: .batch, image: .rootFolder(path: "/r"))
+        var job = JobSpecification(name: "j\(runTimes.count)", kind: .batch, image: .rootFolder(path: "/r"))
         let cpus = [1, 1, 1, 2, 2, 4, 4, 8, 16][randomBelow(9)]
         let length = Double((60_000 + randomBelow(60_000)) << randomBelow(8)) / 1000
         job.resources.cpus = VCPUCount(Double(cpus))

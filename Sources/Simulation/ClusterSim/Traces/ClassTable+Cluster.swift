@@ -6,7 +6,7 @@ extension ClassTable {
     ///
     /// The additional classes are named `own`, `own-2` and so on, and are described in the returned notes.
     package static func of(_ cluster: some ClusterSource) throws -> (table: ClassTable, notes: [String]) {
-        let scale: Listed.Scale = try cluster.ask("scale", "status")
+        let scale: CLIOutput.Scale = try cluster.query("scale", "status")
         let classes = scale.classes ?? []
         let machines = Set((scale.machines ?? []).map(\.name))
         let permanentNodes = try cluster.nodes().filter {
@@ -43,7 +43,7 @@ extension ClassTable {
         return (ClassTable(rows: rows), notes)
     }
 
-    private static func row(_ listedClass: Listed.Class) -> TextTable.Row {
+    private static func row(_ listedClass: CLIOutput.Class) -> TextTable.Row {
         let boot = listedClass.timedBootSeconds ?? listedClass.bootSeconds ?? 0
         let maximum = listedClass.maximum ?? 0
         var cells: [String: Double?] = [
@@ -66,7 +66,7 @@ extension ClassTable {
     }
 
     private static func row(_ name: String, _ cells: [String: Double?]) -> TextTable.Row {
-        var row = TextTable.Row(place: "class \(name)", columns: ["class": 0], cells: [name])
+        var row = TextTable.Row(location: "class \(name)", columns: ["class": 0], cells: [name])
         for case (let column, let value?) in cells {
             row.columns[column] = row.cells.count
             row.cells.append(value.documentText)

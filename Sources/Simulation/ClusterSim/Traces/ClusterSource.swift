@@ -9,11 +9,11 @@ package protocol ClusterSource {
 }
 
 extension ClusterSource {
-    func find<Reply: Decodable>(_ arguments: String...) throws -> Reply? {
+    func queryIfPresent<Reply: Decodable>(_ arguments: String...) throws -> Reply? {
         try answer(to: arguments).map { try read($0, of: arguments) }
     }
 
-    func ask<Reply: Decodable>(_ arguments: String...) throws -> Reply {
+    func query<Reply: Decodable>(_ arguments: String...) throws -> Reply {
         guard let json = try answer(to: arguments) else {
             throw TableProblem("`godwit \(arguments.joined(separator: " "))` finds nothing; run it to see why.")
         }
@@ -33,7 +33,7 @@ extension ClusterSource {
 /// The parts of `proto/control.proto` and `proto/machines.proto` that a replay needs.
 ///
 /// Most fields are optional because the JSON omits zero values.
-enum Listed {
+enum CLIOutput {
     struct Jobs: Decodable { var jobs: [Job]? }
 
     struct Job: Decodable {
@@ -49,16 +49,16 @@ enum Listed {
 
     struct Counts: Decodable { var done, failed, left: UInt32? }
 
-    struct Shown: Decodable { var specificationJson: String }
+    struct JobShowOutput: Decodable { var specificationJson: String }
 
     struct Specification: Decodable {
         var resources: Resources?
-        var schedule: Anything?
+        var schedule: IgnoredValue?
     }
 
     struct Resources: Decodable { var cpus, memory, gpus: Amount? }
 
-    struct Anything: Decodable {}
+    struct IgnoredValue: Decodable {}
 
     struct Nodes: Decodable { var nodes: [Node]? }
 

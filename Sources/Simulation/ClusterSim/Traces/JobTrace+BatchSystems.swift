@@ -22,13 +22,13 @@ extension JobTrace {
             let length = try row.number("elapsed", "elapsedraw", in: 0...3.2e8, unit: Self.slurmSeconds) ?? 0
             let cpus = try row.number("alloccpus", "ncpus", "reqcpus", in: 0...1e7) ?? 0
             guard length > 0, cpus > 0 else { return neverRanCount += 1 }
-            guard let moment = row["submit"].flatMap({ ParsedDateTime(text: $0)?.clock.seconds ?? Double($0) }),
+            guard let moment = row["submit"].flatMap({ ParsedDateTime(text: $0)?.localTime.seconds ?? Double($0) }),
                 (0...1e10).contains(moment)
             else { throw row.problem("submit", "write it like 2027-01-31T12:00:00; unset SLURM_TIME_FORMAT for sacct") }
-            var job = Job(name: name, submitted: moment, cpus: cpus, length: length)
+            var job = Job(name: name, submitted: moment, cpus: cpus, runSeconds: length)
             // UNLIMITED and Partition_Limit give no duration.
             if row["timelimit"]?.first?.isNumber == true {
-                job.declared = try row.number("timelimit", in: 0...3.2e8, unit: Self.slurmSeconds)
+                job.declaredSeconds = try row.number("timelimit", in: 0...3.2e8, unit: Self.slurmSeconds)
             }
             let nodes = try row.number("nnodes", in: 0...1e7) ?? 1
             job.nodes = max(1, Int(nodes))
@@ -36,7 +36,7 @@ extension JobTrace {
                 try row.number("reqmem", in: 0...1e12) { try Self.slurmMebibytes($0, cpus: cpus, nodes: nodes) } ?? 0
             job.nodeClass = row["partition"] ?? "any"
             job.account = row["account", "user"] ?? ""
-            try add(job, at: row.place)
+            try add(job, at: row.location)
         }
         finishBatchSystem(leftOut: neverRanCount)
     }
@@ -94,9 +94,9 @@ extension JobTrace {
                 neverRanCount += 1
                 continue
             }
-            var job = Job(name: line.text(1), cpus: cpus, length: length)
+            var job = Job(name: line.text(1), cpus: cpus, runSeconds: length)
             job.submitted = try number(2, limit: 1e10) ?? 0
-            job.declared = try number(9, limit: 1e10)
+            job.declaredSeconds = try number(9, limit: 1e10)
             // The memory fields are in KiB per processor.
             let requestedMemory = try number(10, limit: 1e12)
             let usedMemory = try number(7, limit: 1e12)

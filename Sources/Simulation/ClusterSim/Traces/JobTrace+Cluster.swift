@@ -14,7 +14,7 @@ extension JobTrace {
     ) throws {
         jobs = []
         let listed = try withTasks(of: cluster, since: now - seconds, limit: queryLimit)
-        let finishedJobs = listed.filter { $0.length != nil }
+        let finishedJobs = listed.filter { $0.runDuration != nil }
         let requests = try ResourceRequests(of: finishedJobs, in: cluster, limit: queryLimit)
         let nodes = try cluster.nodes()
         let nodeVCPUs = Dictionary(nodes.map { ($0.name, $0.capacityVcpus) }) { first, _ in first }
@@ -22,18 +22,23 @@ extension JobTrace {
         var estimatedCount = 0
         for entry in finishedJobs {
             let submitted = entry.submittedUnixSeconds
-            let length = entry.length ?? 0
+            let length = entry.runDuration ?? 0
             guard (0...1e10).contains(submitted), length <= 3.2e8 else {
                 throw TableProblem("job \(entry.name) has impossible times; see `godwit job show \(entry.id)`.")
             }
-            let ownRequest = requests.byOrigin[entry.origin]
+            let ownRequest = requests.byOrigin[entry.submissionID]
             let request = ownRequest ?? requests.byFamily[entry.family]
             if request == nil { estimatedCount += 1 } else if ownRequest == nil { copiedCount += 1 }
             let cpus = request.map { $0.resources?.cpus?.value ?? 1 } ?? (entry.consumedCpuSeconds ?? 0) / length
             // Cap the vCPUs at those of the job's node. Its run time already reflects that cap, which the replay would
             // otherwise apply again.
             let vcpuLimit = min(entry.node.flatMap { nodeVCPUs[$0] ?? nil } ?? .infinity, 4096)
-            var job = Job(name: entry.name, submitted: submitted, cpus: max(0.01, min(cpus, vcpuLimit)), length: length)
+            var job = Job(
+                name: entry.name,
+                submitted: submitted,
+                cpus: max(0.01, min(cpus, vcpuLimit)),
+                runSeconds: length
+            )
             job.megabytes = (request?.resources?.memory?.value ?? 0) / 0x1p20
             job.gpus = Int(min(request?.resources?.gpus?.value ?? 0, 1024))
             job.gpuMegabytes = (request?.resources?.gpus?.share ?? 0) / 0x1p20
@@ -41,7 +46,7 @@ extension JobTrace {
             if request != nil { job.cpus? *= Double(job.nodes) }
             job.megabytes = job.megabytes * Double(job.nodes)
             job.gpus = job.gpus * job.nodes
-            job.declared = entry.longestRunSeconds
+            job.declaredSeconds = entry.longestRunSeconds
             job.deadline = entry.deadlineUnixSeconds.map { $0 - submitted }
             job.account = entry.account ?? entry.user ?? ""
             job.isScheduled = request?.schedule != nil
@@ -53,7 +58,7 @@ extension JobTrace {
                     + "or look at `godwit job list --all`."
             )
         }
-        note("Jobs that never ran are left out", listed.count { $0.endedUnixSeconds != nil && $0.length == nil })
+        note("Jobs that never ran are left out", listed.count { $0.endedUnixSeconds != nil && $0.runDuration == nil })
         note("Jobs whose resources were copied from a job with the same name and user", copiedCount)
         note("Jobs whose vCPUs were estimated from their usage, with no memory or GPU", estimatedCount)
         if now - first < 0.9 * seconds {
@@ -70,15 +75,15 @@ extension JobTrace {
         of cluster: some ClusterSource,
         since: Double,
         limit: Int
-    ) throws -> [Listed.Job] {
-        let reply: Listed.Jobs = try cluster.ask("job", "list", "--all")
+    ) throws -> [CLIOutput.Job] {
+        let reply: CLIOutput.Jobs = try cluster.query("job", "list", "--all")
         var all = (reply.jobs ?? []).filter { $0.submittedUnixSeconds >= since }
         var known = Set(all.map(\.id))
         var endedChildren = [String: Int]()
-        func count(_ job: Listed.Job) {
+        func count(_ job: CLIOutput.Job) {
             if let parent = job.parentId, job.endedUnixSeconds != nil { endedChildren[parent, default: 0] += 1 }
         }
-        func missing(_ parent: Listed.Job) -> Int {
+        func missing(_ parent: CLIOutput.Job) -> Int {
             max(
                 0,
                 Int(parent.counts?.done ?? 0) + Int(parent.counts?.failed ?? 0) - endedChildren[parent.id, default: 0]
@@ -88,7 +93,7 @@ extension JobTrace {
         let parents = all.filter { $0.counts != nil }
         let arrays = parents.filter { missing($0) > 0 }.sorted { missing($0) > missing($1) }
         for array in arrays.prefix(limit) where all.count < Self.jobLimit {
-            let tasks: Listed.Jobs? = try cluster.find("job", "list", "--all", "--tasks-of=\(array.id)")
+            let tasks: CLIOutput.Jobs? = try cluster.queryIfPresent("job", "list", "--all", "--tasks-of=\(array.id)")
             for task in tasks?.jobs ?? [] where known.insert(task.id).inserted {
                 count(task)
                 all.append(task)
@@ -112,45 +117,47 @@ extension JobTrace {
 
 /// The jobs' resource requests, which must be queried one job at a time.
 private struct ResourceRequests {
-    private(set) var byOrigin: [Substring: Listed.Specification] = [:]
-    private(set) var byFamily: [[Substring]: Listed.Specification] = [:]
+    private(set) var byOrigin: [Substring: CLIOutput.Specification] = [:]
+    private(set) var byFamily: [[Substring]: CLIOutput.Specification] = [:]
 
     /// Queries one job of each name first and then the others, longest running first, up to `limit`.
-    init(of jobs: [Listed.Job], in cluster: some ClusterSource, limit: Int) throws {
+    init(of jobs: [CLIOutput.Job], in cluster: some ClusterSource, limit: Int) throws {
         var origins: [Substring: (family: [Substring], seconds: Double)] = [:]
         var families: [[Substring]: Double] = [:]
         for job in jobs {
-            origins[job.origin, default: (job.family, 0)].seconds += job.length ?? 0
-            families[job.family, default: 0] += job.length ?? 0
+            origins[job.submissionID, default: (job.family, 0)].seconds += job.runDuration ?? 0
+            families[job.family, default: 0] += job.runDuration ?? 0
         }
         let ranked = origins.sorted { ($0.value.seconds, $0.key) > ($1.value.seconds, $1.key) }
             .map { (id: $0.key, family: $0.value.family, weight: families.removeValue(forKey: $0.value.family) ?? 0) }
             .sorted { $0.weight > $1.weight }
         for (id, family, _) in ranked.prefix(limit) {
-            guard let shown: Listed.Shown = try cluster.find("job", "show", String(id)) else { continue }
+            guard let shown: CLIOutput.JobShowOutput = try cluster.queryIfPresent("job", "show", String(id)) else {
+                continue
+            }
             let json = Array(shown.specificationJson.utf8)
-            let request: Listed.Specification = try cluster.read(json, of: ["job", "show", String(id)])
+            let request: CLIOutput.Specification = try cluster.read(json, of: ["job", "show", String(id)])
             byOrigin[id] = request
             byFamily[family] = byFamily[family] ?? request
         }
     }
 }
 
-extension Listed.Job {
+extension CLIOutput.Job {
     /// The ID of the original submission.
     ///
     /// Tasks and scheduled runs have the resources of that submission, and their IDs start with its ID.
-    fileprivate var origin: Substring { id.prefix { $0 != "-" } }
+    fileprivate var submissionID: Substring { id.prefix { $0 != "-" } }
 
     fileprivate var family: [Substring] { [(user ?? "")[...], name.prefix { $0 != "[" }] }
 
     /// The run time of an ended job, which excludes pauses only if the job has a time limit.
-    fileprivate var length: Double? {
+    fileprivate var runDuration: Double? {
         guard let startedUnixSeconds, let endedUnixSeconds else { return nil }
         return max(0.001, runSeconds ?? endedUnixSeconds - startedUnixSeconds)
     }
 }
 
 extension ClusterSource {
-    func nodes() throws -> [Listed.Node] { try (ask("node", "list") as Listed.Nodes).nodes ?? [] }
+    func nodes() throws -> [CLIOutput.Node] { try (query("node", "list") as CLIOutput.Nodes).nodes ?? [] }
 }

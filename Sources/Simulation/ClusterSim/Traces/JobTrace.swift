@@ -11,7 +11,7 @@ package struct JobTrace: Sendable {
         /// The submission time from the start of the trace; nil for a job in a block.
         package var submitted: Double?
         /// For the first job of a block, the delay after all earlier jobs have ended.
-        package var pause: Double?
+        package var blockDelay: Double?
         /// The machine class that the job needs, or `any`.
         package var nodeClass = "any"
         /// The requested vCPUs, or nil for a whole node.
@@ -25,9 +25,9 @@ package struct JobTrace: Sendable {
         /// The MiB of memory requested on a shared GPU instead of whole GPUs; 0 if the job shares no GPU.
         package var gpuMegabytes = 0.0
         /// How long it runs with all of its vCPUs.
-        package var length: Double
+        package var runSeconds: Double
         /// The declared run time, if the trace has one.
-        package var declared: Double?
+        package var declaredSeconds: Double?
         /// The deadline, relative to submission.
         package var deadline: Double?
         /// The fair-share account.
@@ -35,11 +35,11 @@ package struct JobTrace: Sendable {
         /// Whether the job's arrival was known in advance, as for a scheduled run.
         package var isScheduled = false
 
-        package init(name: String, submitted: Double? = nil, cpus: Double? = nil, length: Double) {
+        package init(name: String, submitted: Double? = nil, cpus: Double? = nil, runSeconds: Double) {
             self.name = name
             self.submitted = submitted
             self.cpus = cpus
-            self.length = length
+            self.runSeconds = runSeconds
         }
     }
 
@@ -49,7 +49,7 @@ package struct JobTrace: Sendable {
     /// The jobs, in submission order.
     package var jobs: [Job]
     /// The extra seconds that the first job on each node needs.
-    package var setup = 0.0
+    package var setupSeconds = 0.0
     /// Whether the trace is from another batch system, whose jobs may span nodes and whose partitions need not match
     /// classes.
     package var isFromBatchSystem = false
@@ -112,14 +112,16 @@ package struct JobTrace: Sendable {
                 + length
         )
         try table.forEachRow { row throws(TableProblem) in
-            let moment = row["submit_s"].flatMap { ParsedDateTime(text: $0) }.map { ($0.moment ?? $0.clock).seconds }
+            let moment = row["submit_s"].flatMap { ParsedDateTime(text: $0) }.map {
+                ($0.timestamp ?? $0.localTime).seconds
+            }
             guard !["total", "sum"].contains(row["job"]?.lowercased()) else {
                 throw row.problem("job", "this looks like a row of sums; remove it, or rename the job")
             }
             let submitted = moment == nil ? try row.seconds("submit_s", maximum: 1e10) : moment
             guard let submitted else { throw row.missing("submit_s") }
             guard let seconds = try row.seconds(length) else { throw row.missing(length) }
-            var job = Job(name: row["job"] ?? "job-\(jobs.count + 1)", submitted: submitted, length: seconds)
+            var job = Job(name: row["job"] ?? "job-\(jobs.count + 1)", submitted: submitted, runSeconds: seconds)
             job.nodes = max(1, try row.count("nodes", limit: 1_000_000) ?? 1)
             job.cpus = try row.number("cpus", in: 0.001...1e6) ?? Double(job.nodes)
             job.megabytes = try row.number("memory_mb", in: 0...1e9) ?? 0
@@ -128,7 +130,7 @@ package struct JobTrace: Sendable {
             guard job.gpuMegabytes == 0 || job.gpus <= 1 && job.nodes == 1 else {
                 throw row.problem("gpu_share_mb", "a share is part of one GPU on one node; leave it empty")
             }
-            job.declared = try row.seconds("limit_s")
+            job.declaredSeconds = try row.seconds("limit_s")
             job.deadline = try row.seconds("deadline_s")
             job.nodeClass = row["class"] ?? "any"
             job.account = row["account"] ?? ""
@@ -137,7 +139,7 @@ package struct JobTrace: Sendable {
             case "no", "false", "0", nil: break
             case let other?: throw row.problem("scheduled", "it is '\(other)'; write yes or no")
             }
-            try add(job, at: row.place)
+            try add(job, at: row.location)
         }
     }
 
@@ -152,16 +154,16 @@ package struct JobTrace: Sendable {
             guard let count = try row.count("jobs", limit: Self.jobLimit) else { throw row.missing("jobs") }
             guard let minimum = try row.seconds("run_s_min") else { throw row.missing("run_s_min") }
             guard let maximum = try row.seconds("run_s_max", minimum: minimum) else { throw row.missing("run_s_max") }
-            setup = max(setup, try row.seconds("first_job_on_a_node_extra_s") ?? 0)
+            setupSeconds = max(setupSeconds, try row.seconds("first_job_on_a_node_extra_s") ?? 0)
             for index in 0..<count {
                 let length = minimum + (maximum - minimum) * Double(random.next() % 1001) / 1000
-                var job = Job(name: "block\(row["block"] ?? "")-\(index + 1)", length: length)
-                job.declared = maximum
+                var job = Job(name: "block\(row["block"] ?? "")-\(index + 1)", runSeconds: length)
+                job.declaredSeconds = maximum
                 if index == 0 {
-                    job.pause = pause
+                    job.blockDelay = pause
                     pause = 0
                 }
-                try add(job, at: row.place)
+                try add(job, at: row.location)
             }
             pause += try row.seconds("delay_after_block_s") ?? 0
         }

@@ -12,7 +12,7 @@ struct TextTable {
     /// One line; a cell is found by the name of its column.
     struct Row {
         /// The row's location, for messages.
-        var place: String
+        var location: String
         var columns: [String: Int]
         var cells: [String]
         /// Whether a comma in a number may be its decimal point.
@@ -29,7 +29,7 @@ struct TextTable {
         subscript(names: String...) -> String? { cell(names)?.text }
 
         func problem(_ column: String, _ message: String) -> TableProblem {
-            TableProblem("\(place), \(column): \(message).")
+            TableProblem("\(location), \(column): \(message).")
         }
 
         func missing(_ column: String) -> TableProblem { problem(column, "it is empty; fill it in") }
@@ -117,7 +117,9 @@ struct TextTable {
                 )
             }
             let hasDecimalComma = separator == UInt8(ascii: ";")
-            try body(Row(place: "line \(index + 1)", columns: numbers, cells: cells, hasDecimalComma: hasDecimalComma))
+            try body(
+                Row(location: "line \(index + 1)", columns: numbers, cells: cells, hasDecimalComma: hasDecimalComma)
+            )
         }
     }
 

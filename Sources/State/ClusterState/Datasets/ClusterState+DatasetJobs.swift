@@ -41,7 +41,7 @@ extension ClusterState {
         var pending = acceptance.changed + jobsAffected(by: command)
         while !pending.isEmpty {
             var round = Acceptance()
-            for id in pending { review(id, at: time, into: &round) }
+            for id in pending { reconcileDatasetAccess(id, at: time, into: &round) }
             // A job that fails here can unblock dependent jobs, which the next round reviews.
             jobTable.propagateChanges(&round, at: time, in: context)
             acceptance.append(round)
@@ -62,7 +62,7 @@ extension ClusterState {
         }
     }
 
-    private mutating func review(_ id: JobID, at time: Timestamp, into acceptance: inout Acceptance) {
+    private mutating func reconcileDatasetAccess(_ id: JobID, at time: Timestamp, into acceptance: inout Acceptance) {
         guard let job = job(id), job.specification.usesDatasets else { return }
         do throws(Refusal) {
             if jobTable.isDueForPinning(job) {
@@ -78,9 +78,9 @@ extension ClusterState {
 
     private mutating func pin(_ job: JobRecord, at time: Timestamp, into acceptance: inout Acceptance) throws(Refusal) {
         if let source = jobTable.pinSource(of: job) {
-            review(source.id, at: time, into: &acceptance)
+            reconcileDatasetAccess(source.id, at: time, into: &acceptance)
             // The first review may have unpinned a service's template, so review it again to pin it anew.
-            if source.role.isTemplate { review(source.id, at: time, into: &acceptance) }
+            if source.role.isTemplate { reconcileDatasetAccess(source.id, at: time, into: &acceptance) }
         }
         let chosen: (inputs: [DatasetVersionID], sites: [SiteID]?)
         if let source = jobTable.pinSource(of: job), let pinned = source.datasets, pinned.denial == nil {

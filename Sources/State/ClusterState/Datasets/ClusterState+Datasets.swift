@@ -67,13 +67,15 @@ extension ClusterState {
             try table.create(dataset)
             var events = [DatasetEvent(created: dataset)]
             if let first, let stored = table[dataset.name] {
-                events.append(try added(table.add(first, to: stored, by: dataset.owner, at: dataset.created)))
+                events.append(
+                    try versionAddedEvent(table.add(first, to: stored, by: dataset.owner, at: dataset.created))
+                )
             }
             log(events, by: dataset.owner, at: dataset.created)
         case .addDatasetVersion(let new, let name, let user, let time):
             let dataset = try dataset(name, for: user, to: .write, at: time)
             if let newest = dataset.newestUsable, newest.content == new.content, !newest.holders.isEmpty { break }
-            log([try added(table.add(new, to: dataset, by: user, at: time))], by: user, at: time)
+            log([try versionAddedEvent(table.add(new, to: dataset, by: user, at: time))], by: user, at: time)
         case .addDatasetOutput(let content, let id, let incarnation, let time):
             try addOutput(content, of: id, incarnation, to: &table, at: time)
             acceptance.changed = [id]
@@ -88,8 +90,8 @@ extension ClusterState {
             log(table.endGrants("has expired") { $0.isExpired(at: time) }, by: nil, at: time)
         case .placeDataset(let id, let wanted, let dropped):
             if let version = table[id] { try require(wanted, mayKeep: version) }
-            try table.place(id, wanted: wanted, dropped: dropped)
-        case .holdDataset(let id, let node, let isHeld): try table.hold(id, on: node, isHeld: isHeld)
+            try table.placeReplicas(id, wanted: wanted, dropped: dropped)
+        case .holdDataset(let id, let node, let isHeld): try table.recordReplica(id, on: node, isHeld: isHeld)
         case .reportImage(let id, let digest):
             guard let known = job(id)?.datasets?.imageDigests, !known.contains(digest), known.count < 8 else { break }
             guard digest.utf8.count <= 200 else { throw Refusal(.invalid, "That is not the digest of an image.") }
@@ -100,7 +102,7 @@ extension ClusterState {
             for id in acceptance.changed { jobTable.updateDatasets(of: id) { $0.imageDigests.append(digest) } }
         case .finishWithdrawalMail(let mail): table.pendingMails.removeAll { $0 == mail }
         case .adoptDatasetVersion(let note, let holders, let user, let time):
-            log([try added(table.adopt(note, holders: holders))], by: user, at: time)
+            log([try versionAddedEvent(table.adopt(note, holders: holders))], by: user, at: time)
         }
         datasets = table
         return acceptance
@@ -113,7 +115,7 @@ extension ClusterState {
         }
     }
 
-    private func added(_ version: DatasetVersion) throws(Refusal) -> DatasetEvent {
+    private func versionAddedEvent(_ version: DatasetVersion) throws(Refusal) -> DatasetEvent {
         try require(version.holders, mayKeep: version)
         let message = "Added data set \(version.id) with the manifest \(version.content.manifest)."
         return DatasetEvent(.datasetChanged, version.id.name, message)
@@ -150,7 +152,7 @@ extension ClusterState {
             at: time,
             producer: (id, pinned.inputs, job.specification.allowedSites)
         )
-        let event = try added(version)
+        let event = try versionAddedEvent(version)
         auditLog.add(event.message, reason: event.reason, by: job.submitter, at: time, in: AuditSubject(job))
         jobTable.updateDatasets(of: id) { $0.outputs.append(version.id) }
     }
@@ -169,7 +171,8 @@ extension ClusterState {
         switch change {
         case .grant(let grant):
             let dataset = try managed()
-            if case .account(let name) = grant.grantee, shares.account(name) == nil || name == ShareAccount.standard {
+            if case .account(let name) = grant.grantee, shares.account(name) == nil || name == ShareAccount.defaultName
+            {
                 throw Refusal(.notFound, "There is no account '\(name)' with members. See `godwit account list`.")
             }
             return try table.grant(grant, on: dataset, at: time)
@@ -183,7 +186,7 @@ extension ClusterState {
             return try table.release(dataset.usableVersion(number), by: user, isAdministrator: isAdministrator)
         case .withdraw(let numbers, let successor, let search):
             let dataset = try managed()
-            if let search { try table.remember(search, in: dataset) }
+            if let search { try table.storeFingerprints(search, in: dataset) }
             var roots: [DatasetVersionID] = []
             for number in numbers ?? dataset.versions.map(\.id.number) {
                 roots.append(try dataset.existingVersion(number).id)
@@ -192,7 +195,7 @@ extension ClusterState {
             if let successor {
                 // Keep the base version's creator, whose secret holds the credentials for an S3 source.
                 let creator = successor.base.flatMap(dataset.version)?.creator ?? user
-                events.append(try added(table.add(successor, to: dataset, by: creator, at: time)))
+                events.append(try versionAddedEvent(table.add(successor, to: dataset, by: creator, at: time)))
             }
             events = table.withdraw(roots, by: user, at: time) + events
             table.queueMails(forWithdrawalAt: time) { users[$0]?.membership?.email.isEmpty == false }

@@ -13,7 +13,7 @@ extension ClusterState {
     /// Updates the jobs' access locks, in the same log entry that changes a job or its owner's permissions.
     ///
     /// Runs, calls, tasks and instances created later in that entry need no check, because they copy a checked record.
-    mutating func reviewAccess(after command: Command, from oldVersion: Int, into acceptance: inout Acceptance) {
+    mutating func updateAccessLocks(after command: Command, from oldVersion: Int, into acceptance: inout Acceptance) {
         let isUpgrade = !StateFeature.accessLocks.exists(in: oldVersion)
         // A single node's command to raise the state version has no timestamp, so use that of the last audit entry.
         guard has(.accessLocks), let time = command.time ?? (isUpgrade ? audit.last?.time : nil) else { return }
@@ -91,7 +91,7 @@ extension ClusterState {
     }
 
     /// The live top-level jobs, arrays, workflows, schedules, services and functions that match a condition.
-    package func work(where isSelected: (JobRecord) -> Bool) -> [JobRecord] {
+    package func topLevelJobs(where isSelected: (JobRecord) -> Bool) -> [JobRecord] {
         var found: [JobRecord] = []
         visit(.live) { job in
             if job.parent == nil, isSelected(job) { found.append(job) }

@@ -19,7 +19,7 @@ package struct UserResource: Sendable, Equatable {
 extension ClusterState {
     /// All resources of a user, except keys, memberships and ended jobs.
     package func resources(of user: UserID) -> [UserResource] {
-        var all = work { $0.submitter == user }.map(UserResource.init)
+        var all = topLevelJobs { $0.submitter == user }.map(UserResource.init)
         func add(_ kind: UserResource.Kind, _ name: some CustomStringConvertible, _ detail: String = "") {
             all.append(UserResource(kind: kind, name: name.description, detail: detail))
         }
@@ -78,7 +78,7 @@ extension ClusterState {
     }
 
     private func requireSuccessor(_ successor: UserID, of user: UserID) throws(Refusal) {
-        guard successor != user, isLabel(successor.rawValue), users[successor]?.isDisabled != true else {
+        guard successor != user, isDNSLabel(successor.rawValue), users[successor]?.isDisabled != true else {
             throw Refusal(.invalid, "The new owner must be another user, who is not disabled.")
         }
     }
@@ -91,7 +91,7 @@ extension ClusterState {
         let user = removal.user
         let actor = removal.by
         let time = removal.time
-        for job in work(where: { $0.submitter == user }) {
+        for job in topLevelJobs(where: { $0.submitter == user }) {
             // Cancelling an earlier job may already have ended this dependent one.
             guard self.job(job.id)?.state.isFinal == false else { continue }
             let cancel = JobCommand.requestCancel(job: job.id, grace: nil, by: actor, time: time)
@@ -100,8 +100,8 @@ extension ClusterState {
             if !cancelled.changed.isEmpty { acceptance.changed = Set(acceptance.changed).sorted() }
         }
         jobTable.propagateChanges(&acceptance, at: time, in: context)
-        guard work(where: { $0.submitter == user }).isEmpty else {
-            return note("The work of user \(user) is cancelled, to remove that user.", by: actor, at: time)
+        guard topLevelJobs(where: { $0.submitter == user }).isEmpty else {
+            return addAuditEntry("The work of user \(user) is cancelled, to remove that user.", by: actor, at: time)
         }
         if let successor = removal.successor {
             try transferData(of: user, to: successor, only: [], by: actor, at: time)
@@ -115,7 +115,7 @@ extension ClusterState {
         try removePermissions(of: user, by: actor, at: time)
         jobTable.runHistory.remove(user)
         users[user]?.markRemoved()
-        note("User \(user) is removed.", by: actor, at: time)
+        addAuditEntry("User \(user) is removed.", by: actor, at: time)
     }
 
     private func check(_ removal: UserRemoval) throws(Refusal) {
@@ -174,7 +174,7 @@ extension ClusterState {
             for allowed in access.paths where allowed.user == user {
                 commands.append(.withdrawPath(allowed.path, user: user, by: actor, time: time))
             }
-            if let unixUser = access.account(of: user) {
+            if let unixUser = access.unixUser(of: user) {
                 if users[user]?.assignedUID == nil { users[user]?.assignedUID = unixUser.uid }
                 commands.append(.setAccount(nil, user: user, by: actor, time: time))
             }

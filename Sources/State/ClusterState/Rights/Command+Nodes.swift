@@ -1,7 +1,7 @@
 package import JobModel
 
 /// The condition under which a non-voting node may send a command.
-enum NodeClaim {
+enum SenderRequirement {
     /// The sender is this node.
     case itself(NodeID)
     /// The job is assigned to the sender.
@@ -19,7 +19,7 @@ enum NodeClaim {
 extension Command {
     /// Whether a non-voting node may ever send this command; its jobs are checked when the command is applied.
     package func mayBeSent(from node: NodeID) -> Bool {
-        switch claim {
+        switch senderRequirement {
         case .itself(let named), .jobOn(_, let named), .copy(_, _, let named): named == node
         case .job, .checkpoint, .list: true
         case nil: false
@@ -29,17 +29,17 @@ extension Command {
     /// The condition under which a non-voter may send this command.
     ///
     /// It is nil, which forbids the command, for users' and leaders' commands and by default for any new command.
-    var claim: NodeClaim? {
+    var senderRequirement: SenderRequirement? {
         switch self {
-        case .job(let command): command.claim
-        case .checkpoint(let command): command.claim
-        case .copy(let command): command.claim
+        case .job(let command): command.senderRequirement
+        case .checkpoint(let command): command.senderRequirement
+        case .copy(let command): command.senderRequirement
         case .steer(.frozen(let job, _, _, _)), .flow(.keepOutput(let job, _, _, _)): .job(job)
         case .flow(.warnOfOutput(let job, _, _, _)), .flow(.mirror(let job, _, _, _)): .job(job)
         case .service(.reportHealth(let job, _, _, _)): .job(job)
         case .gang(.memberReady(let job, _, _, _)): .job(job)
         case .memory(.reportMemoryShortage(let job, _, _, _)): .job(job)
-        case .migration(let command): command.claim
+        case .migration(let command): command.senderRequirement
         case .dataset(.addDatasetOutput(_, let job, _, _)), .dataset(.reportImage(let job, _)): .job(job)
         case .dataset(.holdDataset(_, let node, _)): .itself(node)
         // Applying these commands ignores the tasks of other nodes.
@@ -63,7 +63,7 @@ extension Command {
 }
 
 extension JobCommand {
-    fileprivate var claim: NodeClaim? {
+    fileprivate var senderRequirement: SenderRequirement? {
         switch self {
         case .waiting(let job, _, _, _), .started(let job, _, _), .adopted(let job, _, _),
             .exited(let job, _, _, _, _, _, _):
@@ -81,7 +81,7 @@ extension JobCommand {
 }
 
 extension CheckpointCommand {
-    fileprivate var claim: NodeClaim? {
+    fileprivate var senderRequirement: SenderRequirement? {
         switch self {
         case .beginCheckpoint(let job, _, _), .checkpointFailed(let job, _, _, _, _): .job(job)
         case .barrierReached(let job, _, _, _), .stopForShutdown(let job, _): .job(job)
@@ -97,7 +97,7 @@ extension CheckpointCommand {
 }
 
 extension CopyCommand {
-    fileprivate var claim: NodeClaim? {
+    fileprivate var senderRequirement: SenderRequirement? {
         switch self {
         case .copyHeld(let job, let generation, let node, _), .copyDeclined(let job, let generation, let node, _, _),
             .copyDamaged(let job, let generation, let node, _, _), .copyGone(let job, let generation, let node, _):
@@ -108,7 +108,7 @@ extension CopyCommand {
 }
 
 extension MigrationCommand {
-    fileprivate var claim: NodeClaim? {
+    fileprivate var senderRequirement: SenderRequirement? {
         switch self {
         case .abortMigration(let job, _, _, let node?, _): .jobOn(job, node)
         case .migrationPrepared(let job, _, _), .abortMigration(let job, _, _, nil, _), .handOver(let job, _, _, _),
@@ -121,7 +121,7 @@ extension MigrationCommand {
 
 extension JobRecord {
     /// Whether a node may report on this job, as its assigned, current or last node, or as either end of its migration.
-    package func isHeld(by node: NodeID) -> Bool {
+    package func isReportable(by node: NodeID) -> Bool {
         let holder = state == .queued ? assignedNode ?? lease?.node ?? self.node : self.node
         return holder == node || migration?.source == node || migration?.destination == node
     }
@@ -132,10 +132,10 @@ extension ClusterState {
     ///
     /// This is checked when the command is applied, because a job may move after the leader has received the command.
     func narrowed(_ command: Command, to node: NodeID) throws(Refusal) -> Command {
-        guard command.mayBeSent(from: node), let claim = command.claim else {
+        guard command.mayBeSent(from: node), let claim = command.senderRequirement else {
             throw Refusal(.invalid, "Node \(node) may report only on itself and on its own jobs.")
         }
-        func holds(_ id: JobID) -> Bool { job(id)?.isHeld(by: node) == true }
+        func holds(_ id: JobID) -> Bool { job(id)?.isReportable(by: node) == true }
         func require(_ id: JobID, or isMet: Bool = false) throws(Refusal) {
             // A report on an unknown job is left to the job rules, which refuse it with their own message.
             guard !isMet, job(id) != nil, !holds(id) else { return }

@@ -36,7 +36,7 @@ extension Command {
         case .checkpoint(.removeCheckpoint(let removal)):
             .onJob(removal.job, "Removed checkpoint \(removal.generation) of")
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
-        case .steer(.steer(let control, let jobs)): .onJobs(jobs, control.verb.past)
+        case .steer(.steer(let control, let jobs)): .onJobs(jobs, control.verb.pastParticiple)
         case .steer(.changeObjective(let update)): .onJob(update.job, "Updated the objective of")
         case .steer: nil
         case .service(let command): command.auditAction
@@ -58,7 +58,7 @@ extension Command {
         case .node(.nodeLeft(let departure)): .onNode(departure.node)
         case .user(let command): command.isUserRequest ? .onCluster : nil
         case .dataset(let command): command.isUserRequest ? .onCluster : nil
-        case .volume: claim == nil ? .onCluster : nil
+        case .volume: senderRequirement == nil ? .onCluster : nil
         case .secret(.resealSecret), .invitation(.redeemInvitation): nil
         case .trust, .access, .secret, .invitation: .onCluster
         case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed, .gang, .memory: nil

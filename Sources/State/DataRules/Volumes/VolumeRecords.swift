@@ -114,7 +114,9 @@ package struct VolumeFolderName: Sendable, Hashable, CustomStringConvertible {
     /// Parses `USER/NAME.NUMBER`, and returns nil for any other text.
     package init?(text: String) {
         let parts = text.split { $0 == "/" || $0 == "." }.map(String.init)
-        guard parts.count == 3, parts.allSatisfy(isLabel), let number = Int32(parts[2]), number > 0 else { return nil }
+        guard parts.count == 3, parts.allSatisfy(isDNSLabel), let number = Int32(parts[2]), number > 0 else {
+            return nil
+        }
         self.init(VolumeID(parts[1], of: UserID(rawValue: parts[0])), number: Int(number))
         guard description == text else { return nil }
     }

@@ -7,7 +7,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     private static let volumeLimit = 20_000
     private static let limitPerUser = 100
     /// The allowed range of a quota, small enough that the sum of all quotas cannot overflow.
-    private static let quotas = ByteCount.mebibytes(1)...ByteCount.gibibytes(256 << 10)
+    private static let quotaRange = ByteCount.mebibytes(1)...ByteCount.gibibytes(256 << 10)
 
     /// The storages, sorted by name.
     package private(set) var storages: [VolumeStorage] = []
@@ -46,7 +46,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     private var homeStorage: VolumeStorage? { storages.first { $0.homeQuota > .zero } }
 
     /// The record of a volume, or a refusal that says how to get one.
-    package func existing(_ id: VolumeID) throws(Refusal) -> Volume {
+    package func existingVolume(_ id: VolumeID) throws(Refusal) -> Volume {
         if let volume = self[id] { return volume }
         throw Refusal(
             .notFound,
@@ -62,8 +62,10 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     }
 
     /// Returns the volume for a user's mount, or refuses the mount if the volume's state forbids it.
-    package func mountable(_ mount: VolumeMount, by user: UserID) throws(Refusal) -> Volume {
-        guard let volume = volume(mount.name, of: user) else { return try existing(VolumeID(mount.name, of: user)) }
+    package func mountableVolume(_ mount: VolumeMount, by user: UserID) throws(Refusal) -> Volume {
+        guard let volume = volume(mount.name, of: user) else {
+            return try existingVolume(VolumeID(mount.name, of: user))
+        }
         try requireNotRemoving(volume)
         guard volume.state == .locked, !mount.isReadOnly else { return volume }
         throw Refusal(
@@ -98,7 +100,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     }
 
     private static func validate(_ storage: VolumeStorage) throws(Refusal) {
-        guard isLabel(storage.name) else {
+        guard isDNSLabel(storage.name) else {
             throw Refusal(.invalid, "A storage's name must be 1 to 63 characters of a-z, 0-9 and -.")
         }
         let path = storage.path
@@ -118,8 +120,8 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     }
 
     private static func validate(_ quota: ByteCount) throws(Refusal) {
-        if quotas.contains(quota) { return }
-        throw Refusal(.invalid, "Give a size from \(quotas.lowerBound) to \(quotas.upperBound).")
+        if quotaRange.contains(quota) { return }
+        throw Refusal(.invalid, "Give a size from \(quotaRange.lowerBound) to \(quotaRange.upperBound).")
     }
 
     /// Removes a storage; with `forgetsVolumes` also one that has volumes.
@@ -142,7 +144,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     /// Creates a volume on a storage, by default on the only one that is open to the caller.
     package mutating func create(_ change: VolumeChange, on name: String?) throws(Refusal) -> Volume {
         let id = change.id
-        guard isLabel(id.name), isLabel(id.owner.rawValue) else {
+        guard isDNSLabel(id.name), isDNSLabel(id.owner.rawValue) else {
             throw Refusal(
                 .invalid,
                 "The names of a volume and of its user must be 1 to 63 characters of a-z, 0-9 and -."
@@ -199,10 +201,10 @@ package struct VolumeTable: Sendable, Codable, Equatable {
             throw Refusal(.exhausted, "A cluster can have \(Self.volumeLimit) volumes. Remove one first.")
         }
         // The old quota is unknown. Choose a quota above the current usage, so that no job is killed for exceeding it.
-        let used = min(max(.zero, measurement.used), Self.quotas.upperBound)
+        let used = min(max(.zero, measurement.used), Self.quotaRange.upperBound)
         let defaultQuota =
             self[id]?.quota ?? (id.name == VolumeMount.home ? homeStorage?.homeQuota : nil) ?? .gibibytes(1)
-        let quota = used < defaultQuota ? defaultQuota : min(used + used, Self.quotas.upperBound)
+        let quota = used < defaultQuota ? defaultQuota : min(used + used, Self.quotaRange.upperBound)
         self[id] = Volume(id: id, number: folder.number, storage: storage.name, quota: quota, created: measurement.time)
         record(measurement, of: id)
         lastNumber = max(lastNumber, folder.number)
@@ -246,7 +248,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
 
     /// Changes a quota; it cannot be lowered below what is used.
     package mutating func resize(_ change: VolumeChange) throws(Refusal) {
-        let volume = try existing(change.id)
+        let volume = try existingVolume(change.id)
         try requireNotRemoving(volume)
         try requireAllowed(change, on: try existingStorage(volume.storage))
         guard change.quota >= min(volume.used, volume.quota) else {
@@ -257,7 +259,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
 
     /// Marks a volume so that a node deletes its files; a volume that never had a folder is deleted at once.
     package mutating func remove(_ id: VolumeID, at time: Timestamp) throws(Refusal) {
-        var volume = try existing(id)
+        var volume = try existingVolume(id)
         volume.removed = time
         self[id] = volume.measurement == nil ? nil : volume
     }
@@ -266,9 +268,9 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     ///
     /// If its name is taken, it is renamed `OWNER-NAME`.
     package mutating func transfer(_ id: VolumeID, to user: UserID) throws(Refusal) -> VolumeID {
-        var moved = try existing(id)
+        var moved = try existingVolume(id)
         let names = [id.name, "\(id.owner)-\(id.name)", "volume-\(moved.number)"]
-        guard let name = names.first(where: { isLabel($0) && volume($0, of: user) == nil }) else {
+        guard let name = names.first(where: { isDNSLabel($0) && volume($0, of: user) == nil }) else {
             throw Refusal(.conflict, "\(user) has a volume '\(id.name)' already. Choose another new owner.")
         }
         moved.firstID = moved.firstID ?? id
@@ -284,7 +286,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     /// Records a node's usage report.
     package mutating func record(_ measurement: Volume.Measurement, of id: VolumeID) {
         var bounded = measurement
-        bounded.used = min(max(.zero, measurement.used), Self.quotas.upperBound)
+        bounded.used = min(max(.zero, measurement.used), Self.quotaRange.upperBound)
         self[id]?.measurement = bounded
     }
 

@@ -88,7 +88,7 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     /// A message that describes the damage; nil for an intact checkpoint.
     package internal(set) var damage: String?
     /// How the files are encrypted; nil for unencrypted files, which never leave their node.
-    package internal(set) var seal: ImageSeal?
+    package internal(set) var seal: ImageEncryptionInfo?
     /// The bytes that this generation reuses from earlier generations, which must stay on disk; nil means none.
     package internal(set) var shared: ByteCount?
     /// The platform of the node at the time of the dump; nil for imported checkpoints and in older states.
@@ -107,7 +107,7 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
         stored: ByteCount,
         consumed: Duration,
         completedIterations: Int,
-        seal: ImageSeal? = nil,
+        seal: ImageEncryptionInfo? = nil,
         shared: ByteCount? = nil
     ) {
         self.generation = generation
@@ -130,7 +130,7 @@ extension CatalogEntry {
     ///
     /// A generation shares only data that its predecessor stores or shares. So the total is all stored bytes, plus the
     /// shared bytes of the first entry.
-    package static func occupied(by entries: [CatalogEntry]) -> ByteCount {
+    package static func diskSpaceUsed(by entries: [CatalogEntry]) -> ByteCount {
         entries.reduce(entries.first?.shared ?? .zero) { $0 + $1.stored }
     }
 }

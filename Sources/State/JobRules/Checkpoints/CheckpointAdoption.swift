@@ -61,8 +61,8 @@ extension JobChange {
     /// A newer checkpoint, which the recovered state does not list, has probably replaced the missing checkpoint.
     /// Restarting the job would reset its files, which would then no longer match that newer checkpoint.
     mutating func suspendIfCatalogIsStale(after failed: Resumption, because why: String) -> Bool {
-        guard let recovered, record.canAdoptCheckpoints, let entry = record.checkpoint(failed.generation),
-            entry.state == .damaged, entry.taken < recovered
+        guard let recoveryTime, record.canAdoptCheckpoints, let entry = record.checkpoint(failed.generation),
+            entry.state == .damaged, entry.taken < recoveryTime
         else { return false }
         let sentence =
             "\(why) The cluster was restored, so a node may have a newer checkpoint. An administrator resumes the job "

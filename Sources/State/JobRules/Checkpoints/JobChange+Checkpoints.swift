@@ -37,7 +37,7 @@ extension JobChange {
         entry.state = record.role.hasOwnLifecycle ? .complete : .partial
         entry.damage = nil
         entry.copies = nil
-        entry.runTime = record.clock?.reading(at: entry.taken)
+        entry.runTime = record.clock?.elapsed(at: entry.taken)
         entry.gpuModels = record.specification.resources.checkpointsGPUs ? record.assignment?.gpus?.models : nil
         entry.platform = nodes[entry.node]?.platform
         // A checkpoint of an earlier iteration, or of a job that has ended, can never be restored.
@@ -87,7 +87,7 @@ extension JobChange {
                 ?? record.node.map { ", because node \($0) is being drained" } ?? ""
             return requeueToRestore(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(cause).")
         }
-        if record.instance != nil { return fallAsleep(with: entry) }
+        if record.instance != nil { return suspendInstance(with: entry) }
         enter(.suspended, .stopped(record, with: entry.generation))
     }
 
@@ -108,7 +108,11 @@ extension JobChange {
         if let exit = open.exit {
             // The dump killed the container without leaving usable images, so the work since the last checkpoint is
             // lost.
-            if case .signalled(SignalName.kill, false) = exit { ended(.lost) } else { ended(exit) }
+            if case .signalled(SignalName.kill, false) = exit {
+                handleContainerEnd(.lost)
+            } else {
+                handleContainerEnd(exit)
+            }
         } else {
             enter(.running, record.runningMessage)
         }
@@ -155,14 +159,16 @@ extension JobChange {
         let event = JobEvent.restoreFailed(failure.generation, isDamageReported ? nil : failure.reason)
         if record.request?.isCancel == true {
             emit(event)
-            return ended(.notStarted(reason: failure.reason))
+            return handleContainerEnd(.notStarted(reason: failure.reason))
         }
         // A drain interrupted the restore, so the checkpoint is not at fault and is tried again. In earlier state
         // formats, this case counts as an ordinary failed restore.
-        if retriesBlockedRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
+        if retriesBlockedRestores, case .move = record.request {
+            return handleContainerEnd(.notStarted(reason: failure.reason))
+        }
         if failure.code == .checkpointOutdated { return dropOutdatedCheckpoints(because: failure.reason) }
         guard failure.hasExternalCause == true, !record.isReplaceable else {
-            return chooseFallback(after: resumption, because: event.sentence)
+            return chooseFallback(after: resumption, because: event.message)
         }
         // The job stays assigned to the node that has the checkpoint's files.
         let assignment = nodes.isDraining(record.node) ? nil : record.assignment
@@ -200,7 +206,7 @@ extension JobChange {
         )
         record.restoreRetry = retryState
         if abandonRestore(after: retryState) { return }
-        requeue(event.sentence, notBefore: time + retryState.backoff)
+        requeue(event.message, notBefore: time + retryState.backoff)
         if isNewCause { emit(event) }
     }
 
@@ -232,10 +238,10 @@ extension JobChange {
         if failed.origin != .named, let entry = newestRestorable(before: failed.generation) {
             fallBack(to: entry)
             record.resumption = Resumption(generation: entry.generation, origin: failed.origin)
-            let event = JobEvent.olderCheckpointNext(entry.generation, because: why)
+            let event = JobEvent.fallsBackToOlderCheckpoint(entry.generation, because: why)
             // Only the first round of attempts is recorded in the history.
             if record.restoreRetry == nil { emit(event) }
-            return requeue(event.sentence)
+            return requeue(event.message)
         }
         record.resumption = nil
         if retriesAllCheckpoints, let checkpointOnLostNode {
@@ -273,7 +279,7 @@ extension JobChange {
     /// The newest complete generation before `bound` that is on a live node and has not failed to restore.
     func newestRestorable(before bound: CheckpointGeneration?) -> CatalogEntry? {
         record.catalog.last { entry in
-            entry.state == .complete && nodes.holds(entry) && !record.failedRestores.contains(entry.generation)
+            entry.state == .complete && nodes.hasLiveCopy(entry) && !record.failedRestores.contains(entry.generation)
                 && entry.completedIterations == record.completedIterations
                 && bound.map { entry.generation < $0 } ?? true
         }
@@ -303,7 +309,7 @@ extension JobChange {
             }
         }
         guard let limit = rules.spaceLimit else { return }
-        for index in record.catalog.indices where CatalogEntry.occupied(by: record.goodCheckpoints) > limit {
+        for index in record.catalog.indices where CatalogEntry.diskSpaceUsed(by: record.goodCheckpoints) > limit {
             let entry = record.catalog[index]
             guard entry.state == .complete, entry.generation != record.newestGoodCheckpoint?.generation,
                 !kept.contains(entry.generation)

@@ -141,7 +141,7 @@ extension JobChange {
         retire(index)
         let event = JobEvent.checkpointRemoved(generation, by: user)
         emit(event)
-        if isAwaited, let resumption = record.resumption { chooseFallback(after: resumption, because: event.sentence) }
+        if isAwaited, let resumption = record.resumption { chooseFallback(after: resumption, because: event.message) }
     }
 }
 

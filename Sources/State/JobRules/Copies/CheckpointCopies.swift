@@ -67,7 +67,7 @@ extension CatalogEntry {
 
 extension NodeTable {
     /// Whether a live node has the checkpoint; always true for a standalone agent, whose node table is empty.
-    func holds(_ entry: CatalogEntry) -> Bool {
+    func hasLiveCopy(_ entry: CatalogEntry) -> Bool {
         all.isEmpty || entry.holders.contains { self[$0]?.state.isLive == true }
     }
 
@@ -78,6 +78,6 @@ extension NodeTable {
 
     /// Whether a node has the checkpoint, or can fetch it from a live node.
     func canRestore(_ entry: CatalogEntry, on node: NodeID) -> Bool {
-        entry.holders.contains(node) || (entry.seal != nil && holds(entry))
+        entry.holders.contains(node) || (entry.seal != nil && hasLiveCopy(entry))
     }
 }

@@ -126,7 +126,7 @@ extension JobChange {
     /// Falls back to an older checkpoint if no live node has the one that the queued job is about to restore.
     private mutating func fallBackIfUnavailable(_ entry: CatalogEntry, because why: String) {
         guard record.state == .queued, let resumption = record.resumption, resumption.generation == entry.generation,
-            !nodes.holds(entry)
+            !nodes.hasLiveCopy(entry)
         else { return }
         chooseFallback(after: resumption, because: why)
     }

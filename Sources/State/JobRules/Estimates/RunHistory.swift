@@ -67,7 +67,7 @@ package struct RunHistory: Sendable, Codable, Equatable {
     /// Returns an estimator with the CPU time that the job declares, and the user's completed runs of the same job.
     package func estimator(for job: JobSpecification, of user: UserID, parent: JobID? = nil) -> WorkEstimator {
         var estimator = WorkEstimator()
-        if case .cpuTime(let amount, _) = job.objective { estimator.declared = amount }
+        if case .cpuTime(let amount, _) = job.objective { estimator.declaredCPUTime = amount }
         let key = Self.key(of: job)
         guard job.kind == .batch, let entry = users[user.rawValue]?.last(where: { $0.key == key }) else {
             return estimator

@@ -140,9 +140,11 @@ extension JobEvent {
     }
 
     /// Warns that the job's files may differ from the files that an uninterrupted run would have written.
-    package static func filesInDoubt(_ warning: String) -> Self { Self(.warned, code: "filesInDoubt", warning) }
+    package static func filesMayBeInconsistent(_ warning: String) -> Self {
+        Self(.warned, code: "filesInDoubt", warning)
+    }
 
-    static func olderCheckpointNext(_ generation: CheckpointGeneration, because why: String) -> Self {
+    static func fallsBackToOlderCheckpoint(_ generation: CheckpointGeneration, because why: String) -> Self {
         Self(.warned, code: "checkpointUnusable", "\(why) Checkpoint \(generation) is tried next.")
     }
 
@@ -172,7 +174,12 @@ extension JobEvent {
         )
     }
 
-    static func awaitsHolder(_ job: JobRecord, of entry: CatalogEntry, because why: String, _ lost: LostWork) -> Self {
+    static func awaitsCheckpointNode(
+        _ job: JobRecord,
+        of entry: CatalogEntry,
+        because why: String,
+        _ lost: LostWork
+    ) -> Self {
         Self(
             .warned,
             "\(why) Checkpoint \(entry.generation) is on \(JobChange.names(entry.holders)) only, so the job waits; "
@@ -182,7 +189,7 @@ extension JobEvent {
     }
 
     /// The node with the checkpoint of a suspended job is gone; `other` is a checkpoint that can still be restored.
-    static func holderGone(
+    static func checkpointNodeGone(
         of generation: CheckpointGeneration,
         other: (generation: CheckpointGeneration, holders: [NodeID])?,
         because why: String

@@ -7,7 +7,7 @@ extension JobEvent {
     /// The state machine records the event only if its text differs from the job's current message. All replicas must
     /// record the same events, so the wording must not change between releases.
     static func dependencies(_ awaited: [DependencyStatus]) -> Self {
-        if let broken = awaited.first(where: \.isBroken) {
+        if let broken = awaited.first(where: \.isUnsatisfiable) {
             let failed = broken.end == .completed ? "" : " --failed"
             let remedy = broken.on == .ready ? "service apply" : "job restart '\(broken.reference)'\(failed)"
             return Self(

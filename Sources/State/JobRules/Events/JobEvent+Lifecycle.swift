@@ -132,7 +132,7 @@ extension JobEvent {
         Self(.failed, "\(diagnosis) That is one of `retries.finalExitCodes`.")
     }
 
-    static func retriesUsed(_ limit: Int, after diagnosis: String) -> Self {
+    static func retriesExhausted(_ limit: Int, after diagnosis: String) -> Self {
         Self(.failed, diagnosis + (limit > 0 ? " All \(limit) retries are used." : ""))
     }
 
@@ -173,15 +173,15 @@ extension JobEvent {
     }
 
     /// Returns this final event with the job's CPU time, elapsed time, and warnings about output and files added.
-    func ending(_ job: JobRecord, at time: Timestamp) -> Self {
-        var warning = job.outputWarning.map { sentence.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
+    func withFinalSummary(_ job: JobRecord, at time: Timestamp) -> Self {
+        var warning = job.outputWarning.map { message.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
         if let all = job.fileWarnings, let last = all.last {
             warning += all.count == 1 ? " Warning: \(last)" : " Warning (the latest of several): \(last)"
         }
         return Self(
             kind,
             reason: reason,
-            sentence + warning,
+            message + warning,
             ["cpuSeconds": job.ledger.total.inSeconds, "elapsedSeconds": (time - job.submitted).inSeconds]
         )
     }
@@ -194,12 +194,12 @@ extension JobEvent {
         return Self(.resized, reason: reason, "Resized by \(user): \(change).", numbers: numbers)
     }
 
-    static func halted(_ control: JobControl) -> Self {
-        Self(.suspended, code: "held", user: control.by, "\(control.verb.past) by \(control.by).")
+    static func heldOrPaused(_ control: JobControl) -> Self {
+        Self(.suspended, code: "held", user: control.by, "\(control.verb.pastParticiple) by \(control.by).")
     }
 
     static func released(_ control: JobControl) -> Self {
-        Self(.admitted, code: "released", user: control.by, "\(control.verb.past) by \(control.by).")
+        Self(.admitted, code: "released", user: control.by, "\(control.verb.pastParticiple) by \(control.by).")
     }
 
     static func updated(by user: UserID, _ changes: [String]) -> Self {

@@ -66,7 +66,7 @@ extension JobEvent {
         )
     }
 
-    static func bounded(to bounds: ServiceSettings.Instances, by user: UserID) -> Self {
+    static func instanceBoundsChanged(to bounds: ServiceSettings.Instances, by user: UserID) -> Self {
         let count =
             switch bounds {
             case .everyNode: "one on every node"
@@ -137,7 +137,7 @@ extension JobEvent {
         Self(.warned, code: "notReady", "Its readiness check failed: \(JobChange.clause(String(problem.prefix(300)))).")
     }
 
-    static func notAlive(_ problem: String) -> Self {
+    static func livenessFailed(_ problem: String) -> Self {
         Self(.warned, code: "notAlive", "Its liveness check failed: \(JobChange.clause(String(problem.prefix(300)))).")
     }
 

@@ -96,7 +96,7 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     /// Whether the target has met the condition.
     package var isMet: Bool { wasReady ?? end.map { on.holds(for: $0, isSkipped: isSkipped == true) } ?? false }
     /// Whether the target has ended without meeting the condition.
-    package var isBroken: Bool { end != nil && !isMet }
+    package var isUnsatisfiable: Bool { end != nil && !isMet }
     /// The target as users write it, such as `sweep[17]`.
     package var reference: String { index.map { "\(name)[\($0)]" } ?? name }
 
@@ -282,7 +282,7 @@ extension JobID {
     }
 
     /// The parent and index in an ID that ``child(_:round:)`` made.
-    package var lineage: (parent: JobID, index: Int)? {
+    package var parentAndIndex: (parent: JobID, index: Int)? {
         guard rawValue.utf8.count <= 64, let dash = rawValue.lastIndex(of: "-"),
             let index = Int(rawValue[dash...].dropFirst().prefix { $0 != "r" })
         else { return nil }

@@ -142,7 +142,7 @@ extension JobTable {
             }
         case .mirror(let job, let incarnation, let status, let time):
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.mirror(status, of: incarnation)
+                try change.recordMirrorStatus(status, of: incarnation)
             }
         case .keepOutput(let job, let incarnation, let sentence, let time),
             .warnOfOutput(let job, let incarnation, let sentence, let time):

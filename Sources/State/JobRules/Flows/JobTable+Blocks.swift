@@ -94,13 +94,19 @@ extension JobTable {
             var change = JobChange(task, at: min(run.started ?? run.end?.time ?? time, time), in: cluster)
             change.beginLeased()
             // A refusal is ignored: it means that an earlier report has already recorded the start or exit.
-            if run.started != nil { try? change.started(run.incarnation) }
+            if run.started != nil { try? change.recordStart(run.incarnation) }
             if let end = run.end {
                 // Storing a record is most of a short task's cost, so its start and end are stored in one write.
                 account(for: &change, after: task, into: &acceptance)
                 let running = change.record
                 change = JobChange(running, at: min(end.time, time), in: cluster)
-                try? change.exited(run.incarnation, exit: end.exit, consumed: end.consumed, vcpus: nil, peak: end.peak)
+                try? change.recordExit(
+                    run.incarnation,
+                    exit: end.exit,
+                    consumed: end.consumed,
+                    vcpus: nil,
+                    peak: end.peak
+                )
                 account(for: &change, after: running, into: &acceptance)
                 records[run.job] = change.record
                 // A few tasks of each report are enough for an estimate, and keep the cost per task low.
@@ -199,6 +205,6 @@ extension JobChange {
             reason: "It is in a block of short tasks there."
         )
         record.assignment?.gpus = lease.gpus
-        nextIncarnation()
+        beginNextIncarnation()
     }
 }

@@ -8,7 +8,7 @@ import StateCore
 // name, the dependency is bound to the new job. The graph never has a cycle.
 extension JobTable {
     /// Binds a new job to the jobs that it depends on, or refuses it.
-    func link(_ change: inout JobChange) throws(Refusal) {
+    func resolveDependencies(_ change: inout JobChange) throws(Refusal) {
         let id = change.record.id
         let specification = change.record.specification
         guard change.record.flow != nil || specification.hasFlow else { return }
@@ -39,7 +39,7 @@ extension JobTable {
         }
         change.record.flow = flow
         if let workflow = flow.parent.flatMap({ records[$0] }), workflow.hasSteps, !workflow.state.isFinal {
-            change.record.takeDeadline(ofWorkflow: workflow)
+            change.record.inheritDeadline(ofWorkflow: workflow)
         }
         try requireNoCycle(through: change.record)
         if !change.record.role.isTemplate { change.evaluateDependencies() }
@@ -147,7 +147,7 @@ extension JobRecord {
     /// A failure inside the workflow is excluded, because the workflow already counts the job that failed.
     fileprivate func inheritsFailure(from awaited: DependencyStatus) -> Bool {
         let isSibling = parent != nil && awaited.name.hasPrefix(specification.name.prefix { $0 != "." } + ".")
-        return awaited.isBroken && awaited.on == .success && awaited.isSkipped != true && !isSibling
+        return awaited.isUnsatisfiable && awaited.on == .success && awaited.isSkipped != true && !isSibling
     }
 
     /// Whether a dependency refers to `other`, or is broken and `other` replaces its target.
@@ -155,7 +155,7 @@ extension JobRecord {
     /// Any user can reuse a name, so only a job of the same owner is a replacement.
     fileprivate func dependsOn(_ other: JobRecord, through awaited: DependencyStatus) -> Bool {
         awaited.job == other.id
-            || awaited.isBroken && awaited.name == other.specification.name && other.submitter == awaited.owner
+            || awaited.isUnsatisfiable && awaited.name == other.specification.name && other.submitter == awaited.owner
                 && !other.state.isFinal && other.id != id
     }
 }
@@ -167,7 +167,7 @@ extension JobChange {
 
     mutating func evaluateDependencies() {
         guard let awaited = record.flow?.awaited else { return }
-        if let broken = awaited.first(where: \.isBroken), record.specification.ifNever != .wait {
+        if let broken = awaited.first(where: \.isUnsatisfiable), record.specification.ifNever != .wait {
             record.flow?.tasks?.cancel { $0.end == nil }
             record.flow?.schedule?.due = nil
             if has(.extendedDependencies), !awaited.contains(where: record.inheritsFailure) {
@@ -176,6 +176,6 @@ extension JobChange {
             return finish(.dependencyFailed(broken))
         }
         let event = JobEvent.dependencies(awaited)
-        if event.sentence != record.message { enter(.queued, event) }
+        if event.message != record.message { enter(.queued, event) }
     }
 }

@@ -218,11 +218,11 @@ extension JobRecord {
             flow?.schedule?.counts.add(1, endedAs: child.state)
         } else if child.state.isFinal, let position = flow?.steps?.firstIndex(where: { $0.job == child.id }) {
             guard flow?.steps?[position].end == nil else { return }
-            flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isBroken && $0.on == .success }?.name
+            flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isUnsatisfiable && $0.on == .success }?.name
             flow?.steps?[position].end = child.state
             // A step counts as failed, not as skipped, if it needed a job outside the workflow that failed. A failed
             // job inside the workflow is already counted as a step of its own.
-            let broken = child.flow?.awaited?.filter(\.isBroken) ?? []
+            let broken = child.flow?.awaited?.filter(\.isUnsatisfiable) ?? []
             let stepNames = flow?.steps?.map(\.name) ?? []
             flow?.steps?[position].isSkipped =
                 child.isSkipped

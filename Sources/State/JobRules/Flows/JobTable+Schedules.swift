@@ -22,7 +22,7 @@ package struct ScheduleStatus: Sendable, Codable, Equatable {
     var caughtUp: Timestamp?
 
     /// The maximum number of concurrent runs with `overlap: allow`.
-    static let atOnceLimit = 100
+    static let concurrentRunLimit = 100
     static let backlogLimit = 1000
 
     package init(due: Timestamp, zone: ZoneRules?) {
@@ -225,7 +225,7 @@ extension JobRecord {
     /// A run needs no extra capacity if it will be skipped, or will wait for or replace another run.
     package var nextRunNeedsCapacity: Bool {
         guard mayQueueChildren, let live = flow?.schedule?.live else { return false }
-        return live.count < (specification.schedule?.overlap == .allow ? ScheduleStatus.atOnceLimit : 1)
+        return live.count < (specification.schedule?.overlap == .allow ? ScheduleStatus.concurrentRunLimit : 1)
     }
 
     /// Whether missed runs wait in ``ScheduleStatus/backlog``, so that `overlap` still applies to punctual runs.
@@ -255,7 +255,7 @@ extension JobRecord {
         run.stateSince = time
         run.flow?.tasks = specification.array.map { TaskTable(count: $0.indices.count, of: id.child(number)) }
         if let deadline = specification.dailyDeadline?.next(after: due, in: flow?.schedule?.zone) {
-            run.specification.setDeadline(frame: max(.seconds(1), deadline - time))
+            run.specification.setDeadline(after: max(.seconds(1), deadline - time))
             run.specification.dailyDeadline = nil
         }
         run.throttle()

@@ -41,10 +41,10 @@ extension JobRecord {
     }
 
     /// Gives a step or a step's template the deadline of its workflow, if the workflow has a deadline.
-    mutating func takeDeadline(ofWorkflow workflow: JobRecord) {
-        guard let frame = workflow.specification.objective?.frame else { return }
+    mutating func inheritDeadline(ofWorkflow workflow: JobRecord) {
+        guard let frame = workflow.specification.objective?.timeToDeadline else { return }
         specification.setDeadline(
-            frame: role.isTemplate ? frame : max(.seconds(1), workflow.submitted + frame - submitted)
+            after: role.isTemplate ? frame : max(.seconds(1), workflow.submitted + frame - submitted)
         )
         flow?.hasWorkflowDeadline = true
     }

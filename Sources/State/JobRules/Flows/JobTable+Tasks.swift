@@ -35,7 +35,7 @@ extension JobRecord {
             task.state = end
             task.lastExit = tasks[position].exit
             task.ended = ended ?? submitted
-            task.message = task.lastExit.map { ExitDiagnosis($0, of: task).sentence } ?? "It is \(end.rawValue)."
+            task.message = task.lastExit.map { ExitDiagnosis($0, of: task).message } ?? "It is \(end.rawValue)."
             if end == .completed { task.message = "Completed." }
         }
         return task
@@ -78,7 +78,7 @@ extension JobTable {
 
     /// The record that an implicit task will get; nil for any other ID.
     package func implicitTask(_ id: JobID) -> JobRecord? {
-        guard let (parent, index) = id.lineage, let array = records[parent],
+        guard let (parent, index) = id.parentAndIndex, let array = records[parent],
             let position = try? array.position(ofTask: index), array.tasks?[position].kind == .implicit,
             var task = array.task(at: position), task.id == id
         else { return nil }
@@ -99,7 +99,7 @@ extension JobTable {
         guard parent.mayQueueChildren else { return 0 }
         var limit = parent.specification.array?.atOnce ?? parent.specification.function?.atOnce ?? .max
         if let schedule = parent.specification.schedule {
-            limit = schedule.overlap == .allow ? ScheduleStatus.atOnceLimit : 1
+            limit = schedule.overlap == .allow ? ScheduleStatus.concurrentRunLimit : 1
         }
         return max(0, limit - count(of: .children(of: parent.id)) + count(of: .throttled(by: parent.id)))
     }

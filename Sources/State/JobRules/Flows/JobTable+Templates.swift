@@ -32,7 +32,7 @@ extension JobTable {
             step.flow?.awaited = awaited
             step.specification.after = awaited?.map { .init(job: $0.reference, on: $0.on) }
             step.specification.ifNever = template.specification.ifNever
-            step.takeDeadline(ofWorkflow: run)
+            step.inheritDeadline(ofWorkflow: run)
             return step
         }
     }

@@ -64,7 +64,7 @@ package struct HandledObjects: Sendable, Equatable {
             guard arrived < key.arrived else { return .handled }
             successor.version = "\(object.version) \(number)"
             key = Key(successor)
-            let isRecreated = object.created.map { arrived < $0.rawValue / 1_000_000 } ?? false
+            let isRecreated = object.creationTime.map { arrived < $0.rawValue / 1_000_000 } ?? false
             guard isRecreated || arrivals[key.fingerprint] != nil else { return .touched }
         }
         return watermark.map { key <= $0 } == true ? .forgotten : .new(key)
@@ -74,13 +74,13 @@ package struct HandledObjects: Sendable, Equatable {
     package mutating func insert(_ key: Key, limit: Int = limit) {
         guard !contains(key) else { return }
         arrivals[key.fingerprint] = key.arrived
-        if count > limit { fold() }
+        if count > limit { evictOldest() }
     }
 
     /// Drops the oldest tenth of the fingerprints, and advances the watermark to cover them.
     ///
     /// Dropping many at once makes the sorting rare.
-    mutating func fold() {
+    mutating func evictOldest() {
         let oldest = arrivals.map { Key(arrived: $0.value, fingerprint: $0.key) }.sorted().prefix(count / 10 + 1)
         for key in oldest { arrivals[key.fingerprint] = nil }
         watermark = oldest.last ?? watermark
@@ -91,7 +91,7 @@ extension HandledObjects.Key {
     /// The key of an object in a listing.
     package init(_ object: SourceObject) {
         self.init(
-            arrived: object.arrived.rawValue / 1_000_000,
+            arrived: object.arrivalTime.rawValue / 1_000_000,
             fingerprint: stableHash("\(object.name)\0\(object.version)")
         )
     }

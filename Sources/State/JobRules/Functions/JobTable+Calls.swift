@@ -56,7 +56,7 @@ extension JobTable {
         var acceptance = Acceptance()
         switch origin {
         case .trigger(let objects, let names, let backlog):
-            guard !objects.contains(where: { handled[id]?.contains($0) == true }) else {
+            guard !objects.contains(where: { handledObjects[id]?.contains($0) == true }) else {
                 throw Refusal(.stale, "Function \(id) has handled one of these objects.")
             }
             markHandled(objects, for: id)
@@ -77,7 +77,7 @@ extension JobTable {
     }
 
     private mutating func markHandled(_ objects: [HandledObjects.Key], for function: JobID) {
-        for key in objects { handled[function, default: HandledObjects()].insert(key) }
+        for key in objects { handledObjects[function, default: HandledObjects()].insert(key) }
         boundHandledObjects()
     }
 
@@ -85,10 +85,10 @@ extension JobTable {
     ///
     /// The function with the most fingerprints drops its oldest ones first.
     mutating func boundHandledObjects() {
-        while handled.values.reduce(0, { $0 + $1.count }) > HandledObjects.clusterLimit,
-            let largest = handled.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) })?.key
+        while handledObjects.values.reduce(0, { $0 + $1.count }) > HandledObjects.clusterLimit,
+            let largest = handledObjects.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) })?.key
         {
-            handled[largest]?.fold()
+            handledObjects[largest]?.evictOldest()
         }
     }
 
@@ -112,7 +112,7 @@ extension JobTable {
         record.sealedEnvironment?.job = call.id
         // A call that a service answers returns that service's data, so it is restricted to the same sites.
         if let calledService = record.specification.function?.service.flatMap({
-            holder(ofName: $0, for: function.submitter, in: cluster)
+            conflictingJob(named: $0, for: function.submitter, in: cluster)
         }) {
             record.specification.allowedSites = view(calledService)?.allowedSites
         }

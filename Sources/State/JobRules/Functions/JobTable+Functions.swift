@@ -40,7 +40,8 @@ extension JobTable {
     ) throws(Refusal) -> Acceptance {
         let new = submission.specification
         let time = submission.time
-        guard let settings = new.function, FunctionSettings.atOnceRange.contains(settings.atOnce), !new.hasFlow else {
+        guard let settings = new.function, FunctionSettings.concurrencyRange.contains(settings.atOnce), !new.hasFlow
+        else {
             throw Refusal(.invalid, "'\(new.name)' is not a function. Submit it with `godwit job submit`.")
         }
         try requireNoLoop(through: new, of: submission.submitter)
@@ -55,7 +56,7 @@ extension JobTable {
             first.flow = Flow()
             first.flow?.function = FunctionStatus(triggerSince: time)
             let acceptance = try submit(first, in: cluster)
-            handled[submission.id] = skipped
+            handledObjects[submission.id] = skipped
             boundHandledObjects()
             return acceptance
         }
@@ -68,7 +69,7 @@ extension JobTable {
         change.record.sealedEnvironment?.job = submission.id
         change.record.flow?.function?.version = version
         if new.files.trigger?.source != existing.specification.files.trigger?.source {
-            handled[existing.id] = skipped
+            handledObjects[existing.id] = skipped
             boundHandledObjects()
             change.record.flow?.function?.triggerSince = time
             // Failed triggered calls are discarded, because a retry would look for their files in the new source.
@@ -89,7 +90,7 @@ extension JobTable {
         others.removeAll { $0.submitter != owner && $0.specification.files.trigger?.folder == nil }
         var stack = [(destination: first, through: [String]())]
         while let (destination, through) = stack.popLast() {
-            guard !trigger.sees(destination) else {
+            guard !trigger.watches(destination) else {
                 let path = through.isEmpty ? "" : ", through \(through.prefix(10).joined(separator: " and "))"
                 throw Refusal(
                     .invalid,
@@ -100,7 +101,7 @@ extension JobTable {
                 )
             }
             others.removeAll { other in
-                guard other.specification.files.trigger?.sees(destination) == true else { return false }
+                guard other.specification.files.trigger?.watches(destination) == true else { return false }
                 let name = other.submitter == owner ? "'\(other.specification.name)'" : "a function of another user"
                 if let next = other.specification.files.output?.destination { stack.append((next, through + [name])) }
                 return true
@@ -120,7 +121,7 @@ extension JobTable {
             return
         }
         setPhase(.closed, of: callsForRetry(of: function.id), at: time, in: cluster, into: &acceptance)
-        handled[function.id] = nil
+        handledObjects[function.id] = nil
         var change = JobChange(function, at: time, in: cluster)
         change.finish(.functionRemoved(by: user))
         store(change, into: &acceptance)

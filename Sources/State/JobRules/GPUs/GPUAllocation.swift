@@ -51,7 +51,7 @@ extension JobRecord {
         guard var request = specification.resources.gpuRequest else { return nil }
         guard request.needsCheckpoints else { return request }
         let saved = resumption.flatMap { checkpoint($0.generation)?.gpuModels }
-        request.savedModels = state.mayHaveContainer ? assignment?.gpus?.models : saved
+        request.checkpointModels = state.mayHaveContainer ? assignment?.gpus?.models : saved
         return request
     }
 

@@ -59,7 +59,7 @@ extension GangChange {
             gang.record.firstStarted = gang.record.firstStarted ?? members.compactMap(\.record.firstStarted).min()
         }
         if gang.record.state == .stopping, gang.record.request?.endsAttempt == true {
-            gang.ended(first.member?.end?.exit ?? .lost)
+            gang.handleContainerEnd(first.member?.end?.exit ?? .lost)
         } else if let open = gang.record.openCheckpoint, let entry = gang.record.checkpoint(open.generation) {
             gang.closeCheckpoint(open, with: entry)
         } else if concludeFailedRestore() {
@@ -68,11 +68,13 @@ extension GangChange {
             gang.record.keptOutput = members.compactMap(\.record.keptOutput).first
             // Another member may report an OOM kill only when it is stopped, after member 0 has succeeded.
             let wasKilled = members.contains { $0.record.oomKillReported != nil }
-            gang.ended(wasKilled ? .signalled(number: SignalName.kill, isOutOfMemory: true) : .exited(code: 0))
+            gang.handleContainerEnd(
+                wasKilled ? .signalled(number: SignalName.kill, isOutOfMemory: true) : .exited(code: 0)
+            )
         } else if let (member, end) = failure {
             gang.trigger = end.cause == nil ? end.exit.reason(on: member.node) : Reason(.nodeLost, node: member.node)
             gang.trigger?.job = member.id
-            gang.ended(end.exit, cause: member.diagnosis(of: end))
+            gang.handleContainerEnd(end.exit, cause: member.diagnosis(of: end))
         } else if gang.record.incarnationStarted != nil {
             gang.record.request = nil
             gang.requeueAfterEviction(by: gang.record.submitter, cause: gang.record.message)
@@ -93,6 +95,6 @@ extension JobRecord {
     var memberTitle: String { "Member \(member?.number ?? 0)" + (node.map { " on node \($0)" } ?? "") }
 
     func diagnosis(of end: MemberEnd) -> String {
-        "\(memberTitle): \(end.cause ?? ExitDiagnosis(end.exit, of: self).sentence)"
+        "\(memberTitle): \(end.cause ?? ExitDiagnosis(end.exit, of: self).message)"
     }
 }

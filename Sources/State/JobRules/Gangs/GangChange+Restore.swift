@@ -27,7 +27,7 @@ extension GangChange {
         } else {
             gang.chooseFallback(
                 after: resumption,
-                because: JobEvent.restoreFailed(resumption.generation, reason).sentence
+                because: JobEvent.restoreFailed(resumption.generation, reason).message
             )
         }
         return true
@@ -43,7 +43,7 @@ extension JobChange {
         let hasEndedAttempt = record.state == .restoring
         let end = record.member?.end ?? MemberEnd(exit: exit, time: time, wasStopped: true)
         record.flow?.member?.end = end
-        ended(exit)
+        handleContainerEnd(exit)
         guard hasEndedAttempt else { return }
         let code = failure.hasExternalCause == true ? failure.code ?? .restoreBlocked : nil
         record.restoreRetry = RestoreRetry(reason: failure.reason, tries: 1, code: code)
@@ -77,14 +77,14 @@ extension JobChange {
                 because: "A part of checkpoint \(resumption.generation) is damaged or gone."
             )
         }
-        guard !nodes.holds(entry) else { return }
+        guard !nodes.hasLiveCopy(entry) else { return }
         let why = "A part of checkpoint \(entry.generation) is on a lost node."
         if resumption.origin == .recovery, let other = newestRestorable(before: nil) {
             requeueToRestore(from: other, because: why)
         } else {
             enter(
                 .queued,
-                JobEvent.awaitsHolder(record, of: entry, because: why, lostWork(since: entry.consumed)).sentence
+                JobEvent.awaitsCheckpointNode(record, of: entry, because: why, lostWork(since: entry.consumed)).message
             )
         }
     }

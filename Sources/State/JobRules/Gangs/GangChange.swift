@@ -23,7 +23,7 @@ struct GangChange {
         }
         reconcileResumption()
         reconcileCatalog()
-        for number in members.indices { members[number].follow(gang: gang.record) }
+        for number in members.indices { members[number].syncWith(gang: gang.record) }
     }
 
     mutating func assign(to nodes: [NodeID], because reason: String, in cluster: JobContext) throws(Refusal) {
@@ -31,7 +31,7 @@ struct GangChange {
             throw gang.refuse("it does not wait for nodes", "There is nothing to do.")
         }
         try gang.requireUngated()
-        try gang.requireReleased()
+        try gang.requireNotOnHold()
         guard nodes.count == settings.count else {
             throw Refusal(.invalid, "Job \(gang.record.id) has \(settings.count) members, not \(nodes.count).")
         }
@@ -65,7 +65,7 @@ struct GangChange {
             return
         }
         // This cannot be refused, since the gang is starting under this incarnation.
-        try? gang.started(gang.record.incarnation)
+        try? gang.recordStart(gang.record.incarnation)
     }
 
     mutating func expireStart(of attempt: Incarnation) throws(Refusal) {

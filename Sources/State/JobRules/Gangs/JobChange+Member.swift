@@ -26,7 +26,7 @@ extension JobChange {
         // The gang's merged log uses this event to show that a part of the output is on a lost node.
         if let cause { emit(.reported(.restarted, cause)) }
         let normalEndMessage = end.wasStopped ? "Stopped with the other members." : "Its command has completed."
-        enter(.suspended, end.isFailure ? end.cause ?? ExitDiagnosis(end.exit, of: record).sentence : normalEndMessage)
+        enter(.suspended, end.isFailure ? end.cause ?? ExitDiagnosis(end.exit, of: record).message : normalEndMessage)
     }
 
     private func isResultOfStop(_ exit: ContainerExit) -> Bool {
@@ -51,11 +51,11 @@ extension JobChange {
         record.request = .move(grace: grace, requested: requested, by: record.submitter)
         let open = record.openCheckpoint.take()
         enter(.stopping, "Is being stopped with the other members.")
-        if let exit = open?.exit { ended(exit) }
+        if let exit = open?.exit { handleContainerEnd(exit) }
     }
 
     /// Copies the gang's scheduling options, pause and lock to the member, and ends the member with the gang.
-    mutating func follow(gang: JobRecord) {
+    mutating func syncWith(gang: JobRecord) {
         guard !record.state.isFinal else { return }
         record.specification.scheduling = gang.specification.scheduling
         // Freezing a member before all members are running would keep the others from starting.

@@ -27,7 +27,7 @@ extension JobRecord {
     /// A message that explains the job's lock and how to lift it; nil if the job is not locked.
     package var lockMessage: String? {
         let enableRemedy = "An administrator lets it continue with `godwit user enable \(submitter)`."
-        let isApplied = specification.type.isApplied
+        let isApplied = specification.type.isDeclarative
         switch lock {
         case nil: return nil
         case .ownerDisabled: return "Its owner \(submitter) is disabled. \(enableRemedy)"

@@ -8,9 +8,11 @@ extension JobChange {
     mutating func applyControl(_ control: JobControl, shares: ShareTable) throws(Refusal) {
         try requireLive(else: "nothing is left to \(control.verb).")
         let name = record.specification.name
-        try record.requireNotGangMember(control.verb.past.lowercased())
+        try record.requireNotGangMember(control.verb.pastParticiple.lowercased())
         let endsQuarantine = control.verb == .release && record.isQuarantined
-        if control.verb != .update, !endsQuarantine { try record.requireNotService(control.verb.past.lowercased()) }
+        if control.verb != .update, !endsQuarantine {
+            try record.requireNotService(control.verb.pastParticiple.lowercased())
+        }
         if control.timeLimit != nil { try record.requireNotService("given a time limit") }
         switch control.verb {
         case .hold:
@@ -18,7 +20,7 @@ extension JobChange {
                 try record.requireNotMirrored("held once it is submitted")
                 throw refuse("only a job that waits is held", "Pause it with `godwit job pause \(name)`.")
             }
-            halt(\.hold, control)
+            setHold(\.hold, control)
         case .pause:
             try record.requireNotMirrored("paused")
             // An array is paused as a whole, including its waiting tasks.
@@ -26,7 +28,7 @@ extension JobChange {
             else {
                 throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
             }
-            halt(\.pause, control)
+            setHold(\.pause, control)
         case .release where record.lock == .ownerRevoked && control.isAdministrator:
             // The access lock is not removed here, but by the access check that runs after this command is applied.
             record.readmitted = time
@@ -35,19 +37,19 @@ extension JobChange {
         case .release:
             if record.hold == nil { try record.requireUnlocked() }
             if record.hold == nil, record.isPaused { throw refuse("it is paused", "Run `godwit job resume \(name)`.") }
-            try lift(\.hold, control)
+            try clearHold(\.hold, control)
         case .resume:
             if record.pause == nil { try record.requireUnlocked() }
             if !record.isPaused, record.hold != nil { throw refuse("it is held", "Run `godwit job release \(name)`.") }
             if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", notRunningRemedy) }
-            try lift(\.pause, control)
+            try clearHold(\.pause, control)
         case .update:
-            if let limit = control.atOnce { try setAtOnce(limit, by: control.by) }
+            if let limit = control.atOnce { try setConcurrencyLimit(limit, by: control.by) }
             try update(control, shares: shares)
         }
     }
 
-    private mutating func setAtOnce(_ limit: Int, by user: UserID) throws(Refusal) {
+    private mutating func setConcurrencyLimit(_ limit: Int, by user: UserID) throws(Refusal) {
         guard let array = record.specification.array else {
             throw Refusal(.conflict, "'\(record.specification.name)' is not an array. Use --at-once on a whole array.")
         }
@@ -59,17 +61,20 @@ extension JobChange {
         emit(.updated(by: user, ["\(limit > 0 ? "at most \(limit)" : "any number of") tasks at once"]))
     }
 
-    func requireReleased() throws(Refusal) {
+    func requireNotOnHold() throws(Refusal) {
         if record.isOnHold { throw refuse("it is held or paused", "Wait until a user releases or resumes it.") }
     }
 
-    private mutating func halt(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ control: JobControl) {
+    private mutating func setHold(_ kind: WritableKeyPath<JobRecord, HoldRecord?>, _ control: JobControl) {
         if let existing = record[keyPath: kind], existing.isAdministrator || !control.isAdministrator { return }
-        record[keyPath: kind] = JobHalt(by: control.by, isAdministrator: control.isAdministrator)
-        emitAndUnassign(.halted(control))
+        record[keyPath: kind] = HoldRecord(by: control.by, isAdministrator: control.isAdministrator)
+        emitAndUnassign(.heldOrPaused(control))
     }
 
-    private mutating func lift(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ control: JobControl) throws(Refusal) {
+    private mutating func clearHold(
+        _ kind: WritableKeyPath<JobRecord, HoldRecord?>,
+        _ control: JobControl
+    ) throws(Refusal) {
         guard let existing = record[keyPath: kind] else { return }
         guard control.isAdministrator || !existing.isAdministrator else {
             let cause = existing.crashedNode.map { "the agent of node \($0) has crashed on it" }

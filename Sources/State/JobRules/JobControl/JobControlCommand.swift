@@ -46,7 +46,7 @@ package struct JobControl: Sendable, Codable, Equatable {
         case hold, release, pause, resume, update
 
         /// The capitalised past participle, for messages.
-        package var past: String {
+        package var pastParticiple: String {
             switch self {
             case .hold: "Held"
             case .release: "Released"
@@ -62,7 +62,7 @@ package struct JobControl: Sendable, Codable, Equatable {
     /// Whether the user has the admin role.
     package var isAdministrator: Bool
     package var time: Timestamp
-    /// The new priority, within `SchedulingOptions.priorities`.
+    /// The new priority, within `SchedulingOptions.priorityRange`.
     ///
     /// In this field and the following ones, nil keeps the job's value. An empty name or a zero duration resets it.
     package var priority: Int?
@@ -88,7 +88,7 @@ package struct JobControl: Sendable, Codable, Equatable {
 }
 
 /// A hold or pause of a job, with the user who requested it.
-package struct JobHalt: Sendable, Codable, Equatable {
+package struct HoldRecord: Sendable, Codable, Equatable {
     package var by: UserID
     /// Whether that user acted as an administrator, in which case only an administrator may undo the hold or pause.
     package var isAdministrator: Bool

@@ -27,7 +27,7 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
     fileprivate func blocker(for record: JobRecord) -> String? {
         let specification = record.specification
         if record.state.isFinal { return "has ended, so nothing is left to update." }
-        if specification.type.isApplied { return "belongs to a service or function. Apply its file again." }
+        if specification.type.isDeclarative { return "belongs to a service or function. Apply its file again." }
         if specification.isMirrored { return "runs in a batch system, which decides when it ends." }
         if !record.role.hasOwnLifecycle { return "is a member of a job on several nodes. Update that job." }
         if !record.role.hasOwnAdmission { return "is a task. Update its array." }
@@ -47,11 +47,12 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
 
     fileprivate func apply(to specification: inout JobSpecification) {
         if let frame {
-            specification.setDeadline(frame: frame)
+            specification.setDeadline(after: frame)
             specification.dailyDeadline = specification.schedule == nil ? nil : timeOfDay.flatMap(TimeOfDay.init(text:))
         }
         let vcpus = min(specification.resources.cpus, specification.resources.cpuLimit ?? specification.resources.cpus)
-        guard let amount = cpuTime ?? runTime.map({ $0 * vcpus.rawValue }), let frame = specification.objective?.frame
+        guard let amount = cpuTime ?? runTime.map({ $0 * vcpus.rawValue }),
+            let frame = specification.objective?.timeToDeadline
         else { return }
         specification.objective = .cpuTime(amount: amount, frame: frame)
         specification.estimate = nil
@@ -79,7 +80,7 @@ extension JobSpecification {
     /// Copies the deadline, the declared work and the estimate; an iterative job keeps its own number of iterations.
     package mutating func copyDeadlineAndWork(from other: JobSpecification) {
         guard let new = other.objective else { return }
-        if case .iterations = objective { setDeadline(frame: new.frame) } else { objective = new }
+        if case .iterations = objective { setDeadline(after: new.timeToDeadline) } else { objective = new }
         dailyDeadline = other.dailyDeadline
         estimate = other.estimate
         gang?.runTime = other.gang?.runTime
@@ -119,7 +120,7 @@ extension JobTable {
             change.emit(.updated(by: update.by, update.descriptions(for: change.record)))
         }
         guard let job = records[update.job] else { return acceptance }
-        passOnObjective(of: job, at: update.time, in: cluster, into: &acceptance)
+        propagateObjective(of: job, at: update.time, in: cluster, into: &acceptance)
         let owner = deadlineOwner(of: job)
         if let verdict = update.verdict, !owner.state.isFinal, owner.sharedDeadline ?? owner.deadline != nil {
             store(verdict, on: owner, at: update.time, in: cluster, into: &acceptance)
@@ -131,7 +132,7 @@ extension JobTable {
     /// Copies a parent's new objective to its existing tasks, steps and templates.
     ///
     /// Runs that a schedule has already started keep their objective.
-    private mutating func passOnObjective(
+    private mutating func propagateObjective(
         of parent: JobRecord,
         at time: Timestamp,
         in cluster: JobContext,
@@ -142,13 +143,13 @@ extension JobTable {
         for child in Array(jobs(in: group)) {
             var change = JobChange(child, at: time, in: cluster)
             if parent.hasSteps {
-                change.record.takeDeadline(ofWorkflow: parent)
+                change.record.inheritDeadline(ofWorkflow: parent)
             } else {
                 change.record.specification.copyDeadlineAndWork(from: parent.specification)
             }
             change.record.forgetVerdict()
             store(change, into: &acceptance)
-            passOnObjective(of: change.record, at: time, in: cluster, into: &acceptance)
+            propagateObjective(of: change.record, at: time, in: cluster, into: &acceptance)
         }
     }
 }

@@ -8,7 +8,7 @@ struct RunClock: Sendable, Codable, Equatable {
     /// When the clock was last started; nil while it is stopped.
     var since: Timestamp?
 
-    func reading(at time: Timestamp) -> Duration { spent + (since.map { max(.zero, time - $0) } ?? .zero) }
+    func elapsed(at time: Timestamp) -> Duration { spent + (since.map { max(.zero, time - $0) } ?? .zero) }
 }
 
 extension JobRecord {
@@ -40,7 +40,7 @@ extension JobRecord {
     }
 
     /// The job's run time, which excludes waiting, pauses and lost work.
-    package func runTime(at time: Timestamp) -> Duration { clock?.reading(at: time) ?? .zero }
+    package func runTime(at time: Timestamp) -> Duration { clock?.elapsed(at: time) ?? .zero }
 
     /// The run time that is left until the time limit; nil without a limit.
     package func runTimeLeft(at time: Timestamp) -> Duration? {
@@ -56,7 +56,7 @@ extension JobRecord {
 
 extension JobChange {
     /// Updates the job's run time and its account's usage; this runs after every transition.
-    mutating func count(in usage: inout UsageLedger) {
+    mutating func recordUsage(in usage: inout UsageLedger) {
         // A command without a timestamp never starts or ends a container.
         guard countsUsage, time != .epoch else { return }
         if !record.state.mayHaveContainer || record.frozen != record.incarnation { record.frozen = nil }
@@ -66,7 +66,7 @@ extension JobChange {
         }
         // A gang is not charged itself: its members hold the resources and measure the run time.
         guard record.role.runsOnNode else { return }
-        setClock()
+        updateRunClock()
         // Jobs on a user's own nodes take no shared capacity, so they are not charged.
         let isCharged = record.state.mayHaveContainer && record.node.flatMap { nodes[$0]?.owner } == nil
         var charge = isCharged ? record.demand : nil
@@ -76,7 +76,7 @@ extension JobChange {
         record.charged = charge
     }
 
-    private mutating func setClock() {
+    private mutating func updateRunClock() {
         if record.state.mayHaveContainer, let started = record.incarnationStarted, record.frozen == nil {
             guard record.clock?.since == nil else { return }
             // A job that started before the upgrade to version 9 has no clock yet.
@@ -98,7 +98,7 @@ extension JobChange {
     func stoppedAtTimeLimit(_ exit: ContainerExit) -> JobEvent? {
         let job = record.specification
         // Ignore a lost container, since it may have ended long before the time limit without anybody noticing.
-        guard job.overtime != nil, !exit.isInterruption, let limit = job.scheduling.timeLimit,
+        guard job.timeLimitGrace != nil, !exit.isInterruption, let limit = job.scheduling.timeLimit,
             record.runTime(at: time) >= limit
         else {
             return nil
@@ -107,7 +107,7 @@ extension JobChange {
     }
 
     /// The final event of a job that ended at its time limit or after the warning signal; nil for other jobs.
-    func timeOut(_ exit: ContainerExit) -> JobEvent? {
+    func timeLimitEvent(_ exit: ContainerExit) -> JobEvent? {
         let options = record.specification.scheduling
         guard let limit = options.timeLimit, !exit.isInterruption else { return nil }
         let left = limit - record.runTime(at: time)

@@ -57,7 +57,7 @@ extension JobChange {
     /// Handles the end of a container that the leader had killed for lack of memory; false for any other end.
     ///
     /// A restart with more memory uses no retry. `maxMemory` bounds the number of such restarts.
-    mutating func endedForMemory(_ exit: ContainerExit) -> Bool {
+    mutating func handleMemoryKill(_ exit: ContainerExit) -> Bool {
         guard let shortage = record.memoryShortage, let reason = shortage.killReason,
             case .move(_, let requested, _) = record.request
         else { return false }

@@ -43,7 +43,7 @@ extension JobChange {
             throw refuse("it shares its container with other tasks (`array.reuse`)", "Wait for its end.")
         }
         if let address = record.address, target.network?.subnet != address.network,
-            target.network?.keeps(address) != true
+            target.network?.canKeep(address) != true
         {
             throw refuse(
                 "node \(order.to) has no bridge in the network of its address \(address)",
@@ -190,10 +190,10 @@ extension JobChange {
     private mutating func returnToSource(because reason: String) {
         guard let migration = record.migration else { return }
         let destination = migration.destination
-        if migration.isRollback { return ended(.lost, cause: "Its migration failed, and \(reason).") }
+        if migration.isRollback { return handleContainerEnd(.lost, cause: "Its migration failed, and \(reason).") }
         guard !migration.isSourceLost, nodes[migration.source]?.state.isLive == true else {
             let what = "It was migrating when node \(migration.source) was lost, and \(reason)."
-            return ended(.lost, cause: what)
+            return handleContainerEnd(.lost, cause: what)
         }
         record.node = migration.source
         record.assignment = JobAssignment(

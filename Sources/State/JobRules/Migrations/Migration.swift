@@ -105,7 +105,7 @@ package struct Migration: Sendable, Codable, Equatable {
     /// The timeout for reaching the handover.
     ///
     /// The job runs meanwhile, except during the freeze, for which the source has a shorter timeout.
-    package static let preparationLimit: Duration = .seconds(900)
+    package static let preparationTimeout: Duration = .seconds(900)
 }
 
 /// The migrations that have failed since the current container started.
@@ -119,7 +119,7 @@ package struct FailedMigrations: Sendable, Codable, Equatable {
     package internal(set) var reason: String
 
     /// The end of the backoff, before which only a user can begin another migration.
-    package var pauseEnd: Timestamp {
+    package var backoffEnd: Timestamp {
         last + Backoff(first: .seconds(5), maximum: .seconds(300)).delay(attempt: count)
     }
 }
@@ -196,7 +196,7 @@ extension JobRecord {
         guard state == .running, request == nil, migration == nil, !specification.execution.isExternallyManaged else {
             return false
         }
-        return failedMigrations.map { $0.last > now || $0.pauseEnd <= now } ?? true
+        return failedMigrations.map { $0.last > now || $0.backoffEnd <= now } ?? true
     }
 
     /// The nodes on which the job occupies capacity.

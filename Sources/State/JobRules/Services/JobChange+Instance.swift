@@ -36,11 +36,11 @@ extension JobChange {
             let event = JobEvent.notReady(problem)
             if instance.readySince != nil || instance.lastFailure == nil { emit(event) }
             instance.readySince = nil
-            instance.lastFailure = event.sentence
+            instance.lastFailure = event.message
         case .notAlive(let problem):
-            let event = JobEvent.notAlive(problem)
+            let event = JobEvent.livenessFailed(problem)
             instance.readySince = nil
-            instance.lastFailure = event.sentence
+            instance.lastFailure = event.message
             instance.isNotAlive = true
             emit(event)
         }
@@ -53,7 +53,7 @@ extension JobChange {
     mutating func restartInstance(after exit: ContainerExit, ran: Duration?, cause: String?) {
         guard let instance = record.instance else { return }
         trigger = trigger ?? exit.reason(on: record.node)
-        let exitMessage = exit.isSuccess ? "Its program exited with code 0." : ExitDiagnosis(exit, of: record).sentence
+        let exitMessage = exit.isSuccess ? "Its program exited with code 0." : ExitDiagnosis(exit, of: record).message
         let why = cause ?? (instance.isNotAlive ? instance.lastFailure : nil) ?? exitMessage
         // The loss of a node is not the fault of the service's version, so it is not counted in `restarts`.
         if !exit.isInterruption {
@@ -70,13 +70,13 @@ extension JobChange {
             return requeueToRestore(from: entry, because: why, notBefore: notBefore, ranSince: ran.map { time - $0 })
         }
         // Delete the checkpoints, because they hold the memory of the process that is being replaced.
-        if restores { retireAll() }
+        if restores { retireAllCheckpoints() }
         let event = JobEvent.instanceRestarts(in: delay, because: why)
         guard delay == .zero, !exit.isInterruption, isNodeUsable, record.lock == nil else {
             return requeueCold(event, notBefore: notBefore)
         }
         emit(event)
-        nextIncarnation()
+        beginNextIncarnation()
     }
 
     /// Restarts an instance without its checkpoints, since a request may be waiting for it.
@@ -88,7 +88,7 @@ extension JobChange {
         record.resumption = nil
         record.restoreRetry = nil
         record.failedRestores = []
-        retireAll()
+        retireAllCheckpoints()
         requeueCold(.startsCold(because: why))
     }
 
@@ -148,11 +148,11 @@ extension JobChange {
         record.request = .cancel(grace: record.specification.stopGrace, requested: time, by: record.submitter)
         let open = record.openCheckpoint.take()
         enter(.stopping, "Is being stopped: it was retired, and its requests have finished.")
-        if let exit = open?.exit { ended(exit) }
+        if let exit = open?.exit { handleContainerEnd(exit) }
     }
 
     /// Suspends an instance that a checkpoint has stopped, or ends it if it was meanwhile told to stop for good.
-    mutating func fallAsleep(with entry: CatalogEntry) {
+    mutating func suspendInstance(with entry: CatalogEntry) {
         let wakesAgain = has(.wakeToStop) && record.isReplaceable && record.specification.hasWritableStorage
         guard record.instance?.retirement?.purpose == .sleep || wakesAgain else { return finish(.instanceStopped) }
         for index in record.catalog.indices where record.catalog[index].generation != entry.generation { retire(index) }
@@ -204,7 +204,7 @@ extension JobChange {
     mutating func consumeSleepCheckpoint() {
         let job = record.specification
         guard job.service?.sleep.clones == false, job.checkpoint.recovery != .restore else { return }
-        retireAll()
+        retireAllCheckpoints()
     }
 
     /// Cancels the sleep of a work space whose container was lost, so that it resumes from its previous checkpoint.

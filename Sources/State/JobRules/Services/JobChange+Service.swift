@@ -4,7 +4,7 @@ package import StateCore
 // Transitions of a service's parent record: its updates and its scale.
 extension JobChange {
     /// Records an event, and makes it the service's message unless the service is waiting for a dependency.
-    mutating func announce(_ event: JobEvent) {
+    mutating func emitServiceEvent(_ event: JobEvent) {
         if record.hasUnmetDependencies { emit(event) } else { enter(.queued, event) }
     }
 
@@ -49,7 +49,7 @@ extension JobChange {
         }
         record.flow?.service?.update?.phase = .rolling
         record.flow?.service?.update?.progressed = time
-        announce(.promoted(version, by: user))
+        emitServiceEvent(.promoted(version, by: user))
     }
 
     mutating func finishUpdate(to version: Int, _ status: ServiceStatus) throws(Refusal) {
@@ -59,7 +59,7 @@ extension JobChange {
         record.flow?.service?.stable = version
         record.flow?.service?.update = nil
         setFailure(nil, of: version)
-        announce(.updateFinished(version, in: time - update.began, isRollback: update.isRollback))
+        emitServiceEvent(.updateFinished(version, in: time - update.began, isRollback: update.isRollback))
     }
 
     /// Rolls back to `stable`, the template of the stable version, or else pauses the update.
@@ -79,12 +79,12 @@ extension JobChange {
             record.flow?.service?.update?.progressed = time
             let name = record.specification.name
             if has(.detailedServiceEvents), (try? status.rollbackTarget(nil, of: name)) == nil {
-                return announce(.failedWithoutFallback(version, of: name, failure))
+                return emitServiceEvent(.failedWithoutFallback(version, of: name, failure))
             }
-            return announce(.updateFailed(version, of: name, failure, rollsBackTo: nil))
+            return emitServiceEvent(.updateFailed(version, of: name, failure, rollsBackTo: nil))
         }
         setTarget(fallback, stable, isRollback: true)
-        announce(.updateFailed(version, of: record.specification.name, failure, rollsBackTo: fallback))
+        emitServiceEvent(.updateFailed(version, of: record.specification.name, failure, rollsBackTo: fallback))
     }
 
     private mutating func setFailure(_ failure: UpdateFailure?, of version: Int) {
@@ -118,7 +118,7 @@ extension JobChange {
         }
         record.flow?.service?.scaledTo = bounds
         clampDesired()
-        emit(.bounded(to: bounds, by: user))
+        emit(.instanceBoundsChanged(to: bounds, by: user))
     }
 
     mutating func scale(

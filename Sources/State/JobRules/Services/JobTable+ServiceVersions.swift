@@ -18,7 +18,7 @@ extension JobTable {
         var table = self
         var acceptance = Acceptance()
         var id = submission.id
-        let existing = holder(ofName: name, for: submission.submitter, in: cluster)
+        let existing = conflictingJob(named: name, for: submission.submitter, in: cluster)
         if let expected, expected != existing?.service?.target ?? 0 { throw .appliedConcurrently(name) }
         if let existing, existing.service != nil {
             guard existing.submitter == submission.submitter else {
@@ -116,7 +116,7 @@ extension JobTable {
             change.record.flow?.service?.scaledTo = nil
         }
         change.setTarget(number, template, isRollback: false)
-        change.announce(.versionAdded(version))
+        change.emitServiceEvent(.versionAdded(version))
         store(JobChange(template, at: time, in: cluster), into: &acceptance)
         store(change, into: &acceptance)
     }

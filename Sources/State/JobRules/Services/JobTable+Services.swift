@@ -27,7 +27,7 @@ extension JobTable {
                 let template = try template(version, of: status)
                 try requireFreeRoutes(of: template, in: id, cluster)
                 change.setTarget(version, template, isRollback: true)
-                change.announce(.rolledBack(to: version, by: user))
+                change.emitServiceEvent(.rolledBack(to: version, by: user))
             }
         case .promoteService(let id, let version, let user, let time):
             try changeService(id, at: time, in: cluster) { (change, status) throws(Refusal) in

@@ -17,7 +17,7 @@ import Telemetry
 struct AgentBase: Sendable {
     let settings: AssemblySettings
     let store: any StateStoring
-    let keys: OwnKeys
+    let keys: NodeKeyring
     let replica: Replica
     let hub = ChangeHub()
     let directory = PeerDirectory()
@@ -30,20 +30,20 @@ struct AgentBase: Sendable {
     let recentLines: RecentLines
     let now: @Sendable () -> Timestamp
     /// Whether this agent was the whole cluster when it started.
-    let isAlone: Bool
+    let isSingleNode: Bool
 
-    var node: NodeID { settings.facts.node }
+    var node: NodeID { settings.nodeInfo.node }
 
     /// Provides the job secrets that this node is allowed to read.
-    func secrets(over link: any PeerLink) -> SecretKeeper {
-        SecretKeeper(node: node, keys: keys, replica: replica, link: link, directory: directory)
+    func secrets(over link: any PeerLink) -> SecretManager {
+        SecretManager(node: node, keys: keys, replica: replica, link: link, directory: directory)
     }
 
     /// Opens the replica; `clock` measures leases.
     init(
         _ settings: AssemblySettings,
         store: any StateStoring,
-        keys: OwnKeys,
+        keys: NodeKeyring,
         registry: MetricsRegistry,
         logger: Logger,
         recentLines: RecentLines,
@@ -70,11 +70,11 @@ struct AgentBase: Sendable {
             summary: \.archivedSummary,
             clock: clock
         )
-        try await replica.state.requireResidency(of: settings.facts.node, at: settings.facts.site)
-        isAlone = await replica.isAlone
-        await replica.listen { [hub] jobs in hub.publish(jobs) }
+        try await replica.state.requireResidency(of: settings.nodeInfo.node, at: settings.nodeInfo.site)
+        isSingleNode = await replica.isOnlyMember
+        await replica.setChangeListener { [hub] jobs in hub.publish(jobs) }
         directory.lineage = await replica.lineage
-        guard isAlone else { return }
+        guard isSingleNode else { return }
         // A new cluster enforces its security settings with its very first command, so that after a crash it is either
         // secured or still empty. An upgraded cluster is not mistaken for a new one, because earlier releases stored a
         // key at their first start, so their state is never empty.
@@ -87,7 +87,7 @@ struct AgentBase: Sendable {
         if await replica.state.limits != settings.limits {
             try await replica.propose(.job(.configure(settings.limits)))
         }
-        try await keys.begin(alone: replica, as: node, at: now())
+        try await keys.bootstrap(singleNode: replica, as: node, at: now())
         let steps = try CheckpointKeyController.steps(await replica.state, at: now()) { try SecureRandom.bytes($0) }
         for case .propose(let command, let notice, let metadata) in steps {
             if try await replica.propose(command).acceptance != nil, let notice {

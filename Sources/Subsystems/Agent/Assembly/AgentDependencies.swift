@@ -19,7 +19,7 @@ struct AgentDependencies: Sendable {
     var host: any ContainerHost
     var output: any LogSource
     var fileServices: FileServices
-    var images: any CheckpointStore
+    var checkpointStore: any CheckpointStore
     var link: any PeerLink
     /// The expected advertised address, as far as it is known before the agent listens.
     var address: PeerAddress

@@ -31,9 +31,9 @@ struct Assembly: Sendable {
     let routes: RouteTable
     /// Answers everything that arrives at the agent's port.
     let handler: RoutingHandler
-    let gate: AgentReadiness
+    let readiness: AgentReadiness
     let fence: LeaderFence
-    let keeper: CopyKeeper
+    let replicator: CheckpointReplicator
     let controller: NodeController
     let cluster: ClusterNode
     let departure: DepartureService
@@ -49,10 +49,12 @@ struct Assembly: Sendable {
     /// The agent of a single-node cluster also registers its node, takes over its running containers and starts
     /// accepting requests here. In a larger cluster that happens later, once the agent has found the other agents.
     init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
-        let parts = Parts(base, dependencies)
+        let parts = ComponentFactory(base, dependencies)
         let settings = base.settings
         let follower = await parts.follower()
-        func unlessUserOwned(_ subsystem: Subsystem) -> Subsystem { follower == nil ? subsystem : subsystem.idle }
+        func unlessUserOwned(_ subsystem: Subsystem) -> Subsystem {
+            follower == nil ? subsystem : subsystem.forwardingOnly
+        }
         let endpoint = MigrationEndpoint(
             bytesPerSecond: settings.rates.migrations.rawValue,
             facts: dependencies.migrationFacts,
@@ -61,12 +63,12 @@ struct Assembly: Sendable {
         let files = dependencies.fileServices.files
         let content = dependencies.fileServices.content
         fence = await parts.fence()
-        keeper = parts.keeper(files)
-        controller = parts.controller(keeper, endpoint, fence)
+        replicator = parts.copyReplicator(files)
+        controller = parts.controller(replicator, endpoint, fence)
         let gossip = parts.gossip(controller)
         let leadership = parts.leadership(gossip)
         let serviceLoads = ServiceLoads(replica: base.replica, leadership: leadership, now: base.now)
-        cluster = parts.cluster(leadership, fence, gossip, keeper, follower)
+        cluster = parts.cluster(leadership, fence, gossip, replicator, follower)
         departure = parts.departure()
         sites = parts.sites()
         let networking = parts.network(cluster)
@@ -90,7 +92,7 @@ struct Assembly: Sendable {
             directory: base.directory,
             link: dependencies.link,
             proxy: ingress,
-            caller: dependencies.fileServices.caller,
+            caller: dependencies.fileServices.serviceCaller,
             logger: base.logger,
             usage: { [controller] in await controller.takeInstanceUsage() }
         )
@@ -111,7 +113,7 @@ struct Assembly: Sendable {
             unlessUserOwned(.datasetContent(content)),
             unlessUserOwned(.functions(functions)),
             .triggers(triggers),
-            .copies(keeper: keeper, sender: parts.sender()),
+            .copies(replicator: replicator, sender: parts.copySender()),
             .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
             unlessUserOwned(.gossip(gossip)),
@@ -141,7 +143,8 @@ struct Assembly: Sendable {
                     NotificationService(
                         replica: base.replica,
                         notifier: Notifier(settings.notify, sendmail: settings.sendmail),
-                        unsealed: { [secrets = parts.secrets] in try await secrets.specification(of: $0) },
+                        decryptedSpecification: { [secrets = parts.secrets] in try await secrets.specification(of: $0)
+                        },
                         now: base.now
                     )
                 )
@@ -155,7 +158,7 @@ struct Assembly: Sendable {
                 )
             ),
             parts.ownedNodeSupport(),
-            parts.maintenance(keeper),
+            parts.maintenance(replicator),
             trust.map(parts.certificates),
             .enrolment(parts.certifier),
             .ingressCertificates(parts.ingressCertificates),
@@ -173,23 +176,23 @@ struct Assembly: Sendable {
             .monitoring(base.registry),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
-        var serviceSources = ServiceSources()
+        var serviceSources = ServiceHandlerDependencies()
         serviceSources.load = { await serviceLoads.current }
-        serviceSources.noteActivity = { await serviceLoads.noteActivity(of: $0) }
-        serviceSources.pin = { try await files.pinned($0, for: $1, of: $2) }
+        serviceSources.recordActivity = { await serviceLoads.recordActivity(of: $0) }
+        serviceSources.pinImage = { try await files.pinned($0, for: $1, of: $2) }
         let internalSubsystems =
-            coreSubsystems.compactMap(\.self) + parts.unknownData(keeper, content)
+            coreSubsystems.compactMap(\.self) + parts.unknownData(replicator, content)
             + networking.subsystems.map(unlessUserOwned)
-        problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
+        problems = AgentProblems(node: settings.nodeInfo, replica: base.replica, controller: controller) {
             await internalSubsystems.problems()
         }
-        let functionSources = FunctionSources(triggers: functions, shareUpload: files.shareUpload)
+        let functionSources = FunctionHandlerDependencies(triggers: functions, shareUpload: files.shareUpload)
         let control = parts.control(
             controller,
             leadership,
             gossip,
             departure,
-            keeper,
+            replicator,
             problems,
             serviceSources,
             functionSources
@@ -204,9 +207,9 @@ struct Assembly: Sendable {
             hub: base.hub,
             logger: base.logger
         )
-        gate = AgentReadiness(
+        readiness = AgentReadiness(
             problems: { [cluster] in
-                [cluster.blocker].compactMap(\.self) + base.refusals.problems.map(\.message)
+                [cluster.joinProblem].compactMap(\.self) + base.refusals.problems.map(\.message)
                     + (dependencies.relay?.seedProblems ?? [])
             },
             refuses: { [trust] in trust?.refuses($0) ?? false }
@@ -214,11 +217,11 @@ struct Assembly: Sendable {
         routes = RouteTable(
             subsystems.flatMap(\.routes),
             directory: base.directory,
-            gate: gate,
+            readiness: readiness,
             metrics: base.metrics
         )
         monitoring = ClusterEndpoint(
-            on: settings.facts,
+            on: settings.nodeInfo,
             replica: base.replica,
             registry: base.registry,
             routes: routes,
@@ -242,11 +245,11 @@ struct Assembly: Sendable {
         base.raftLink.connect(
             PeerRaftLink(peers: dependencies.link) { [directory = base.directory] in directory.node(of: $0) }
         )
-        guard base.isAlone else { return }
-        await cluster.registrar.registerAlone(at: dependencies.address)
+        guard base.isSingleNode else { return }
+        await cluster.registrar.registerSingleNode(at: dependencies.address)
         await network.prepare()
-        try await controller.open()
-        gate.open()
+        try await controller.adoptContainers()
+        readiness.markReady()
     }
 
     /// All services in start order; the leader loop stops before the services that it controls.

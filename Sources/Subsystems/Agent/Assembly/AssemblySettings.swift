@@ -11,7 +11,7 @@ import Raft
 
 /// The settings of an agent's parts, derived from its configuration and its machine.
 struct AssemblySettings: Sendable {
-    var facts: OwnNode
+    var nodeInfo: LocalNodeInfo
     /// The agents to join through.
     ///
     /// If there are none, an agent with an empty log creates a new cluster.

@@ -13,14 +13,14 @@ struct FileServices: Sendable {
     /// The job files on this node's disk; nil in an agent with simulated containers.
     let nodeFiles: NodeFiles?
     /// Posts a function call's input to the running service that handles it.
-    let caller: ServiceCaller
+    let serviceCaller: ServiceCaller
     let files: FileService
     let content: ContentService
 
     init(_ base: AgentBase, _ configuration: AgentConfiguration, link: any PeerLink, nodeFiles: NodeFiles?) {
         let scrubPeriod = configuration.checkpoints.scrubPeriod
         self.nodeFiles = nodeFiles
-        caller = ServiceCaller(replica: base.replica, hub: base.hub)
+        serviceCaller = ServiceCaller(replica: base.replica, hub: base.hub)
         files = FileService(
             node: base.node,
             replica: base.replica,
@@ -28,7 +28,7 @@ struct FileServices: Sendable {
             secrets: base.secrets(over: link),
             store: FileStore(folder: configuration.folders.state + "/files", limit: configuration.limits.fileCache),
             nodeFiles: nodeFiles,
-            caller: caller,
+            serviceCaller: serviceCaller,
             logger: base.logger,
             now: base.now
         )

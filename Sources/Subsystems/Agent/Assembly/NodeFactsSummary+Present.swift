@@ -7,13 +7,13 @@ import ResourceSamples
 
 extension NodeFactsSummary {
     /// The current facts that this node gossips.
-    static func present(
-        _ facts: OwnNode,
+    static func current(
+        _ facts: LocalNodeInfo,
         _ controller: NodeController,
         _ monitor: ResourceMonitor,
         startedAt: Timestamp
     ) async -> NodeFactsSummary {
-        let use = await controller.use
+        let use = await controller.totalUsage
         let reading = await monitor.reading
         var summary = NodeFactsSummary()
         summary.site = facts.site
@@ -24,7 +24,7 @@ extension NodeFactsSummary {
         summary.load.used = use.vcpus
         summary.load.memoryTotal = reading.memoryTotal
         summary.load.memoryUsed = reading.memoryUsed
-        let running = await controller.running
+        let running = await controller.runningTotals
         summary.load.containerCount = running.count
         summary.load.allocated = running.allocated
         summary.kernel = facts.kernel

@@ -42,7 +42,7 @@ struct AccessService: Sendable {
                 $0.groups = account.groups
             }
         }
-        reply.addresses = policy.openAddresses.map { open in
+        reply.addresses = policy.allowedAddresses.map { open in
             .with {
                 $0.network = "\(open.network)"
                 $0.port = UInt32(open.port)
@@ -129,7 +129,7 @@ struct AccessService: Sendable {
         if let from, !request.remove, from != node, state.node(from) == nil {
             throw RPCFailure.noNode(requested.node, state)
         }
-        let address = OpenAddress(network, port: port, node: from)
+        let address = AllowedAddress(network, port: port, node: from)
         return try await change(call) { .setAddress(address, isOpen: !request.remove, by: $0, time: $1) }
     }
 
@@ -209,7 +209,7 @@ struct AccessService: Sendable {
             record.label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value,
             let peer = group.peers.first(where: { $0.id.rawValue == record.member })
         else { return false }
-        return peer.contact.duration(to: replica.clock()) < .seconds(2)
+        return peer.lastContact.duration(to: replica.clock()) < .seconds(2)
     }
 
     private func change(
@@ -224,7 +224,7 @@ struct AccessService: Sendable {
     }
 
     private static func user(_ name: String) throws -> UserID {
-        guard isLabel(name) else {
+        guard isDNSLabel(name) else {
             throw RPCFailure(.invalid, "that is not a user name; write it as it was given to `godwit ca issue --user`")
         }
         return UserID(rawValue: name)

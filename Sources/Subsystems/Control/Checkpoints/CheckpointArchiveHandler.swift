@@ -16,7 +16,7 @@ import Transport
 
 /// Answers `checkpoint export` and `import`.
 struct CheckpointArchiveHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let lookup: JobLookup
     let checks: AdmissionChain
@@ -33,7 +33,7 @@ struct CheckpointArchiveHandler: Sendable {
         _ request: WireCheckpointExportRequest,
         _ replies: Replies<WireCheckpointExportReply>
     ) async throws {
-        let job = try await lookup.ownJob(request.job, replies.call)
+        let job = try await lookup.authorizedJob(request.job, replies.call)
         try await lookup.replica.requireDatasetAccess(to: job, for: replies.call.request, at: now())
         try job.requireSingleContainer()
         let entry = try CheckpointHandler.entry(request.generation, of: job)
@@ -49,7 +49,7 @@ struct CheckpointArchiveHandler: Sendable {
             )
         }
         guard let checkpoints else { throw CheckpointHandler.noCheckpoints(node.node) }
-        try await fetch(entry, of: job, with: checkpoints.keeper)
+        try await fetch(entry, of: job, with: checkpoints.replicator)
         let description = ArchiveDescription(
             cluster: node.cluster.rawValue,
             job: job.id.rawValue,
@@ -63,11 +63,11 @@ struct CheckpointArchiveHandler: Sendable {
         )
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
-        var specification = try await secrets.unsealed(job).standalone
+        var specification = try await secrets.decrypted(job).standalone
         specification.datasets = job.pinnedDatasets
         let archive: any OutgoingArchive
         do {
-            archive = try await checkpoints.images.export(
+            archive = try await checkpoints.store.export(
                 job: job.id,
                 generation: entry.generation,
                 description: [UInt8](try encoder.encode(description)) + [0x0A],
@@ -85,7 +85,7 @@ struct CheckpointArchiveHandler: Sendable {
             let bytes: [UInt8]
             do { bytes = try await archive.next() } catch let error as ImageStoreError where error.code == .damaged {
                 // Handle the damaged copy as if the periodic integrity check had found it.
-                _ = await checkpoints.keeper.actOnDamage(job.id, entry.generation, reason: error.description)
+                _ = await checkpoints.replicator.actOnDamage(job.id, entry.generation, reason: error.description)
                 throw RPCFailure(.unavailable, "\(error) Another copy is used if there is one; try again")
             }
             if bytes.isEmpty { return }
@@ -101,13 +101,13 @@ struct CheckpointArchiveHandler: Sendable {
     }
 
     /// Copies a checkpoint to the leader, because the nodes that store it may not have its key.
-    private func fetch(_ entry: CatalogEntry, of job: JobRecord, with keeper: CopyKeeper) async throws {
+    private func fetch(_ entry: CatalogEntry, of job: JobRecord, with keeper: CheckpointReplicator) async throws {
         guard !entry.holders.contains(node.node) else { return }
         do {
             guard await replica.leadingTerm != nil else {
                 throw RestoreProblem.unavailable(reason: "no leader answers")
             }
-            try await keeper.obtain(job.id, entry.generation)
+            try await keeper.fetchIfMissing(job.id, entry.generation)
         } catch let problem as RestoreProblem {
             throw RPCFailure(
                 .unavailable,
@@ -125,7 +125,7 @@ struct CheckpointArchiveHandler: Sendable {
         try await checks.admitImport(call)
         guard let checkpoints else { throw CheckpointHandler.noCheckpoints(node.node) }
         do {
-            let (received, archive) = try await checkpoints.uploads.take(
+            let (received, archive) = try await checkpoints.uploads.append(
                 [UInt8](request.data),
                 at: request.offset,
                 isLast: request.isLast,
@@ -160,7 +160,7 @@ struct CheckpointArchiveHandler: Sendable {
         var generation = CheckpointGeneration(rawValue: 1)
         var incarnation = Incarnation(rawValue: 1)
         if request.hasInto {
-            let target = try await lookup.ownJob(request.into, call)
+            let target = try await lookup.authorizedJob(request.into, call)
             let existing = target.specification
             guard existing.image == specification.image, existing.command == specification.command else {
                 throw RPCFailure(
@@ -212,7 +212,7 @@ struct CheckpointArchiveHandler: Sendable {
         reply.generation = generation.rawValue
         reply.jobName = await replica.state.job(job)?.specification.name ?? specification.name
         reply.message = await replica.state.job(job)?.message ?? ""
-        if submission != nil, !specification.files.uploads.isEmpty {
+        if submission != nil, !specification.files.uploadDigests.isEmpty {
             reply.message +=
                 " Its restore needs uploaded files, which the checkpoint does not contain. Unless you have uploaded "
                 + "them to this cluster, let their owner submit the job with `hold: true`, and import with --into."
@@ -265,7 +265,7 @@ struct CheckpointArchiveHandler: Sendable {
             // Only a refusal proves that the import failed. After any other error the files are left to garbage
             // collection.
             await bestEffort("remove a refused checkpoint import", of: imported.job) {
-                try await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
+                try await checkpoints?.store.remove(job: imported.job, generation: imported.entry.generation)
             }
             throw refusal
         }

@@ -13,22 +13,22 @@ import Transport
 
 /// The control plane's access to this node's checkpoints.
 package struct CheckpointAccess: Sendable {
-    let images: any CheckpointStore
+    let store: any CheckpointStore
     let link: any PeerLink
-    let keeper: CopyKeeper
+    let replicator: CheckpointReplicator
     let uploads: ArchiveUploads
 
-    package init(images: any CheckpointStore, link: any PeerLink, keeper: CopyKeeper) {
-        self.images = images
+    package init(store: any CheckpointStore, link: any PeerLink, replicator: CheckpointReplicator) {
+        self.store = store
         self.link = link
-        self.keeper = keeper
-        uploads = ArchiveUploads { try await images.receiveArchive() }
+        self.replicator = replicator
+        uploads = ArchiveUploads { try await store.receiveArchive() }
     }
 }
 
 /// Answers `checkpoint list`, `show`, `verify` and `rm`.
 struct CheckpointHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let lookup: JobLookup
     let checkpoints: CheckpointAccess?
@@ -42,11 +42,12 @@ struct CheckpointHandler: Sendable {
     }
 
     func checkpointList(_ request: WireCheckpointListRequest, _ call: RPCCall) async throws -> WireCheckpointListReply {
-        let age = await replica.age(on: node)
+        let age = await replica.staleness(on: node)
         let (state, viewer) = await (replica.state, replica.visibility)
         let jobs =
             request.hasJob
-            ? [try await replica.resolve(request.job.nameOrID)] : Self.checkpointed(in: state).filter(viewer.includes)
+            ? [try await replica.resolve(request.job.nameOrID)]
+            : Self.jobsWithCheckpoints(in: state).filter(viewer.includes)
         if !request.node.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
         }
@@ -62,7 +63,7 @@ struct CheckpointHandler: Sendable {
     }
 
     /// The jobs with checkpoints; a multi-node job (a gang) is listed once, in place of its members.
-    private static func checkpointed(in state: ClusterState) -> [JobRecord] {
+    private static func jobsWithCheckpoints(in state: ClusterState) -> [JobRecord] {
         state.jobs(in: .checkpointed).filter { $0.member?.number ?? 0 == 0 }.map { state.gang(of: $0) ?? $0 }
     }
 
@@ -76,7 +77,7 @@ struct CheckpointHandler: Sendable {
     }
 
     func checkpointShow(_ request: WireCheckpointShowRequest, _ call: RPCCall) async throws -> WireCheckpointShowReply {
-        let age = await replica.age(on: node)
+        let age = await replica.staleness(on: node)
         let job = try await replica.resolve(request.job.nameOrID)
         let entry = try Self.entry(request.generation, of: job)
         let state = await replica.state
@@ -94,7 +95,7 @@ struct CheckpointHandler: Sendable {
         reply.sealKey = entry.seal?.key ?? 0
         reply.indexSha256 = job.role.ownsCheckpointFiles ? entry.seal?.digest ?? "" : ""
         reply.damage = entry.damage ?? ""
-        reply.purpose = Self.purpose(of: entry, of: job, nodeCount: state.nodes.count)
+        reply.purpose = Self.retentionMessage(of: entry, of: job, nodeCount: state.nodes.count)
         reply.otherGenerations = job.goodCheckpoints.map(\.generation.rawValue).filter {
             $0 != entry.generation.rawValue
         }
@@ -102,7 +103,7 @@ struct CheckpointHandler: Sendable {
     }
 
     /// Explains why a checkpoint is kept, and which of its copies are missing.
-    static func purpose(of entry: CatalogEntry, of job: JobRecord, nodeCount: Int) -> String {
+    static func retentionMessage(of entry: CatalogEntry, of job: JobRecord, nodeCount: Int) -> String {
         let name = job.specification.name
         var sentences: [String] = []
         if entry.state == .damaged {
@@ -154,24 +155,24 @@ struct CheckpointHandler: Sendable {
         _ request: WireCheckpointVerifyRequest,
         _ replies: Replies<WireCheckpointVerifyReply>
     ) async throws {
-        let job = try await lookup.ownJob(request.job, replies.call)
+        let job = try await lookup.authorizedJob(request.job, replies.call)
         let entry = try Self.entry(request.generation, of: job)
         guard let checkpoints else { throw Self.noCheckpoints(node.node) }
         let generation = entry.generation
         let parts = await replica.state.parts(of: job)
         let copies = parts.flatMap { part in
             (part.checkpoint(generation)?.holders ?? []).sorted().map {
-                HeldCopy(job: part.id, member: part.member?.number, node: $0)
+                CopyLocation(job: part.id, member: part.member?.number, node: $0)
             }
         }
-        let checks = HolderChecks(copies)
+        let checks = CopyVerifications(copies)
         try await withThrowingTaskGroup(of: Bool.self) { group in
             for holder in copies {
                 group.addTask(name: "checkpoint.verify") { [own = node.node] in
                     let report: @Sendable (CopyCheck) -> Void = { checks.report($0, of: holder) }
                     do {
                         if holder.node == own {
-                            try await checkpoints.keeper.check(holder.job, generation, report)
+                            try await checkpoints.replicator.check(holder.job, generation, report)
                         } else {
                             try await checkpoints.link.checkCopy(
                                 holder.job,
@@ -218,7 +219,7 @@ struct CheckpointHandler: Sendable {
         _ request: WireCheckpointRemoveRequest,
         _ call: RPCCall
     ) async throws -> WireCheckpointRemoveReply {
-        let job = try await lookup.ownJob(request.job, call)
+        let job = try await lookup.authorizedJob(request.job, call)
         guard request.generation != 0 else {
             throw RPCFailure(.invalid, "say which generation; `godwit checkpoint list` shows them")
         }
@@ -241,23 +242,23 @@ struct CheckpointHandler: Sendable {
 }
 
 /// One node's copy of a checkpoint or, for a multi-node job, of one member's checkpoint.
-private struct HeldCopy: Sendable, Equatable {
+private struct CopyLocation: Sendable, Equatable {
     var job: JobID
     var member: Int?
     var node: NodeID
 }
 
 /// The progress of each node that verifies its copy.
-private final class HolderChecks: Sendable {
-    private let checks: Mutex<[(copy: HeldCopy, check: CopyCheck, problem: String?)]>
+private final class CopyVerifications: Sendable {
+    private let checks: Mutex<[(copy: CopyLocation, check: CopyCheck, problem: String?)]>
 
-    init(_ holders: [HeldCopy]) {
+    init(_ holders: [CopyLocation]) {
         checks = Mutex(holders.map { ($0, CopyCheck(), nil) })
     }
 
     private func change(
-        _ holder: HeldCopy,
-        _ body: (inout (copy: HeldCopy, check: CopyCheck, problem: String?)) -> Void
+        _ holder: CopyLocation,
+        _ body: (inout (copy: CopyLocation, check: CopyCheck, problem: String?)) -> Void
     ) {
         checks.withLock { checks in
             guard let index = checks.firstIndex(where: { $0.copy == holder }) else { return }
@@ -265,14 +266,14 @@ private final class HolderChecks: Sendable {
         }
     }
 
-    func report(_ check: CopyCheck, of holder: HeldCopy) { change(holder) { $0.check = check } }
+    func report(_ check: CopyCheck, of holder: CopyLocation) { change(holder) { $0.check = check } }
 
     /// Records that the holder's stream of progress reports has ended.
-    func end(_ holder: HeldCopy) {
+    func end(_ holder: CopyLocation) {
         change(holder) { if $0.check.result == nil { $0.problem = "it ended without a result" } }
     }
 
-    func fail(_ holder: HeldCopy, _ problem: String) { change(holder) { $0.problem = problem } }
+    func fail(_ holder: CopyLocation, _ problem: String) { change(holder) { $0.problem = problem } }
 
     func reply(_ generation: CheckpointGeneration) -> WireCheckpointVerifyReply {
         let checks = checks.withLock { $0 }
@@ -281,8 +282,8 @@ private final class HolderChecks: Sendable {
             reply.holders = checks.map { copy, check, problem in
                 .with { holder in
                     holder.node = copy.node.rawValue
-                    holder.checkedBytes = check.progress.checked
-                    holder.totalBytes = check.progress.total
+                    holder.checkedBytes = check.progress.checkedBytes
+                    holder.totalBytes = check.progress.totalBytes
                     let member = copy.member.map { "member \($0): " } ?? ""
                     holder.problem = (problem ?? check.result?.problem).map { member + $0 } ?? ""
                     holder.state =
@@ -290,7 +291,7 @@ private final class HolderChecks: Sendable {
                         ? "unreachable" : check.result.map { $0.problem == nil ? "good" : "damaged" } ?? "reading"
                     holder.damagedCount = UInt64(check.result?.damagedCount ?? 0)
                     holder.isReplaced = check.isReplaced
-                    holder.damaged = (check.result?.damaged ?? []).map { region in
+                    holder.damaged = (check.result?.damagedRegions ?? []).map { region in
                         .with {
                             $0.file = region.file
                             $0.region = UInt64(region.region)

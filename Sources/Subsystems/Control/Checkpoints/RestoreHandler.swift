@@ -18,9 +18,9 @@ struct RestoreHandler: Sendable {
     }
 
     func checkpoint(_ request: WireJobCheckpointRequest, _ call: RPCCall) async throws -> WireJobCheckpointReply {
-        let record = try await lookup.ownJob(request.job, call)
+        let record = try await lookup.authorizedJob(request.job, call)
         for job in await [record] + replica.state.members(of: record.id) where job.state.mayHaveContainer {
-            guard let holder = job.node, await liveness.isSilent(holder) else { continue }
+            guard let holder = job.node, await liveness.isUnreachable(holder) else { continue }
             let name = record.specification.name
             throw RPCFailure(
                 .unavailable,
@@ -49,8 +49,8 @@ struct RestoreHandler: Sendable {
     }
 
     func restore(_ request: WireJobRestoreRequest, _ call: RPCCall) async throws -> WireJobRestoreReply {
-        let record = try await lookup.ownJob(request.job, call)
-        if let halt = record.haltMessage {
+        let record = try await lookup.authorizedJob(request.job, call)
+        if let halt = record.holdOrPauseMessage {
             throw RPCFailure(.conflict, "'\(record.specification.name)' was not restored. \(halt)")
         }
         let began = ContinuousClock.now

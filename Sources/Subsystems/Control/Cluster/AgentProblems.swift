@@ -8,21 +8,21 @@ package import SubsystemCore
 
 /// Collects what is wrong with this agent, for `godwit status` and the health endpoint.
 package struct AgentProblems: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
-    let reported: @Sendable () async -> [Problem]
+    let subsystemProblems: @Sendable () async -> [Problem]
 
     package init(
-        node: OwnNode,
+        node: LocalNodeInfo,
         replica: Replica,
         controller: NodeController,
-        reported: @escaping @Sendable () async -> [Problem]
+        subsystemProblems: @escaping @Sendable () async -> [Problem]
     ) {
         self.node = node
         self.replica = replica
         self.controller = controller
-        self.reported = reported
+        self.subsystemProblems = subsystemProblems
     }
 
     /// The current problems of this agent and its jobs.
@@ -37,17 +37,18 @@ package struct AgentProblems: Sendable {
         if let message = await replica.snapshotProblem {
             problems.append(Problem(Reason(.snapshotTooLarge), message: message))
         }
-        problems += await reported()
+        problems += await subsystemProblems()
         problems += controller.settings.mounts.problems(on: node.node)
         for missing in node.currentCapabilities where !missing.isPresent && missing.isRequired {
-            let restart = node.probeAgain().contains { $0.name == missing.name } ? "" : " Then restart the agent."
+            let restart =
+                node.recheckPrerequisites().contains { $0.name == missing.name } ? "" : " Then restart the agent."
             add(.prerequisiteMissing, "\(missing.cost) \(missing.remedy)\(restart)")
         }
         let statuses = await controller.allRuntimeStatuses
         let state = await replica.state
         if state.access.isEnforced(.privacy),
             let missingCapability = node.capabilities.first(where: {
-                $0.name == UserNamespace.capabilityName && !$0.isPresent
+                $0.name == UserNamespace.prerequisiteName && !$0.isPresent
             })
         {
             add(.noUserNamespaces, "\(missingCapability.cost) \(missingCapability.remedy)")

@@ -45,7 +45,7 @@ struct ChangesHandler: Sendable {
         while true {
             // Poll, because the replicated state does not change when a node becomes suspect or the leader is lost.
             try await Task.sleep(for: Self.pollInterval)
-            let changed = subscription.take()
+            let changed = subscription.takeChangedJobs()
             let state = await replica.state
             let current = await snapshot(state)
             var message = changed.isEmpty ? .init() : Self.message(changed, in: state, for: await replica.visibility)

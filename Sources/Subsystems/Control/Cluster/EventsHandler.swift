@@ -46,6 +46,6 @@ struct EventsHandler: Sendable {
     /// The entries that the caller may see.
     private static func events(_ entries: [AuditEntry], in state: ClusterState) -> [WireClusterEvent] {
         let viewer = state.visibility(for: .present)
-        return entries.filter { state.shows($0, to: viewer) }.map(WireClusterEvent.init)
+        return entries.filter { state.isVisible($0, to: viewer) }.map(WireClusterEvent.init)
     }
 }

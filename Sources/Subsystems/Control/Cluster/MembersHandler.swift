@@ -12,7 +12,7 @@ import Transport
 
 /// Answers `cluster members` and `cluster voters`.
 struct MembersHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let gossip: GossipService?
 
@@ -21,7 +21,7 @@ struct MembersHandler: Sendable {
     }
 
     func clusterMembers(_ request: WireClusterMembersRequest, _ call: RPCCall) async throws -> WireClusterMembersReply {
-        let age = await replica.age(on: node)
+        let age = await replica.staleness(on: node)
         let state = await replica.state
         let raftStatus = await replica.status
         let moment = replica.clock()
@@ -49,7 +49,7 @@ struct MembersHandler: Sendable {
             wire.joinedUnixSeconds = record.joined.seconds
             if record.node == node.node {
                 wire.lastHeardSeconds = 0
-            } else if let contact = raftStatus.peers.first(where: { $0.id == member })?.contact {
+            } else if let contact = raftStatus.peers.first(where: { $0.id == member })?.lastContact {
                 wire.lastHeardSeconds = contact.duration(to: moment).inSeconds
             } else if member == raftStatus.leader, let contact = raftStatus.lastLeaderContact {
                 wire.lastHeardSeconds = contact.duration(to: moment).inSeconds
@@ -68,7 +68,7 @@ struct MembersHandler: Sendable {
     }
 
     func clusterVoters(_ request: WireClusterVotersRequest, _ call: RPCCall) async throws -> WireClusterVotersReply {
-        let age = await replica.age(on: node)
+        let age = await replica.staleness(on: node)
         let state = await replica.state
         let raftStatus = await replica.status
         let moment = replica.clock()
@@ -92,7 +92,7 @@ struct MembersHandler: Sendable {
                 wire.lastContactSeconds = 0
             } else if let peer = raftStatus.peers.first(where: { $0.id == member }) {
                 wire.matchIndex = peer.match
-                wire.lastContactSeconds = peer.contact.duration(to: moment).inSeconds
+                wire.lastContactSeconds = peer.lastContact.duration(to: moment).inSeconds
             }
             return wire
         }

@@ -11,7 +11,7 @@ import Transport
 
 /// Answers `node cordon`, `drain`, `undrain`, `remove` and `leave`.
 struct NodeAdminHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let leader: Leadership?
     let departure: DepartureService?
@@ -130,7 +130,7 @@ struct NodeAdminHandler: Sendable {
         var reply = WireNodeLeaveReply()
         reply.node = record.wire(await replica.state, now: now())
         // The reply is still sent, because a stopping agent lets open calls finish.
-        departure.end(because: "Node \(node.node) has left the cluster, because \(call.user) told it to.")
+        departure.stopAgent(because: "Node \(node.node) has left the cluster, because \(call.user) told it to.")
         return reply
     }
 }

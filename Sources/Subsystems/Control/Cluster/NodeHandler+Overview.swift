@@ -16,7 +16,7 @@ extension NodeHandler {
     /// Only the nodes that run the listed jobs are queried.
     func overview(_ request: WireOverviewRequest, _ call: RPCCall) async throws -> WireOverviewReply {
         var reply = WireOverviewReply()
-        reply.ageSeconds = await replica.age(on: node)
+        reply.ageSeconds = await replica.staleness(on: node)
         reply.timeUnixSeconds = now().seconds
         let state = await replica.state
         let visibility = await replica.visibility
@@ -48,13 +48,13 @@ extension NodeHandler {
         let suspects = await gossip?.suspects() ?? []
         for record in state.nodes where record.state != .left {
             let isSuspect = record.state == .active && suspects.contains(record.node)
-            reply.nodeCounts[isSuspect ? "suspect" : record.shownState, default: 0] += 1
+            reply.nodeCounts[isSuspect ? "suspect" : record.displayState, default: 0] += 1
             guard record.state == .active else { continue }
             reply.vcpus.capacity += record.vcpus.rawValue
             reply.memoryBytes.capacity += Double(record.memory.rawValue)
             reply.gpus.capacity += Double(record.deviceCount)
             if record.node == node.node {
-                reply.vcpus.used += await controller.use.vcpus.rawValue
+                reply.vcpus.used += await controller.totalUsage.vcpus.rawValue
                 reply.memoryBytes.used += Double(await resources.reading.memoryUsed.rawValue)
             } else if !isSuspect, let load = factsByNode[record.node]?.load {
                 reply.vcpus.used += load.used.rawValue
@@ -68,7 +68,7 @@ extension ClusterState {
     /// The jobs that users see as queued.
     var queuedJobCount: Int {
         let running = jobs(in: .startedParents).count {
-            !$0.role.isAlwaysActive && $0.shownState == .running
+            !$0.role.isAlwaysActive && $0.displayState == .running
         }
         // Functions, services and service versions are stored as queued jobs that never run, so subtract them.
         let serviceRecordCount = jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }

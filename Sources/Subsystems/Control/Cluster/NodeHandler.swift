@@ -12,14 +12,14 @@ import Transport
 
 /// Answers `node list`, `node show` and the overview.
 struct NodeHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let resources: ResourceMonitor
     let liveness: Liveness
     let summaries: JobSummaries
     let gossip: GossipService?
-    let others: OtherNodes?
+    let otherNodes: PeerQueries?
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
@@ -28,7 +28,7 @@ struct NodeHandler: Sendable {
 
     func nodeList(_ request: WireNodeListRequest, _ call: RPCCall) async throws -> WireNodeListReply {
         var reply = WireNodeListReply()
-        reply.ageSeconds = await replica.age(on: node)
+        reply.ageSeconds = await replica.staleness(on: node)
         let localNode = await wireNode()
         let state = await replica.state
         let factsByNode = await gossipedFacts()
@@ -37,9 +37,9 @@ struct NodeHandler: Sendable {
             record.state != .left && record.owner.map { viewer.includes(owner: $0.user, account: $0.account) } != false
         }
         let queriedNodes = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(
-            OtherNodes.limit
+            PeerQueries.limit
         )
-        let reports = await others?.fanOut(for: call)?.reports(of: Array(queriedNodes))
+        let reports = await otherNodes?.fanOut(for: call)?.reports(of: Array(queriedNodes))
         // A user-owned node that the leader refuses still answers requests but gets no lease, so show it as suspect.
         var refusedNodes: Set<NodeID> = []
         for record in records where record.owner != nil && record.state == .active {
@@ -75,7 +75,7 @@ struct NodeHandler: Sendable {
             let state = await replica.state
             if let record = state.node(NodeID(rawValue: request.node)) {
                 var reply = WireNodeShowReply()
-                reply.ageSeconds = await replica.age(on: node)
+                reply.ageSeconds = await replica.staleness(on: node)
                 reply.node = record.wire(state, await gossipedFacts()[record.node], now: now())
                 if record.state == .active { reply.node.markSuspect() }
                 if let platform = record.platform { reply.node.processor = platform.wire }
@@ -88,7 +88,7 @@ struct NodeHandler: Sendable {
             throw RPCFailure.noNode(request.node, state)
         }
         var reply = WireNodeShowReply()
-        reply.ageSeconds = await replica.age(on: node)
+        reply.ageSeconds = await replica.staleness(on: node)
         reply.node = await wireNode()
         for record in await replica.state.activeJobs(on: node.node)
         where record.node == node.node && viewer.includes(record) {
@@ -107,14 +107,14 @@ struct NodeHandler: Sendable {
             replica.state.activeJobs(on: node.node).filter { $0.node == node.node }
         )
         let statuses = await controller.allRuntimeStatuses
-        let use = await controller.use
+        let use = await controller.totalUsage
         let reading = await resources.reading
         var wire = WireNode()
         wire.name = node.node.rawValue
         wire.site = node.site.rawValue
         wire.role = node.role.rawValue
         let record = await replica.state.node(node.node)
-        wire.state = record?.shownState ?? "alive"
+        wire.state = record?.displayState ?? "alive"
         wire.address = record?.address ?? ""
         wire.owner = node.owner?.rawValue ?? ""
         wire.ownerAccount = record?.owner?.account?.rawValue ?? ""

@@ -6,9 +6,9 @@ import Peers
 extension StatusHandler {
     /// Warns if the cluster has more nodes than `godwit status` queries.
     static func surveyWarnings(liveNodes: Int) -> [String] {
-        guard liveNodes > OtherNodes.limit + 1 else { return [] }
+        guard liveNodes > PeerQueries.limit + 1 else { return [] }
         return [
-            "Only \(OtherNodes.limit + 1) of \(liveNodes) nodes were checked for local problems. Monitor the "
+            "Only \(PeerQueries.limit + 1) of \(liveNodes) nodes were checked for local problems. Monitor the "
                 + "health endpoint of each agent."
         ]
     }

@@ -18,20 +18,20 @@ extension StatusHandler {
     /// The other agents' answers to a status request.
     struct Survey: Sendable {
         /// One entry for each node that was asked.
-        var answers: [NodeID: OtherNodes.StatusProbe] = [:]
+        var answers: [NodeID: PeerQueries.StatusProbe] = [:]
         /// The nodes that the leader reports as unreachable.
-        var outOfContact: Set<String> = []
+        var unreachableNodes: Set<String> = []
 
         /// Whether a node does not answer; nil when it was not asked.
         ///
         /// A node that answers this agent also counts as silent if it is outside the Raft group or the leader cannot
         /// reach it.
-        func isSilent(_ node: NodeID) -> Bool? {
-            answers[node].map { $0.pingError != nil || $0.isOutsideGroup || outOfContact.contains(node.rawValue) }
+        func isUnresponsive(_ node: NodeID) -> Bool? {
+            answers[node].map { $0.pingError != nil || $0.isOutsideGroup || unreachableNodes.contains(node.rawValue) }
         }
 
         /// The nodes that are rejected because their certificates have expired, sorted by name.
-        var expired: [NodeID] {
+        var expiredNodes: [NodeID] {
             answers.filter { _, answer in
                 [answer.pingError, answer.statusError].contains { $0?.reason.code == .certificateExpired }
                     || answer.status?.health.expiringCertificates.isEmpty == false
@@ -41,7 +41,7 @@ extension StatusHandler {
 
     /// Asks the other agents for their status: voters first, then workers that take no jobs, then the rest.
     func survey(_ state: ClusterState, _ raftStatus: ReplicaStatus, for call: RPCCall) async -> Survey {
-        guard let others = others?.fanOut(for: call) else { return Survey() }
+        guard let others = otherNodes?.fanOut(for: call) else { return Survey() }
         let nodes = state.members.filter {
             $0.state.isLive && $0.node != node.node && !state.isExpectedOffline($0.node)
         }
@@ -54,7 +54,7 @@ extension StatusHandler {
         if let leader = raftStatus.leader, let name = state.node(withMember: leader.rawValue)?.node,
             let health = survey.answers[name]?.status?.health
         {
-            survey.outOfContact = Set(health.silentVoters + health.suspectNodes)
+            survey.unreachableNodes = Set(health.silentVoters + health.suspectNodes)
         }
         return survey
     }
@@ -67,7 +67,7 @@ extension StatusHandler {
         health.voterCount = UInt32(raftStatus.membership.voters.count)
         health.learnerCount = UInt32(raftStatus.membership.learners.count)
         let gossipSuspects = await liveness.gossip?.suspects() ?? []
-        let outOfContact = Set(raftStatus.peers.filter { $0.contact.duration(to: moment) > .seconds(2) }.map(\.id))
+        let outOfContact = Set(raftStatus.peers.filter { $0.lastContact.duration(to: moment) > .seconds(2) }.map(\.id))
         let silentVoters = raftStatus.membership.voters.filter { voter in
             guard voter != raftStatus.member else { return false }
             // Only the leader is in contact with every voter.
@@ -76,13 +76,14 @@ extension StatusHandler {
             guard let record = state.members.first(where: { $0.member == voter.rawValue }) else { return true }
             if record.state == .lost { return true }
             // If the voter was not asked, use gossip, but only while there is no leader: a leader implies a quorum.
-            return survey.isSilent(record.node) ?? (raftStatus.leader == nil && gossipSuspects.contains(record.node))
+            return survey.isUnresponsive(record.node)
+                ?? (raftStatus.leader == nil && gossipSuspects.contains(record.node))
         }
         health.silentVoters = silentVoters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
         health.votersAnswering = health.voterCount - UInt32(min(silentVoters.count, Int(health.voterCount)))
         let nodes = state.members.filter { !state.isExpectedOffline($0.node) }
         for record in nodes where record.state == .active && record.node != node.node {
-            if survey.isSilent(record.node) ?? gossipSuspects.contains(record.node) {
+            if survey.isUnresponsive(record.node) ?? gossipSuspects.contains(record.node) {
                 health.suspectNodes.append(record.node.rawValue)
             } else if await liveness.leader?.isRenewingLease(record.node) == false {
                 health.suspectNodes.append(record.node.rawValue)
@@ -97,7 +98,7 @@ extension StatusHandler {
         health.cordonedNodes = reachable.filter { $0.isCordoned && !$0.isDraining }.map(\.node.rawValue)
         let candidates = (reachable + nodes.filter { $0.state == .joining }).filter { state.access.mayVote($0.node) }
         let knownVoters = raftStatus.membership.voters.filter { state.node(withMember: $0.rawValue) != nil }
-        health.futureVoters = Self.futureVoters(candidates, Raft.Membership(voters: knownVoters))
+        health.futureVoters = Self.promotableLearners(candidates, Raft.Membership(voters: knownVoters))
         let unreachable = Set(health.suspectNodes + health.lostNodes)
         health.revokedNodes = nodes.filter { record in
             let identity = PeerIdentity.node(
@@ -127,10 +128,10 @@ extension StatusHandler {
     }
 
     /// The learners that can be promoted to voters once they have been reachable for long enough.
-    static func futureVoters(_ reachable: [NodeRecord], _ membership: Raft.Membership) -> [String] {
+    static func promotableLearners(_ reachable: [NodeRecord], _ membership: Raft.Membership) -> [String] {
         func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
         let eligibleNodes = reachable.filter { $0.mayBecomeVoter(in: membership) }
-        guard VoterPlan.wantedCount(at: eligibleNodes.map(\.site)) > membership.voters.count else { return [] }
+        guard VoterPlan.desiredVoterCount(at: eligibleNodes.map(\.site)) > membership.voters.count else { return [] }
         return eligibleNodes.filter { !isVoter($0) }.map(\.node.rawValue)
     }
 
@@ -138,7 +139,7 @@ extension StatusHandler {
     ///
     /// The expiry time is 0 for an agent that could not be asked for it.
     private func expiredCertificates(_ survey: Survey) -> [WireCertificateExpiry] {
-        var expired = survey.expired.map { node -> WireCertificateExpiry in
+        var expired = survey.expiredNodes.map { node -> WireCertificateExpiry in
             survey.answers[node]?.status?.health.expiringCertificates.first { $0.node == node.rawValue }
                 ?? .with { $0.node = node.rawValue }
         }

@@ -14,7 +14,7 @@ extension StatusHandler {
 
     /// Combines this agent's problems with those of the surveyed agents: each once, critical ones first.
     static func merge(_ localProblems: [Problem], _ survey: Survey) -> [Problem] {
-        let expiredNodes = Set(survey.expired)
+        let expiredNodes = Set(survey.expiredNodes)
         // An expired certificate is reported once, with its node and the remedy, and its consequences are not.
         func followsFromExpiry(_ problem: Problem) -> Bool {
             !expiredNodes.isEmpty && problem.reason.names["cause"] == Reason.Code.certificateExpired.rawValue
@@ -40,7 +40,7 @@ extension StatusHandler {
             }
         }
         let all = localProblems + peerProblems
-        let sorted = all.sorted { Health(of: [$0]).level > Health(of: [$1]).level }
+        let sorted = all.sorted { Health(of: [$0]).nagiosExitCode > Health(of: [$1]).nagiosExitCode }
         guard sorted.count > problemLimit else { return sorted }
         let rest = Reason(.moreProblems, numbers: ["problems": Double(sorted.count - problemLimit)])
         return sorted.prefix(problemLimit) + [Problem(rest)]
@@ -51,7 +51,7 @@ extension StatusHandler {
     /// Learners that will soon be promoted count as voters.
     static func tooFewVoters(_ state: ClusterState, _ reply: WireStatusReply, site: SiteID) -> Problem? {
         let namedVoters = state.access.voters.sorted()
-        let wantedCount = VoterPlan.wantedCount(at: namedVoters.map { state.node($0)?.site ?? site })
+        let wantedCount = VoterPlan.desiredVoterCount(at: namedVoters.map { state.node($0)?.site ?? site })
         let unavailableVoters = namedVoters.filter {
             state.node($0)?.state != .active || reply.health.suspectNodes.contains($0.rawValue)
         }
@@ -105,11 +105,11 @@ extension StatusHandler {
                 // A service replaces an instance that cannot migrate, and reports a failed replacement itself.
                 guard !job.role.isReplacedByParent else { return nil }
                 let choice = MigrationPlan().choose(job, among: nodes, now: now())
-                let failure = job.failedMigrations.flatMap { $0.pauseEnd > now() ? $0.reason : nil }
-                guard let detail = choice.to == nil ? choice.reason : failure else { return nil }
+                let failure = job.failedMigrations.flatMap { $0.backoffEnd > now() ? $0.reason : nil }
+                guard let detail = choice.destination == nil ? choice.reason : failure else { return nil }
                 return Problem(
                     Reason(
-                        choice.to == nil ? .drainBlocked : .drainDelayed,
+                        choice.destination == nil ? .drainBlocked : .drainDelayed,
                         node: record.node,
                         job: job.id,
                         names: ["jobName": job.specification.name, "detail": detail]

@@ -13,14 +13,14 @@ import Transport
 
 /// Answers `godwit status`.
 struct StatusHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let liveness: Liveness
     let summaries: JobSummaries
     let agentProblems: AgentProblems
     let trust: TrustView?
-    let others: OtherNodes?
+    let otherNodes: PeerQueries?
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
@@ -28,7 +28,7 @@ struct StatusHandler: Sendable {
     }
 
     func status(_ request: WireStatusRequest, _ call: RPCCall) async throws -> WireStatusReply {
-        let age = await replica.age(on: node)
+        let age = await replica.staleness(on: node)
         let state = await replica.state
         let jobs =
             state.activeJobs.filter(\.role.countsAsJob)
@@ -91,7 +91,7 @@ struct StatusHandler: Sendable {
         }
         if !risks.isEmpty {
             let when =
-                state.versionRefusal(toVersion: unenforcedSettings.map(\.since).max() ?? 0) == nil
+                state.versionRefusal(toVersion: unenforcedSettings.map(\.requiredVersion).max() ?? 0) == nil
                 ? "" : " once all nodes are upgraded"
             let command =
                 unenforcedSettings == [.privacy] ? "`godwit access enforce privacy`" : "`godwit access enforce`"

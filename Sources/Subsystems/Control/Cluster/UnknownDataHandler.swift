@@ -47,7 +47,7 @@ struct UnknownDataHandler: Sendable {
 
     func list(_ request: WireUnknownListRequest, _ call: RPCCall) async throws -> WireUnknownReply {
         let nodes = await replica.state.nodes.filter { $0.state == .active || $0.state == .lost && $0.owner == nil }
-        let replies = try await nodes.concurrentMap(limit: OtherNodes.limit) { await list(request.id, on: $0) }
+        let replies = try await nodes.concurrentMap(limit: PeerQueries.limit) { await list(request.id, on: $0) }
         // A lagging follower may report a new volume as unknown.
         let folders = await replica.state.volumes.folderNames
         var items: [String: WireUnknownItem] = [:]
@@ -63,7 +63,7 @@ struct UnknownDataHandler: Sendable {
     }
 
     private func list(_ id: String, on record: NodeRecord) async -> WireUnknownReply {
-        guard record.state == .active, var reply = try? await order(.list, id, on: record.node) else {
+        guard record.state == .active, var reply = try? await sendOrder(.list, id, on: record.node) else {
             return .with {
                 $0.warnings = [
                     "Node \(record.node) does not answer or runs an older release, so its data is not listed."
@@ -81,7 +81,9 @@ struct UnknownDataHandler: Sendable {
         let what = "Asked to delete the unknown data \(request.id.prefix(300))."
         _ = try await replica.commit(.trust(.auditEntry(by: call.user.rawValue, what: what, time: now())))
         // The nodes delete one at a time, since they may share a folder.
-        for holder in reply.items[0].nodes { _ = try await order(.delete, request.id, on: NodeID(rawValue: holder)) }
+        for holder in reply.items[0].nodes {
+            _ = try await sendOrder(.delete, request.id, on: NodeID(rawValue: holder))
+        }
         reply.message = "\(request.id) is deleted"
         return reply
     }
@@ -92,7 +94,7 @@ struct UnknownDataHandler: Sendable {
         let holders = item.nodes.prefix(item.kind == .volume ? 1 : 16).map(NodeID.init(rawValue:))
         var reports: [Report] = []
         for holder in holders {
-            reports += try await order(.describe, item.id, on: holder).items.prefix(1).map { (holder, $0.record) }
+            reports += try await sendOrder(.describe, item.id, on: holder).items.prefix(1).map { (holder, $0.record) }
         }
         guard let first = reports.first else { throw Self.notFound(item.id) }
         let outcome: String
@@ -123,7 +125,7 @@ struct UnknownDataHandler: Sendable {
             by: user
         )
         _ = try await replica.commit(.volume(command))
-        let volume = try await replica.state.volumes.existing(folder.id)
+        let volume = try await replica.state.volumes.existingVolume(folder.id)
         return "volume \(volume.id) has a quota of \(volume.quota)"
             + (volume.sites.map { ", and is restricted to \($0.siteNames)" } ?? "")
             + (used == nil ? "; it took too long to measure, so set its quota with `godwit volume resize`" : "")
@@ -135,7 +137,7 @@ struct UnknownDataHandler: Sendable {
         owner: String,
         by user: UserID
     ) async throws -> String {
-        let notes = try reports.map { try JSONDecoder().decode(DatasetNote.self, from: $0.record) }
+        let notes = try reports.map { try JSONDecoder().decode(DatasetSidecar.self, from: $0.record) }
         // Prefer a note that marks the version as withdrawn, since some nodes may have missed the withdrawal.
         var note = notes.first { $0.version.withdrawal != nil } ?? notes[0]
         let name = note.dataset.name
@@ -144,9 +146,9 @@ struct UnknownDataHandler: Sendable {
             throw RPCFailure(.conflict, "the metadata of \(item.id) names another data set; copy its files by hand")
         }
         if note.dataset.owner.rawValue.isEmpty {
-            guard isLabel(owner) else { throw RPCFailure(.invalid, "name the owner of \(item.id) with --user") }
+            guard isDNSLabel(owner) else { throw RPCFailure(.invalid, "name the owner of \(item.id) with --user") }
             let dataset = Dataset(name: name, owner: UserID(rawValue: owner), created: version.created)
-            note = DatasetNote(version.content, of: dataset, created: version.created, sites: version.sites)
+            note = DatasetSidecar(version.content, of: dataset, created: version.created, sites: version.sites)
         }
         _ = try await replica.commit(
             .dataset(.adoptDatasetVersion(note, holders: reports.map(\.node), by: user, time: now()))
@@ -174,7 +176,7 @@ struct UnknownDataHandler: Sendable {
             throw RPCFailure(.conflict, "\(item.id) is damaged, or the cluster lacks its key; it can only be deleted")
         }
         var adoption = CheckpointAdoption(job: JobID(rawValue: item.name), entries: entries, by: user, time: now())
-        if state.job(adoption.job) == nil, adoption.job.lineage.flatMap({ state.job($0.parent) }) == nil {
+        if state.job(adoption.job) == nil, adoption.job.parentAndIndex.flatMap({ state.job($0.parent) }) == nil {
             adoption.submission = try await submission(for: item, like: like)
         }
         _ = try await replica.commit(.checkpoint(.adoptCheckpoints(adoption)))
@@ -188,7 +190,7 @@ struct UnknownDataHandler: Sendable {
     /// The specification is copied from the job named by `like`, since a node could supply a forged specification.
     private func submission(for item: WireUnknownItem, like: String) async throws -> Submission {
         let id = JobID(rawValue: item.name)
-        guard isLabel(id.rawValue), id.lineage == nil else {
+        guard isDNSLabel(id.rawValue), id.parentAndIndex == nil else {
             throw RPCFailure(.conflict, "\(item.id) belongs to a child of a forgotten job; it can only be deleted")
         }
         guard !like.isEmpty else {
@@ -205,8 +207,8 @@ struct UnknownDataHandler: Sendable {
         guard !templateJob.hasRedactedEnvironment, !templateJob.hasRedactedFields else {
             throw RPCFailure(.conflict, "job \(templateJob.id) is archived without its environment; submit it again")
         }
-        let specification = try await secrets.unsealed(templateJob).standalone
-        return try await secrets.sealed(
+        let specification = try await secrets.decrypted(templateJob).standalone
+        return try await secrets.encrypted(
             Submission(
                 id: id,
                 specification: specification,
@@ -229,12 +231,15 @@ struct UnknownDataHandler: Sendable {
         RPCFailure(.notFound, "no node reports unknown data '\(id.prefix(300))'; see `godwit cluster unknown list`")
     }
 
-    private func order(_ step: WireUnknownOrder.Step, _ id: String, on holder: NodeID) async throws -> WireUnknownReply
-    {
+    private func sendOrder(
+        _ step: WireUnknownOrder.Step,
+        _ id: String,
+        on holder: NodeID
+    ) async throws -> WireUnknownReply {
         var order = WireUnknownOrder()
         order.step = step
         order.id = id
         return holder == node
-            ? try await service.carryOut(order) : try await link.call(.unknownOrder, order, on: holder)
+            ? try await service.perform(order) : try await link.call(.unknownOrder, order, on: holder)
     }
 }

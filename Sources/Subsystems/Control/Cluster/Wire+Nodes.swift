@@ -9,7 +9,7 @@ import SwiftProtobuf
 
 extension NodeRecord {
     /// The node's state as tables show it.
-    var shownState: String {
+    var displayState: String {
         switch state {
         case .active: isDraining ? "draining" : isCordoned ? "cordoned" : "alive"
         case .joining, .lost, .left: state.rawValue
@@ -23,7 +23,7 @@ extension NodeRecord {
         wire.name = node.rawValue
         wire.site = site.rawValue
         wire.role = role.rawValue
-        wire.state = shownState
+        wire.state = displayState
         wire.address = address
         wire.owner = owner?.user.rawValue ?? ""
         wire.ownerAccount = owner?.account?.rawValue ?? ""
@@ -54,7 +54,7 @@ extension NodeRecord {
         let nodes = NodeView.all(of: cluster, suspects: [], now: now)
         let viewer = cluster.visibility(for: .present)
         return cluster.jobsLeft(on: node).filter(viewer.includes).map { job in
-            let departure = plan.departure(of: job, among: nodes, now: now)
+            let departure = plan.drainStatus(of: job, among: nodes, now: now)
             return .with { wire in
                 wire.name = job.specification.name
                 wire.to = departure.to?.rawValue ?? ""

@@ -14,9 +14,9 @@ struct CallHandler: Sendable {
     /// The size limit of a list of calls, which leaves space in the RPC frame for the reply's other fields.
     private static let listLimitBytes = 900 << 10
 
-    let jobs: SubmitHandler
-    let shareUpload: FunctionSources.Share
-    private var replica: Replica { jobs.replica }
+    let submitHandler: SubmitHandler
+    let shareUpload: FunctionHandlerDependencies.Share
+    private var replica: Replica { submitHandler.replica }
 
     var routes: [Route] {
         [Route(.functionCall, create), Route(.functionCallList, list), Route(.functionCallShow, show)]
@@ -42,16 +42,16 @@ struct CallHandler: Sendable {
         }
         try Self.check(request, against: function.specification)
         let inputs = try await inputs(request.inputs, of: function, by: call.user)
-        let specification = try await jobs.secrets.unsealed(function)
+        let specification = try await submitHandler.secrets.decrypted(function)
             .call(FunctionCall(inputs: inputs, caller: call.user), parameters: request.parameters)
         let submission = Submission(
             id: id,
             specification: specification,
             submitter: function.submitter,
-            time: jobs.now(),
+            time: submitHandler.now(),
             idempotencyKey: key
         )
-        let sealed = try await jobs.secrets.sealed(submission)
+        let sealed = try await submitHandler.secrets.encrypted(submission)
         _ = try await replica.commit(.function(.callFunction(function: function.id, call: sealed)))
         guard let record = try await replica.job(submittedBy: function.submitter, withKey: key) else {
             throw RPCFailure(.unavailable, "the call was not recorded; try again")
@@ -66,7 +66,8 @@ struct CallHandler: Sendable {
         _ function: JobRecord
     ) async throws {
         let digests = request.inputs.map { function.specification.sample($0.sample)?.digest ?? $0.sha256 }
-        let values = known.hasRedactedEnvironment ? [] : try await jobs.secrets.unsealed(known).parameterValues
+        let values =
+            known.hasRedactedEnvironment ? [] : try await submitHandler.secrets.decrypted(known).parameterValues
         let isSame = values.allSatisfy { request.parameters[$0.name] ?? $0.value == $0.value }
         guard !isSame || known.specification.files.call?.inputs.map(\.digest) != digests else { return }
         throw RPCFailure(
@@ -121,7 +122,8 @@ struct CallHandler: Sendable {
             let name = sample?.target ?? input.name
             let digest = sample?.digest ?? input.sha256
             // The error omits the file name, which may be sensitive, such as a patient's name.
-            guard FunctionCall.Input.isName(name), !name.utf8.contains(UInt8(ascii: "/")), names.insert(name).inserted,
+            guard FunctionCall.Input.isValidName(name), !name.utf8.contains(UInt8(ascii: "/")),
+                names.insert(name).inserted,
                 JobFiles.isDigest(digest)
             else {
                 throw RPCFailure(
@@ -176,8 +178,10 @@ struct CallHandler: Sendable {
         for position in newest.prefix(request.limit == 0 ? 100 : min(Int(request.limit), 1000)) {
             var opened: JobSpecification?
             // Stop decrypting after a failure: without a leader, every attempt would time out.
-            do { if decrypts { opened = try await open(visibleCalls[position], for: call) } } catch { decrypts = false }
-            let wire = visibleCalls[position].wireCall(for: call, opened: opened)
+            do { if decrypts { opened = try await decryptedSpecification(visibleCalls[position], for: call) } } catch {
+                decrypts = false
+            }
+            let wire = visibleCalls[position].wireCall(for: call, decrypted: opened)
             // A call's other fields take about 300 bytes.
             byteCount += 300 + (wire.inputs + [wire.message, wire.output]).map(\.utf8.count).reduce(0, +)
             guard byteCount < Self.listLimitBytes else { break }
@@ -193,11 +197,11 @@ struct CallHandler: Sendable {
     /// Decrypts the call's specification, which holds its file names.
     ///
     /// Returns nil if the user may not see the file names, or if the call is archived.
-    private func open(_ record: JobRecord, for call: RPCCall) async throws -> JobSpecification? {
+    private func decryptedSpecification(_ record: JobRecord, for call: RPCCall) async throws -> JobSpecification? {
         guard record.caller == call.user || JobSecrets.showsSecrets(of: record, to: call.peer),
             !record.hasRedactedFields
         else { return nil }
-        return try await jobs.secrets.unsealed(record)
+        return try await submitHandler.secrets.decrypted(record)
     }
 
     /// Describes the function call, after waiting up to `seconds` for it to end.
@@ -209,7 +213,7 @@ struct CallHandler: Sendable {
         if seconds > 0, !record.state.isFinal {
             await withTaskGroup { group in
                 group.addTask(name: "call.wait") {
-                    _ = try? await jobs.submitter.lookup.wait(for: record.id) { $0.state.isFinal }
+                    _ = try? await submitHandler.submitter.lookup.wait(for: record.id) { $0.state.isFinal }
                 }
                 group.addTask(name: "call.timeout") {
                     try? await Task.sleep(for: .seconds(min(seconds, Self.waitLimit)))
@@ -219,7 +223,7 @@ struct CallHandler: Sendable {
             }
         }
         let newest = try await replica.job(record.id) ?? record
-        let wire = newest.wireCall(for: call, opened: try? await open(newest, for: call))
+        let wire = newest.wireCall(for: call, decrypted: try? await decryptedSpecification(newest, for: call))
         return .with { $0.call = wire }
     }
 }

@@ -10,7 +10,7 @@ import TLS
 import Transport
 
 /// The dependencies of the function handlers on other subsystems.
-package struct FunctionSources: Sendable {
+package struct FunctionHandlerDependencies: Sendable {
     /// Adds one user's upload to another user's uploads, and returns its size; nil if this node lacks the file.
     package typealias Share = @Sendable (_ digest: String, _ user: UserID, _ other: UserID) async throws -> ByteCount?
 
@@ -27,15 +27,15 @@ package struct FunctionSources: Sendable {
 ///
 /// A function file passes the same admission checks as a job file.
 struct FunctionHandler: Sendable {
-    let jobs: SubmitHandler
-    let sources: FunctionSources
-    private var replica: Replica { jobs.replica }
+    let submitHandler: SubmitHandler
+    let dependencies: FunctionHandlerDependencies
+    private var replica: Replica { submitHandler.replica }
 
     var routes: [Route] {
         [
             Route(.functionApply, apply), Route(.functionList, list), Route(.functionShow, show),
             Route(.functionChange, change), Route(.functionNotify, notify),
-        ] + CallHandler(jobs: jobs, shareUpload: sources.shareUpload).routes
+        ] + CallHandler(submitHandler: submitHandler, shareUpload: dependencies.shareUpload).routes
     }
 
     // MARK: Applying
@@ -47,7 +47,7 @@ struct FunctionHandler: Sendable {
     private func applyOnce(_ request: WireFunctionApplyRequest, _ call: RPCCall) async throws -> WireFunctionApplyReply
     {
         let parsedFile = try DocumentReader().function(request.document)
-        let (specification, account) = try await jobs.checks.admit(parsedFile, .submission, call)
+        let (specification, account) = try await submitHandler.checks.admit(parsedFile, .submission, call)
         if let folder = specification.files.samples?.first(where: \.unpacks) {
             throw RPCFailure(.invalid, "the sample \(quoted(folder.target)) is a folder; name files in `samples`")
         }
@@ -59,21 +59,21 @@ struct FunctionHandler: Sendable {
         var unchanged = specification
         unchanged.estimate = existing?.specification.estimate
         if let existing, existing.request == nil, existing.account == account,
-            try await jobs.secrets.unsealed(existing) == unchanged
+            try await submitHandler.secrets.decrypted(existing) == unchanged
         {
             reply.function = await wire(existing, for: call, state)
             reply.change = "unchanged"
             return reply
         }
-        var submission = jobs.submitter.submission(of: specification, by: call.user)
+        var submission = submitHandler.submitter.submission(of: specification, by: call.user)
         submission.account = account
         submission.admission = AdmissionSummary(verdict: .bestEffort, reason: "A function; each of its calls is a job.")
         if !request.allowInfeasible, !specification.isWarm,
-            let (cause, message) = await jobs.infeasibility(to: [submission], checksPaths: true)
+            let (cause, message) = await submitHandler.infeasibility(of: [submission], checksPaths: true)
         {
             throw RPCFailure.infeasible(nil, cause: Reason(cause), message)
         }
-        submission = try await jobs.secrets.sealed(submission)
+        submission = try await submitHandler.secrets.encrypted(submission)
         var skipped: HandledObjects?
         if let trigger = specification.files.trigger, trigger.source != existing?.specification.files.trigger?.source {
             skipped = try await listExistingFiles(
@@ -106,7 +106,7 @@ struct FunctionHandler: Sendable {
         var submission = submission
         submission.specification.files.trigger?.settleTime = .zero
         do {
-            let (count, objects) = try await sources.triggers.survey(JobRecord(submission))
+            let (count, objects) = try await dependencies.triggers.listExistingObjects(JobRecord(submission))
             reply.existingFiles = UInt64(count)
             reply.skipsExisting = trigger.existing == .skip
             if reply.skipsExisting, objects.hasWatermark {
@@ -136,7 +136,7 @@ struct FunctionHandler: Sendable {
 
     private func warnings(about function: JobSpecification, of owner: UserID, _ state: ClusterState) async -> [String] {
         guard let name = function.function?.service else {
-            return [await jobs.sizeWarning(JobFileContents(jobs: [function]))].filter { !$0.isEmpty }
+            return [await submitHandler.sizeWarning(JobFileContents(jobs: [function]))].filter { !$0.isEmpty }
         }
         let exists = state.jobs(in: .services).contains { $0.submitter == owner && $0.specification.name == name }
         return exists
@@ -156,7 +156,7 @@ struct FunctionHandler: Sendable {
     func show(_ request: WireFunctionShowRequest, _ call: RPCCall) async throws -> WireFunctionReply {
         let state = await replica.state
         let record = try state.function(request.function, for: call)
-        let report = await sources.triggers.report(of: record.id)
+        let report = await dependencies.triggers.report(of: record.id)
         var function = record.wireFunction(for: call, report: report, in: state)
         if function.mayManage, function.hasTrigger {
             function.trigger.skippedFiles = report?.summary.skipped.wire ?? []
@@ -165,13 +165,15 @@ struct FunctionHandler: Sendable {
     }
 
     private func wire(_ function: JobRecord, for call: RPCCall, _ state: ClusterState) async -> WireFunction {
-        function.wireFunction(for: call, report: await sources.triggers.report(of: function.id), in: state)
+        function.wireFunction(for: call, report: await dependencies.triggers.report(of: function.id), in: state)
     }
 
     // MARK: Changing
 
     func notify(_ request: WireFunctionNotifyRequest, _ call: RPCCall) async throws -> WireFunctionNotifyReply {
-        await sources.triggers.hint(try await replica.state.managedFunction(request.function, for: call).id)
+        await dependencies.triggers.requestListing(
+            try await replica.state.managedFunction(request.function, for: call).id
+        )
         return WireFunctionNotifyReply()
     }
 
@@ -179,7 +181,7 @@ struct FunctionHandler: Sendable {
         let before = await replica.state
         let function = try before.managedFunction(request.function, for: call)
         let id = function.id
-        let time = jobs.now()
+        let time = submitHandler.now()
         func control(_ verb: JobControl.Verb) -> Command {
             let control = JobControl(verb, by: call.user, isAdministrator: call.peer.right == .admin, time: time)
             return .steer(.steer(control, jobs: [id]))

@@ -50,7 +50,7 @@ extension JobRecord {
         wire.trigger.lastEventUnixSeconds = report.lastEvent?.seconds ?? 0
         wire.trigger.error = report.listingError ?? ""
         wire.trigger.backlog = UInt64(clamping: report.backlog)
-        wire.trigger.unfinished = UInt64(clamping: report.summary.unfinished)
+        wire.trigger.unfinished = UInt64(clamping: report.summary.unfinishedCount)
         wire.trigger.skipped = UInt64(clamping: report.summary.skipped.unusableCount)
         return wire
     }
@@ -58,14 +58,14 @@ extension JobRecord {
     /// Describes a call for a reply.
     ///
     /// The decrypted specification supplies the file names.
-    func wireCall(for call: RPCCall, opened: JobSpecification?) -> WireFunctionCall {
+    func wireCall(for call: RPCCall, decrypted: JobSpecification?) -> WireFunctionCall {
         var wire = WireFunctionCall()
         wire.id = id.rawValue
         wire.name = specification.name
         wire.function = parent?.rawValue ?? ""
         wire.caller = caller?.rawValue ?? ""
         wire.state = state.isFinal ? state.rawValue : state.mayHaveContainer ? "running" : "queued"
-        wire.inputs = (opened?.files.call?.inputs ?? []).prefix(10).map(\.name)
+        wire.inputs = (decrypted?.files.call?.inputs ?? []).prefix(10).map(\.name)
         wire.inputCount = UInt32(clamping: specification.files.call?.inputs.count ?? 0)
         wire.attempts = UInt32(clamping: incarnation.rawValue)
         wire.arrivedUnixSeconds = submitted.seconds
@@ -79,7 +79,7 @@ extension JobRecord {
         wire.warning = outputWarning ?? ""
         wire.message = message
         wire.node = node?.rawValue ?? ""
-        wire.output = specification.files.output?.destination.appending(opened?.resultFolder ?? "").description ?? ""
+        wire.output = specification.files.output?.destination.appending(decrypted?.resultFolder ?? "").description ?? ""
         return wire
     }
 

@@ -18,10 +18,10 @@ struct CancelHandler: Sendable {
 
     func cancel(_ request: WireJobCancelRequest, _ call: RPCCall) async throws -> WireJobCancelReply {
         let requestedGrace: Duration? = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : nil
-        if let range = try await lookup.ownRange(request.job.nameOrID, call) {
+        if let range = try await lookup.authorizedRange(request.job.nameOrID, call) {
             return try await cancel(range, grace: requestedGrace, waits: !request.noWait, call)
         }
-        let record = try await lookup.ownJob(request.job, call)
+        let record = try await lookup.authorizedJob(request.job, call)
         let state = await replica.state
         let jobGrace: Duration? = requestedGrace == nil ? state.stopGracePeriod(of: record) : nil
         // Agents before state format 9 need an explicit grace period. While the cluster has such agents, jobs cannot

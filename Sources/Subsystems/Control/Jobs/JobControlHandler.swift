@@ -54,7 +54,7 @@ struct JobControlHandler: Sendable {
         reply.unchangedCount = UInt32(jobs.count - names.count)
         reply.changed = Array(names.prefix(Self.listedLimit))
         if control.verb == .pause || control.verb == .resume {
-            reply.pending = try await pending(changed.union(jobs.map(\.id)))
+            reply.pending = try await waitForPauseChanges(changed.union(jobs.map(\.id)))
         }
         return reply
     }
@@ -85,7 +85,9 @@ struct JobControlHandler: Sendable {
                 reply.changedCount += 1
                 guard reply.changed.count < Self.listedLimit else { continue }
                 reply.changed.append(name)
-                reply.admissions.append(verdict?.reason ?? FlowSubmitter.laterAdmission(of: job.specification))
+                reply.admissions.append(
+                    verdict?.reason ?? FlowSubmitter.deferredAdmissionMessage(of: job.specification)
+                )
             } catch let refusal as Refusal {
                 if request.jobs.count == 1, jobs.count == 1 { throw refusal }
                 Self.add(refusal, of: job, to: &reply)
@@ -109,7 +111,7 @@ struct JobControlHandler: Sendable {
         let commands = Self.commands(control, for: jobs)
         if control.verb == .release || control.verb == .resume {
             let state = await replica.state
-            await deadlines.withdrawGuarantees(of: jobs.filter { state.job($0)?.haltState != nil })
+            await deadlines.withdrawGuarantees(of: jobs.filter { state.job($0)?.holdOrPauseState != nil })
         }
         let acceptances =
             switch control.verb {
@@ -169,12 +171,12 @@ struct JobControlHandler: Sendable {
         }
         var jobs =
             request.jobs.isEmpty
-            ? state.liveJobs.filter { $0.role.countsAsJob && !$0.specification.type.isApplied } : []
+            ? state.liveJobs.filter { $0.role.countsAsJob && !$0.specification.type.isDeclarative } : []
         for name in request.jobs {
-            if let range = try await lookup.ownRange(name, call) {
+            if let range = try await lookup.authorizedRange(name, call) {
                 jobs += try await lookup.liveJobs(in: range, limit: max(0, Self.batchLimit - jobs.count))
             } else {
-                jobs.append(try await lookup.ownJob(.with { $0.nameOrID = name }, call))
+                jobs.append(try await lookup.authorizedJob(.with { $0.nameOrID = name }, call))
             }
         }
         let owner = call.peer.right == .admin ? nil : call.user
@@ -182,7 +184,9 @@ struct JobControlHandler: Sendable {
         jobs = jobs.filter { job in
             job.submitter == owner ?? job.submitter && (request.user.isEmpty || job.submitter.rawValue == request.user)
                 && (states.isEmpty
-                    || !states.isDisjoint(with: [job.state.rawValue, job.shownState.rawValue, job.haltState ?? ""]))
+                    || !states.isDisjoint(with: [
+                        job.state.rawValue, job.displayState.rawValue, job.holdOrPauseState ?? "",
+                    ]))
                 && job.specification.labels.has(request.labels) && seen.insert(job.id).inserted
         }
         guard !jobs.isEmpty else {
@@ -193,7 +197,7 @@ struct JobControlHandler: Sendable {
     }
 
     /// Waits up to 10 seconds for nodes to freeze or thaw the jobs, and returns the names of those still pending.
-    private func pending(_ jobs: Set<JobID>) async throws -> [String] {
+    private func waitForPauseChanges(_ jobs: Set<JobID>) async throws -> [String] {
         let end = ContinuousClock.now + .seconds(10)
         var watchedIDs = jobs.sorted()
         while true {

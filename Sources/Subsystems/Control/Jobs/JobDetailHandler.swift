@@ -15,14 +15,14 @@ import Transport
 
 /// Answers `job show` and `job explain`.
 struct JobDetailHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let store: any StateStoring
     let summaries: JobSummaries
     let liveness: Liveness
     let secrets: JobSecrets
-    let others: OtherNodes?
+    let otherNodes: PeerQueries?
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
@@ -32,7 +32,7 @@ struct JobDetailHandler: Sendable {
     /// The route of `jobShow`, which also redacts private values from the replies of older agents.
     var showRoute: Route {
         var route = Route(.jobShow, show)
-        route.review = { bytes, request in
+        route.redactReply = { bytes, request in
             let state = await replica.state
             guard !state.encryptsSensitiveFields else { return bytes }
             var reply = try WireJobShowReply(serializedBytes: bytes.readableBytesSpan)
@@ -53,7 +53,7 @@ struct JobDetailHandler: Sendable {
     }
 
     func show(_ request: WireJobShowRequest, _ call: RPCCall) async throws -> WireJobShowReply {
-        let age = await replica.age(on: node)
+        let age = await replica.staleness(on: node)
         let record = try await replica.resolve(request.job.nameOrID)
         let status = await summaries.status(of: record)
         var reply = WireJobShowReply()
@@ -72,16 +72,16 @@ struct JobDetailHandler: Sendable {
             if let code = run.exitCode { step.exitCode = code }
             return step
         }
-        reply.exit = record.lastExit?.sentence ?? ""
+        reply.exit = record.lastExit?.message ?? ""
         if let exit = record.lastExit { reply.exitReason = exit.reason(on: nil).wire }
         if let speed = status?.speed {
             reply.speed.fixedSeconds = speed.fixedSeconds
             reply.speed.divisibleCpuSeconds = speed.divisibleSeconds
             reply.speed.iterationsSeen = UInt32(speed.iterations)
         }
-        reply.throttledSeconds = (status?.throttled ?? .zero).inSeconds
+        reply.throttledSeconds = (status?.throttledTime ?? .zero).inSeconds
         reply.cpuPressure = status?.cpuPressure ?? -1
-        if let admission = await replica.state.deadlineOwner(of: record).shownAdmission {
+        if let admission = await replica.state.deadlineOwner(of: record).displayAdmission {
             reply.admission = admission.wire
             if record.state.isFinal, admission.verdict == .bestEffort, admission.deadline != nil {
                 reply.admission.reason = "It ended without a guarantee for its deadline."
@@ -119,7 +119,7 @@ struct JobDetailHandler: Sendable {
     }
 
     func explain(_ request: WireJobExplainRequest, _ call: RPCCall) async throws -> WireJobExplainReply {
-        let age = await replica.age(on: node)
+        let age = await replica.staleness(on: node)
         let record = try await replica.resolve(request.job.nameOrID)
         let limit = request.limit == 0 ? 1000 : Int(min(request.limit, 10_000))
         var reply = WireJobExplainReply()
@@ -153,7 +153,7 @@ struct JobDetailHandler: Sendable {
         if let node = record.node,
             await replica.state.node(node)?.missingFeatures.contains(record.specification.checkpointFeature) == true
         {
-            return "No checkpoints are taken on node \(node). \(record.specification.checkpointFeature.cost)"
+            return "No checkpoints are taken on node \(node). \(record.specification.checkpointFeature.impactIfMissing)"
         }
         guard controller.settings.intervalByCost else { return "" }
         let memory = await controller.runtimeStatus(of: record.id)?.memory
@@ -172,14 +172,14 @@ struct JobDetailHandler: Sendable {
             \.wire
         )
         var unreachableNodes: [NodeID] = []
-        if let others = others?.fanOut(for: call) {
+        if let others = otherNodes?.fanOut(for: call) {
             let queriedNodes = nodeHistory.nodes.filter { $0 != node.node }
             let nodeRequest = WireJobExplainRequest.with {
                 $0.job.nameOrID = record.id.rawValue
                 $0.limit = 1
             }
             let reported = await others.gather(queriedNodes) { node in
-                try await others.ask(.jobExplain, nodeRequest, of: node).samples
+                try await others.query(.jobExplain, nodeRequest, of: node).samples
             }
             samples += reported.values.joined()
             unreachableNodes = queriedNodes.filter { reported[$0] == nil && nodeHistory.nodesWithData.contains($0) }

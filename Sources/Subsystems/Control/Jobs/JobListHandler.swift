@@ -12,7 +12,7 @@ import Transport
 
 /// Answers `job list` and `job watch`.
 struct JobListHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let summaries: JobSummaries
@@ -45,7 +45,7 @@ struct JobListHandler: Sendable {
         let limit = isPaged ? min(Int(request.pageSize), Self.pageLimits.jobs) + 1 : Int.max
         let array = request.tasksOf.isEmpty ? nil : try await replica.resolve(request.tasksOf).id
         var reply = WireJobListReply()
-        reply.ageSeconds = await replica.age(on: node)
+        reply.ageSeconds = await replica.staleness(on: node)
         let (state, viewer) = await (replica.state, replica.visibility)
         let localStatuses = await controller.allRuntimeStatuses
         let moment = now()
@@ -64,7 +64,7 @@ struct JobListHandler: Sendable {
         }
         func isWanted(_ job: JobRecord) -> Bool {
             // Array tasks without a container, and members of a multi-node job, appear only in their parent's row.
-            states.contains(job.shownState) && job.role.isListed && (array != nil || job.role.countsAsJob)
+            states.contains(job.displayState) && job.role.isListed && (array != nil || job.role.countsAsJob)
                 && viewer.includes(job)
                 && (array.map { job.parent == $0 }
                     ?? (!job.role.isSummarizedByParent || job.state.mayHaveContainer || job.isOnHold))
@@ -163,7 +163,7 @@ struct JobListHandler: Sendable {
             lastDecision = decisions.last?.sequence ?? lastDecision ?? state.lastDecision
             let watched = Set(records.map(\.id))
             let shown = decisions.filter {
-                watched.contains($0.decision.job) || state.shows($0.decision.job, to: viewer)
+                watched.contains($0.decision.job) || state.isVisible($0.decision.job, to: viewer)
             }
             message.decisions = shown.map { decision in
                 decision.wire(jobName: state.job(decision.decision.job)?.specification.name ?? "")

@@ -7,7 +7,7 @@ import Replication
 /// The job's record names only the last node. Earlier nodes are read from the job's history.
 struct JobNodeHistory: Equatable {
     /// One uninterrupted period on a node.
-    struct Stay: Equatable {
+    struct NodePeriod: Equatable {
         var node: NodeID
         var since: Timestamp
         /// The time range of the node's data that belongs to this period.
@@ -17,19 +17,19 @@ struct JobNodeHistory: Equatable {
         var until: Timestamp?
     }
 
-    private(set) var stays: [Stay] = []
+    private(set) var periods: [NodePeriod] = []
     /// The nodes that are known to have data: the current node, and both ends of each migration.
     ///
     /// The history also names nodes on which the job never started, and nodes that were lost with their data.
     private(set) var nodesWithData: Set<NodeID> = []
     /// The nodes that were lost while they ran the job; their logs are missing until they return.
-    private(set) var lost: Set<NodeID> = []
+    private(set) var lostNodes: Set<NodeID> = []
     /// Machines that were stopped before their output could be fetched.
-    private(set) var unfetched: Set<NodeID> = []
+    private(set) var unfetchedNodes: Set<NodeID> = []
     /// The distinct nodes, in the order of their last periods.
     var nodes: [NodeID] {
         var seen: Set<NodeID> = []
-        return stays.reversed().map(\.node).filter { seen.insert($0).inserted }.reversed()
+        return periods.reversed().map(\.node).filter { seen.insert($0).inserted }.reversed()
     }
 
     /// Reads the periods from the history, replacing a stopped autoscaled machine with the node that has its output.
@@ -42,12 +42,14 @@ struct JobNodeHistory: Equatable {
         let knownNodes = Set(nodes).union(machines.all.map(\.name))
         for decision in history {
             for name in Self.nodes(of: decision) where knownNodes.contains(name) {
-                let keeper = machines.keeper(of: name, since: decision.time)
-                if keeper == name { unfetched.insert(name) }
+                let keeper = machines.outputCopyNode(of: name, since: decision.time)
+                if keeper == name { unfetchedNodes.insert(name) }
                 let dataNode = keeper ?? name
                 add(dataNode, since: decision.time)
                 if decision.kind == .migrated { nodesWithData.insert(dataNode) }
-                if decision.kind == .restarted, decision.cause == Reason(.nodeLost, node: name) { lost.insert(name) }
+                if decision.kind == .restarted, decision.cause == Reason(.nodeLost, node: name) {
+                    lostNodes.insert(name)
+                }
             }
         }
         if let last = record.node {
@@ -55,11 +57,12 @@ struct JobNodeHistory: Equatable {
             // Machine names are reused, so the lookup needs the time at which the job reached this machine. A migration
             // does not update the job's start time, so take the time of the migration if it is later.
             let arrival = history.last { $0.kind == .migrated && $0.reason?.node == last }?.time ?? .epoch
-            let dataNode = machines.keeper(of: last, since: max(record.incarnationStarted ?? moment, arrival)) ?? last
+            let dataNode =
+                machines.outputCopyNode(of: last, since: max(record.incarnationStarted ?? moment, arrival)) ?? last
             add(dataNode, since: moment)
             nodesWithData.insert(dataNode)
         }
-        separateStays()
+        separatePeriods()
     }
 
     /// The nodes on which a decision places the job, in order.
@@ -76,21 +79,21 @@ struct JobNodeHistory: Equatable {
     }
 
     private mutating func add(_ node: NodeID, since moment: Timestamp) {
-        if stays.last?.node != node { stays.append(Stay(node: node, since: moment)) }
+        if periods.last?.node != node { periods.append(NodePeriod(node: node, since: moment)) }
     }
 
     /// Divides a node's data between the job's periods on it.
     ///
     /// The boundary is the middle of the job's absence, which tolerates clock skew between nodes.
-    private mutating func separateStays() {
-        for index in stays.indices {
-            let node = stays[index].node
-            guard let next = stays[(index + 1)...].firstIndex(where: { $0.node == node }) else { continue }
-            let departureTime = stays[index + 1].since
-            let returnTime = stays[next].since
+    private mutating func separatePeriods() {
+        for index in periods.indices {
+            let node = periods[index].node
+            guard let next = periods[(index + 1)...].firstIndex(where: { $0.node == node }) else { continue }
+            let departureTime = periods[index + 1].since
+            let returnTime = periods[next].since
             let middle = departureTime + (returnTime - departureTime) / 2
-            stays[index].until = middle
-            stays[next].from = middle
+            periods[index].until = middle
+            periods[next].from = middle
         }
     }
 }

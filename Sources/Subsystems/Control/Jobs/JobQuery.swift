@@ -12,28 +12,28 @@ struct JobQuery {
     let after: JobOrder.Key?
     let states: Set<JobState>
     /// Whether the waiting jobs are wanted in the order of the queue.
-    let isQueue: Bool
+    let usesQueueOrder: Bool
     private let request: WireJobSearchRequest
     private let name: String
     private let parent: JobID?
     private let parentIsArray: Bool
-    private let visible: Visibility
+    private let visibility: Visibility
 
-    init(_ request: WireJobSearchRequest, parent: JobRecord?, visible: Visibility) throws {
-        isQueue = request.sort == "position"
-        let sort = isQueue ? "submitted" : request.sort.isEmpty ? "-submitted" : request.sort
+    init(_ request: WireJobSearchRequest, parent: JobRecord?, visibility: Visibility) throws {
+        usesQueueOrder = request.sort == "position"
+        let sort = usesQueueOrder ? "submitted" : request.sort.isEmpty ? "-submitted" : request.sort
         guard let field = JobOrder.Field(rawValue: String(sort.trimmingPrefix("-"))) else {
             let known = JobOrder.Field.allCases.map(\.rawValue).joined(separator: ", ")
             throw RPCFailure(.invalid, "jobs cannot be sorted by '\(sort)'; use \(known) or position")
         }
         order = JobOrder(field, isDescending: sort.hasPrefix("-"))
-        guard !isQueue || request.pageToken.isEmpty else {
+        guard !usesQueueOrder || request.pageToken.isEmpty else {
             throw RPCFailure(.invalid, "the queue has only one page; narrow it with filters, or sort by submitted")
         }
         after = try JobOrder.Key(token: request.pageToken)
         states = request.states.isEmpty ? Set(JobState.allCases) : try JobState.named(request.states)
         self.request = request
-        self.visible = visible
+        self.visibility = visibility
         name = request.name.lowercased()
         self.parent = parent?.id
         parentIsArray = parent?.role.indexesChildren == true
@@ -77,11 +77,11 @@ struct JobQuery {
 
     private func matches(_ job: JobRecord) -> Bool {
         matches(user: job.submitter, account: job.specification.scheduling.account)
-            && (job.parent == parent || isQueue && parent == nil)
+            && (job.parent == parent || usesQueueOrder && parent == nil)
             && (request.node.isEmpty || job.node?.rawValue == request.node
                 || job.flow?.memberNodes?.contains(NodeID(rawValue: request.node)) == true)
             && (name.isEmpty || containsName(job.specification.name))
-            && (request.states.isEmpty || states.contains(job.shownState)) && job.role.isListed
+            && (request.states.isEmpty || states.contains(job.displayState)) && job.role.isListed
     }
 
     /// Applies the remaining filters to an archived job, which the archive has already matched by state and name.
@@ -96,7 +96,7 @@ struct JobQuery {
     private func matches(user: UserID, account: AccountID?) -> Bool {
         (request.user.isEmpty || user.rawValue == request.user)
             && (request.account.isEmpty || account?.rawValue ?? user.rawValue == request.account)
-            && visible.includes(owner: user, account: account)
+            && visibility.includes(owner: user, account: account)
     }
 
     /// Whether `text` contains the searched name.
@@ -128,7 +128,7 @@ struct JobQuery {
             search.fragments.append([try ArchiveSearch.fragment(\.node, request.node), memberFragment])
         }
         if !request.account.isEmpty { search.fragments.append(try ArchiveSearch.fragments(account: request.account)) }
-        try search.narrow(to: visible)
+        try search.narrow(to: visibility)
         return search
     }
 }

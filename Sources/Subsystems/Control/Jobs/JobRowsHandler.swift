@@ -31,11 +31,11 @@ struct JobRowsHandler: Sendable {
             request.hasEndedSinceUnixSeconds ? Timestamp(seconds: min(9e9, max(0, request.endedSinceUnixSeconds))) : nil
         }
 
-        func wants(_ job: JobRecord) -> Bool {
+        func includes(_ job: JobRecord) -> Bool {
             (request.users.isEmpty || request.users.contains(job.submitter.rawValue))
                 && job.specification.name.hasPrefix(request.namePrefix) && viewer.includes(job) && job.role.countsAsJob
                 && (job.role.isRunnable || job.role.hasQueueEntry)
-                && (!job.specification.type.isApplied || !request.jobs.isEmpty)
+                && (!job.specification.type.isDeclarative || !request.jobs.isEmpty)
                 && job.ended.map { end in since.map { $0 <= end } ?? false } ?? true
         }
     }
@@ -86,7 +86,7 @@ struct JobRowsHandler: Sendable {
 
     private func send(_ jobs: some Sequence<JobRecord>, of array: JobRecord? = nil, _ listing: Listing) async throws {
         var batch: [JobRecord] = []
-        for job in jobs where listing.wants(job) {
+        for job in jobs where listing.includes(job) {
             if job.tasks == nil { batch.append(job) } else { try await sendTasks(of: job, listing) }
             guard batch.count == Self.batchSize else { continue }
             try await send(rows: rows(batch, of: array), listing)
@@ -184,7 +184,7 @@ extension JobRecord {
             .with {
                 $0.job = JobNumber(dependency.job)?.description ?? awaited.reference
                 $0.on = awaited.on.rawValue
-                $0.isBroken = awaited.isBroken
+                $0.isBroken = awaited.isUnsatisfiable
             }
         }
         row.notBeforeUnixSeconds = specification.notBefore?.seconds ?? 0

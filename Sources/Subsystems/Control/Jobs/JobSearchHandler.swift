@@ -13,7 +13,7 @@ import Transport
 
 /// Answers searches of jobs, from the state and the archive together.
 struct JobSearchHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let summaries: JobSummaries
     let now: @Sendable () -> Timestamp
@@ -27,23 +27,23 @@ struct JobSearchHandler: Sendable {
 
     func search(_ request: WireJobSearchRequest, _ call: RPCCall) async throws -> WireJobSearchReply {
         let parent = request.parent.isEmpty ? nil : try await replica.resolve(request.parent)
-        let query = try JobQuery(request, parent: parent, visible: await replica.visibility)
+        let query = try JobQuery(request, parent: parent, visibility: await replica.visibility)
         let size = request.pageSize == 0 ? Self.pageLimits.standard : min(Int(request.pageSize), Self.pageLimits.jobs)
         var reply = WireJobSearchReply()
-        reply.ageSeconds = await replica.age(on: node)
+        reply.ageSeconds = await replica.staleness(on: node)
         let state = await replica.state
         // One extra job shows whether another page follows.
         let keys =
-            query.isQueue
-            ? await head(of: query, in: state, limit: size + 1) : query.firstKeys(in: state, limit: size + 1)
+            query.usesQueueOrder
+            ? await queueHead(of: query, in: state, limit: size + 1) : query.firstKeys(in: state, limit: size + 1)
         let records = keys.compactMap { state.job($0.sortKey.id) }
         var rows: [Row] = Array(
             zip(keys, await summaries.summaries(records, summaries.statuses(of: records, for: call)))
         )
-        if !query.isQueue, state.lastArchived > 0, query.states.contains(where: \.isFinal) {
-            rows += try await archived(query, limit: size + 1, besides: state)
+        if !query.usesQueueOrder, state.lastArchived > 0, query.states.contains(where: \.isFinal) {
+            rows += try await archived(query, limit: size + 1, excluding: state)
         }
-        if !query.isQueue { rows.sort { query.order.precedes($0.key, $1.key) } }
+        if !query.usesQueueOrder { rows.sort { query.order.precedes($0.key, $1.key) } }
         var bytesLeft = Self.pageLimits.bytes
         for (rank, row) in rows.enumerated() {
             // Estimate generously: 600 bytes for the short fields, and twice the length of each text.
@@ -59,7 +59,7 @@ struct JobSearchHandler: Sendable {
     }
 
     /// The first jobs of the queue; those without an estimate, such as held ones, come last.
-    private func head(of query: JobQuery, in state: ClusterState, limit: Int) async -> [JobOrder.Key] {
+    private func queueHead(of query: JobQuery, in state: ClusterState, limit: Int) async -> [JobOrder.Key] {
         let jobs = query.waitingJobs(in: state)
         let positions = await summaries.controller.estimator.estimates(of: jobs).map { $0?.position ?? .max }
         var topIndices = TopK<Int>(limit) { (positions[$0], $0) < (positions[$1], $1) }
@@ -67,13 +67,13 @@ struct JobSearchHandler: Sendable {
         return topIndices.elements.compactMap { state.job(jobs[$0]) }
             // An array whose tasks have all started has left the queue.
             .filter {
-                $0.shownState == .queued || $0.tasks?.implicitCount ?? 0 > 0
+                $0.displayState == .queued || $0.tasks?.implicitCount ?? 0 > 0
                     || state.count(of: .queuedChildren(of: $0.id)) > 0
             }
             .map { JobOrder.Key(sortKey: $0.sortKey) }
     }
 
-    private func archived(_ query: JobQuery, limit: Int, besides state: ClusterState) async throws -> [Row] {
+    private func archived(_ query: JobQuery, limit: Int, excluding state: ClusterState) async throws -> [Row] {
         var search = try query.archiveSearch()
         var rows = [Row]()
         while rows.count < limit {

@@ -21,7 +21,7 @@ struct MigrateHandler: Sendable {
     }
 
     func migrate(_ request: WireJobMigrateRequest, _ call: RPCCall) async throws -> WireJobMigrateReply {
-        let record = try await lookup.ownJob(request.job, call)
+        let record = try await lookup.authorizedJob(request.job, call)
         let name = record.specification.name
         try record.requireRunnable()
         let order = try await startMigration(of: record.id, to: request.to, by: call.user)
@@ -117,7 +117,7 @@ struct MigrateHandler: Sendable {
         }
         let plan = MigrationPlan()
         let suspectNodes = await liveness.leader?.unresponsiveNodes(state) ?? []
-        guard await !liveness.isSilent(from) else {
+        guard await !liveness.isUnreachable(from) else {
             throw RPCFailure(.unavailable, "'\(name)' was not migrated: its node \(from) does not answer")
         }
         let choice = plan.choose(
@@ -127,7 +127,9 @@ struct MigrateHandler: Sendable {
             sites: SiteRanking(for: record, in: state, now: now()),
             now: now()
         )
-        guard let to = choice.to else { throw RPCFailure(.conflict, "'\(name)' was not migrated. \(choice.reason)") }
+        guard let to = choice.destination else {
+            throw RPCFailure(.conflict, "'\(name)' was not migrated. \(choice.reason)")
+        }
         for node in [from, to] where plan.isBusy(node, state) {
             throw RPCFailure(
                 .exhausted,

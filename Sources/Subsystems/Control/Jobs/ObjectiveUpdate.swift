@@ -36,7 +36,9 @@ struct ObjectiveUpdate: Sendable {
 
     private static func deadline(_ text: String, offset: Int64) throws -> Deadline {
         if let time = TimeOfDay(text: text) { return .daily(time) }
-        if let written = ParsedDateTime(text: text) { return .at(written.moment ?? written.clock - .seconds(offset)) }
+        if let written = ParsedDateTime(text: text) {
+            return .at(written.timestamp ?? written.localTime - .seconds(offset))
+        }
         if let length = try? Duration(text: text) { return .after(length) }
         throw RPCFailure(
             .invalid,

@@ -60,7 +60,7 @@ extension OutputHandler {
         _ request: WireJobLogsRequest,
         _ call: RPCCall
     ) async throws {
-        let sendLock = AsyncMutex(limit: 16 * GangSettings.counts.upperBound)
+        let sendLock = AsyncMutex(limit: 16 * GangSettings.memberCountRange.upperBound)
         try await withThrowingDiscardingTaskGroup { group in
             var followedNodes: [JobID: Set<NodeID>] = [:]
             while let gang = try await replica.job(id) {
@@ -100,8 +100,8 @@ extension OutputHandler {
         nodeRequest.tailLines = 0
         while true {
             let sink = MemberSink(of: member, after: position, emit)
-            guard memberNode != node.node, let others = others?.fanOut(for: call) else {
-                return try await sendOwnOutput(
+            guard memberNode != node.node, let others = otherNodes?.fanOut(for: call) else {
+                return try await sendLocalOutput(
                     of: member,
                     nodeRequest,
                     RPCCall(request: call.request, deadline: call.deadline, sink: sink)
@@ -109,7 +109,7 @@ extension OutputHandler {
             }
             let isLastTry = await replica.state.job(member.id)?.state.isFinal ?? true
             do {
-                return try await others.listen(.jobLogs, nodeRequest, to: memberNode, until: call.deadline, sink)
+                return try await others.streamReplies(.jobLogs, nodeRequest, to: memberNode, until: call.deadline, sink)
             } catch let failure as RPCFailure where failure.code != .cancelled {
                 // The gang can outlive a lost node, so retry and finally mark a gap instead of failing.
                 guard !isLastTry else { return try await emit([.gap(on: memberNode, at: position.time)]) }

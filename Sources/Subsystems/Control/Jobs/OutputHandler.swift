@@ -15,10 +15,10 @@ import Transport
 
 /// Answers `job logs`, with the output from every node that ran the job.
 struct OutputHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let containerLogs: any LogSource
-    let others: OtherNodes?
+    let otherNodes: PeerQueries?
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
@@ -49,9 +49,9 @@ struct OutputHandler: Sendable {
     ///
     /// All available lines are sent first. It then throws if a node that is known to have lines did not answer.
     func sendOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
-        if let callingNode = call.peer.node, !record.isHeld(by: callingNode),
+        if let callingNode = call.peer.node, !record.isReportable(by: callingNode),
             await replica.state.mayUse(.attributedCommands),
-            await !replica.votes(callingNode)
+            await !replica.isVoter(callingNode)
         {
             throw RPCFailure(
                 .forbidden,
@@ -62,11 +62,11 @@ struct OutputHandler: Sendable {
         try await replica.requireResidency(of: record, on: node.node, for: call)
         if record.role.isGang { return try await sendOutput(ofGang: record, request, call) }
         let nodeHistory = try await replica.nodeHistory(of: record, forOutput: true)
-        if !request.noStderr, others?.fanOut(for: call) != nil { try await warn(ofUnfetched: nodeHistory, call) }
-        guard let others = others?.fanOut(for: call), let last = nodeHistory.stays.last,
+        if !request.noStderr, otherNodes?.fanOut(for: call) != nil { try await warn(ofUnfetched: nodeHistory, call) }
+        guard let others = otherNodes?.fanOut(for: call), let last = nodeHistory.periods.last,
             nodeHistory.nodes != [node.node]
         else {
-            return try await sendOwnOutput(of: record, request, call)
+            return try await sendLocalOutput(of: record, request, call)
         }
         var missing: [(node: NodeID, why: RPCFailure)] = []
         // Probe the nodes concurrently, so that the timeouts of unreachable ones do not add up.
@@ -75,20 +75,20 @@ struct OutputHandler: Sendable {
             do {
                 if place == node.node {
                     let call = RPCCall(request: call.request, deadline: call.deadline, sink: sink)
-                    try await sendOwnOutput(of: record, nodeRequest, call)
+                    try await sendLocalOutput(of: record, nodeRequest, call)
                 } else if let probeFailure = unreachable[place] {
                     throw probeFailure
                 } else {
-                    try await others.listen(.jobLogs, nodeRequest, to: place, until: call.deadline, sink)
+                    try await others.streamReplies(.jobLogs, nodeRequest, to: place, until: call.deadline, sink)
                 }
             } catch let failure as RPCFailure where failure.code != .cancelled && place != node.node {
                 if nodeHistory.nodesWithData.contains(place) {
                     if !missing.contains(where: { $0.node == place }) { missing.append((place, failure)) }
-                } else if nodeHistory.lost.contains(place), !nodeRequest.noStderr {
+                } else if nodeHistory.lostNodes.contains(place), !nodeRequest.noStderr {
                     // Mark the gap, as for a rotated log. The request does not fail.
                     let line = WireLogLine.gap(
                         on: place,
-                        at: nodeHistory.stays.last { $0.node == place }?.since.seconds ?? 0
+                        at: nodeHistory.periods.last { $0.node == place }?.since.seconds ?? 0
                     )
                     let reply = WireJobLogsReply.with { $0.lines = [line] }
                     try await sink.send(ByteBuffer(bytes: try reply.serializedBytes() as [UInt8]))
@@ -106,7 +106,7 @@ struct OutputHandler: Sendable {
                 try await read(place, nodeRequest, buffer)
                 // With `follow`, omit the lines since the job last arrived on its node; they are streamed below.
                 let earlier = buffer.all.filter { line in
-                    !request.follow || place != last.node || !StaySink.contains(last, line)
+                    !request.follow || place != last.node || !NodePeriodSink.contains(last, line)
                 }
                 lines += sent.unsent(earlier, from: place)
                 // Lines with the same time keep their order.
@@ -121,14 +121,14 @@ struct OutputHandler: Sendable {
             if request.follow {
                 missing.removeAll { $0.node == last.node }
                 nodeRequest.follow = true
-                try await read(last.node, nodeRequest, StaySink(stay: last, sent: sent, sink: call.sink))
+                try await read(last.node, nodeRequest, NodePeriodSink(period: last, sent: sent, sink: call.sink))
             }
         } else {
-            for stay in nodeHistory.stays.dropLast() {
-                try await read(stay.node, nodeRequest, StaySink(stay: stay, sent: sent, sink: call.sink))
+            for stay in nodeHistory.periods.dropLast() {
+                try await read(stay.node, nodeRequest, NodePeriodSink(period: stay, sent: sent, sink: call.sink))
             }
             nodeRequest.follow = request.follow
-            try await read(last.node, nodeRequest, StaySink(stay: last, sent: sent, sink: call.sink))
+            try await read(last.node, nodeRequest, NodePeriodSink(period: last, sent: sent, sink: call.sink))
         }
         if !missing.isEmpty { throw Self.missingOutput(of: record, missing, await replica.state) }
     }
@@ -137,7 +137,7 @@ struct OutputHandler: Sendable {
     ///
     /// Otherwise a new machine with the same name would just report an empty log.
     private func warn(ofUnfetched nodeHistory: JobNodeHistory, _ call: RPCCall) async throws {
-        for stay in nodeHistory.stays where nodeHistory.unfetched.contains(stay.node) {
+        for stay in nodeHistory.periods where nodeHistory.unfetchedNodes.contains(stay.node) {
             let text = "godwit: machine \(stay.node) was stopped before its output was fetched, so lines may be missing"
             var line = WireLogLine.gap(on: stay.node, at: stay.since.seconds)
             line.text = Data(text.utf8)
@@ -145,7 +145,7 @@ struct OutputHandler: Sendable {
         }
     }
 
-    func sendOwnOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
+    func sendLocalOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
         var query = LogQuery(job: record.id)
         query.tailLineCount = request.tailLines == 0 ? nil : Int(request.tailLines)
         query.follows = request.follow
@@ -225,19 +225,19 @@ private final class BufferingSink: RPCSink {
 }
 
 /// Forwards only the lines that a job wrote during one uninterrupted period on a node.
-private struct StaySink: RPCSink {
-    let stay: JobNodeHistory.Stay
+private struct NodePeriodSink: RPCSink {
+    let period: JobNodeHistory.NodePeriod
     let sent: SentLines
     let sink: any RPCSink
 
-    static func contains(_ stay: JobNodeHistory.Stay, _ line: WireLogLine) -> Bool {
+    static func contains(_ stay: JobNodeHistory.NodePeriod, _ line: WireLogLine) -> Bool {
         line.timeUnixSeconds >= stay.from?.seconds ?? -.infinity
             && line.timeUnixSeconds < stay.until?.seconds ?? .infinity
     }
 
     private func filtered(_ bytes: ByteBuffer) -> ByteBuffer? {
         guard var reply = try? WireJobLogsReply(serializedBytes: bytes.readableBytesSpan) else { return bytes }
-        let newLines = sent.unsent(reply.lines.filter { Self.contains(stay, $0) }, from: stay.node)
+        let newLines = sent.unsent(reply.lines.filter { Self.contains(period, $0) }, from: period.node)
         if newLines.count == reply.lines.count { return bytes }
         reply.lines = newLines
         guard !reply.lines.isEmpty, let encoded = try? reply.serializedBytes() as [UInt8] else { return nil }

@@ -10,7 +10,7 @@ import Transport
 
 /// Answers `job resize`.
 struct ResizeHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let lookup: JobLookup
@@ -22,7 +22,7 @@ struct ResizeHandler: Sendable {
     }
 
     func resize(_ request: WireJobResizeRequest, _ call: RPCCall) async throws -> WireJobResizeReply {
-        let record = try await lookup.ownJob(request.job, call)
+        let record = try await lookup.authorizedJob(request.job, call)
         try record.requireRunnable()
         try record.requireResizable()
         try record.requireNotMirrored("resized")
@@ -98,7 +98,7 @@ struct ResizeHandler: Sendable {
         if holder != node.node {
             let eligibleNodes = state.nodes.filter {
                 $0.state.isLive && (holder == nil || $0.node == holder)
-                    && UnschedulableReason.constraint(of: record.specification, on: $0) == nil
+                    && UnschedulableReason.violatedConstraint(of: record.specification, on: $0) == nil
                     && (holder != nil || !UnschedulableReason.isRefused(record.specification, by: $0))
             }
             // Without an eligible node there is no capacity to compare with.
@@ -160,7 +160,7 @@ struct ResizeHandler: Sendable {
             wanted.memory = bytes
         }
         if record.state.mayHaveContainer { wanted += state.usage.held(by: record.shareAccount) - record.demand }
-        guard let limit = quota.exceeded(by: wanted) else { return }
+        guard let limit = quota.limitExceeded(by: wanted) else { return }
         throw RPCFailure(.conflict, "account '\(record.shareAccount)' may have \(limit) at once; ask for less")
     }
 }

@@ -10,13 +10,13 @@ extension JobRecord {
         summary.parentID = parent?.rawValue ?? ""
         if specification.service != nil {
             summary.kind = "service"
-            summary.state = shownState.rawValue
+            summary.state = displayState.rawValue
             // Clients recognize a record without a container by the presence of `counts`.
             if instance == nil { summary.counts = .init() }
         }
         if let function {
             summary.kind = "function"
-            summary.state = shownState.rawValue
+            summary.state = displayState.rawValue
             summary.counts.done = UInt32(clamping: function.completed)
         }
         guard let counts else { return }
@@ -29,11 +29,11 @@ extension JobRecord {
         }
         let ended = counts.done + counts.failed + counts.skipped
         summary.progress = flow?.schedule?.due == nil ? Double(ended) / Double(max(1, ended + counts.left)) : -1
-        summary.state = shownState.rawValue
+        summary.state = displayState.rawValue
     }
 
     /// The state that users see: a parent is running from the start of its first child to the end of its last.
-    var shownState: JobState {
+    var displayState: JobState {
         state == .queued && (role.isAlwaysActive || firstStarted != nil && counts?.left ?? 0 > 0)
             ? .running : state
     }

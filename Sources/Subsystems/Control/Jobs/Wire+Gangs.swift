@@ -33,7 +33,7 @@ extension JobRecord {
         guard state.mayHaveContainer, summary.predictedEndUnixSeconds == 0 || summary.condition.isEmpty else { return }
         var estimator = WorkEstimator()
         estimator.used.runTime = runTime(at: now)
-        if let reportedProgress { estimator.use(reportedProgress) }
+        if let reportedProgress { estimator.setProgress(reportedProgress) }
         let measuredTime = estimator.estimate?.runTime.map { $0.expected - estimator.used.runTime }
         let end = now + (measuredTime ?? remainingTime)
         summary.predictedEndUnixSeconds = end.seconds
@@ -50,7 +50,7 @@ extension JobRuntimeStatus {
         var total = WireJobSummary()
         for member in members {
             let status = member.state.mayHaveContainer ? statuses[member.id] : nil
-            total.consumedCpuSeconds += (status?.consumed ?? member.ledger.total).inSeconds
+            total.consumedCpuSeconds += (status?.consumedCPUTime ?? member.ledger.total).inSeconds
             total.allocationVcpus += member.state.mayHaveContainer ? member.fixedAllocation?.rawValue ?? 0 : 0
             total.gpuUse += status?.gpus ?? []
             total.usageVcpus += status?.usage.rawValue ?? 0

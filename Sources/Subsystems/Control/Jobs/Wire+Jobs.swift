@@ -29,7 +29,7 @@ extension JobRecord {
         addSchedulingOptions(to: &summary, at: now)
         summary.retries = UInt32(retriesUsed)
         summary.checkpointCount = UInt32(goodCheckpoints.count)
-        let consumed = status?.consumed ?? ledger.total
+        let consumed = status?.consumedCPUTime ?? ledger.total
         summary.consumedCpuSeconds = consumed.inSeconds
         if specification.kind == .iterative {
             summary.completedIterations = UInt32(completedIterations)
@@ -45,9 +45,9 @@ extension JobRecord {
         }
         if let deadline {
             summary.deadlineUnixSeconds = deadline.seconds
-            summary.desiredCpuSeconds = (status?.desired ?? .zero).inSeconds
+            summary.desiredCpuSeconds = (status?.targetCPUTime ?? .zero).inSeconds
             // The end of a queued, suspended or paused job cannot be predicted.
-            let predictedEnd = ended ?? (isUnderWay ? status?.predictedEnd : nil)
+            let predictedEnd = ended ?? (isInProgress ? status?.predictedEnd : nil)
             summary.predictedEndUnixSeconds = predictedEnd?.seconds ?? 0
             if let predictedEnd { summary.slackSeconds = (deadline - predictedEnd).inSeconds }
             summary.condition = condition(status: status, deadline: deadline, now: now)
@@ -61,7 +61,7 @@ extension JobRecord {
         return summary
     }
 
-    private var isUnderWay: Bool { state.mayHaveContainer && !isPaused }
+    private var isInProgress: Bool { state.mayHaveContainer && !isPaused }
 
     private func progress(consumed: Duration) -> Double {
         if state == .completed { return 1 }
@@ -83,7 +83,7 @@ extension JobRecord {
         if ended != nil { return "missed" }
         let condition = status?.condition ?? ""
         // For a job that is not running, report only that it is at risk: its end cannot be predicted.
-        return !isUnderWay && condition != "atrisk" ? "" : condition
+        return !isInProgress && condition != "atrisk" ? "" : condition
     }
 }
 
@@ -154,8 +154,8 @@ extension JobSample {
 extension DocumentProblem {
     var wire: WireDocumentProblem {
         var problem = WireDocumentProblem()
-        problem.line = UInt32(place.line)
-        problem.column = UInt32(place.column)
+        problem.line = UInt32(position.line)
+        problem.column = UInt32(position.column)
         problem.path = path
         problem.message = message
         return problem

@@ -4,7 +4,7 @@ import JobModel
 
 extension JobRecord {
     /// The admission verdict that users see; for an array or workflow, it covers all of its jobs together.
-    var shownAdmission: AdmissionSummary? {
+    var displayAdmission: AdmissionSummary? {
         var shown = hasAdmittedDeadline ? admission : sharedVerdict ?? admission
         if let deadline = uncheckedDeadline, shown?.deadline == nil { shown?.deadline = deadline }
         return shown
@@ -12,7 +12,7 @@ extension JobRecord {
 
     /// The deadline that is checked later: that of a schedule's next run, or of a job that waits for other jobs.
     var uncheckedDeadline: Timestamp? {
-        guard let frame = specification.objective?.frame else { return nil }
+        guard let frame = specification.objective?.timeToDeadline else { return nil }
         guard let schedule = flow?.schedule else { return isGated ? deadline : nil }
         return schedule.due.map { specification.dailyDeadline?.next(after: $0, in: schedule.zone) ?? $0 + frame }
     }
@@ -21,7 +21,7 @@ extension JobRecord {
     func addSharedDeadline(to summary: inout WireJobSummary, now: Timestamp) {
         guard let deadline = sharedDeadline else { return }
         summary.deadlineUnixSeconds = deadline.seconds
-        if let end = ended ?? shownAdmission?.predictedEnd.map({ max($0, now) }) {
+        if let end = ended ?? displayAdmission?.predictedEnd.map({ max($0, now) }) {
             summary.predictedEndUnixSeconds = end.seconds
             summary.slackSeconds = (deadline - end).inSeconds
         }
@@ -29,7 +29,7 @@ extension JobRecord {
             summary.condition = "missed"
         } else if state.isFinal {
             summary.condition = state == .completed ? "met" : ""
-        } else if let verdict = shownAdmission?.verdict, verdict != .bestEffort {
+        } else if let verdict = displayAdmission?.verdict, verdict != .bestEffort {
             summary.condition = verdict.isAdmitted ? "ontime" : "atrisk"
         }
     }

@@ -11,13 +11,13 @@ import TLS
 import Transport
 
 /// The dependencies of the service handlers on other subsystems.
-package struct ServiceSources: Sendable {
+package struct ServiceHandlerDependencies: Sendable {
     /// The request load that the nodes have reported; nil unless this agent is the leader.
     package var load: @Sendable () async -> ServiceLoad? = { nil }
     /// Resets the idle timer of a service.
-    package var noteActivity: @Sendable (JobID) async -> Void = { _ in }
+    package var recordActivity: @Sendable (JobID) async -> Void = { _ in }
     /// Pins a registry image to its current digest, using the credentials of the service's owner.
-    package var pin: @Sendable (String, JobSpecification, UserID) async throws -> String = { reference, _, _ in
+    package var pinImage: @Sendable (String, JobSpecification, UserID) async throws -> String = { reference, _, _ in
         reference
     }
 
@@ -29,9 +29,9 @@ package struct ServiceSources: Sendable {
 ///
 /// A service file passes the same admission checks as a job file.
 struct ServiceHandler: Sendable {
-    let jobs: SubmitHandler
-    let sources: ServiceSources
-    private var replica: Replica { jobs.replica }
+    let submitHandler: SubmitHandler
+    let dependencies: ServiceHandlerDependencies
+    private var replica: Replica { submitHandler.replica }
 
     var routes: [Route] {
         [
@@ -64,7 +64,7 @@ struct ServiceHandler: Sendable {
                 "services need the cluster network; an administrator switches it on with `godwit network enable`"
             )
         }
-        let existing = state.holder(ofName: parsedFile.name, for: call.user).flatMap { state.service($0.id) }
+        let existing = state.conflictingJob(named: parsedFile.name, for: call.user).flatMap { state.service($0.id) }
         // Instances use the owner's secrets and uploads, so not even an administrator may apply in the owner's place.
         let owner = existing?.record.submitter ?? call.user
         guard owner == call.user else {
@@ -76,11 +76,15 @@ struct ServiceHandler: Sendable {
         }
         let projectWarning = try existing.flatMap { try Self.checkProject(of: parsedFile, replacing: $0) }
         try requireAllowedRoutes(parsedFile.service?.routes ?? [], of: owner, call, state)
-        var (specification, account) = try await jobs.checks.admit(parsedFile, isPlan ? .plan : .submission, call)
+        var (specification, account) = try await submitHandler.checks.admit(
+            parsedFile,
+            isPlan ? .plan : .submission,
+            call
+        )
         try await requireCertificates(of: specification, owner: owner)
         var reply = WireServiceApplyReply()
         if let projectWarning { reply.warnings.append(projectWarning) }
-        do { specification = try await pinned(specification, owner: owner) } catch {
+        do { specification = try await withPinnedImage(specification, owner: owner) } catch {
             guard allowsInfeasible else { throw error }
             reply.warnings.append("the image is not pinned by its digest: \(error)")
         }
@@ -91,10 +95,10 @@ struct ServiceHandler: Sendable {
             reply.changedKeys = try await changedKeys(from: template, to: specification, account: account)
             guard !reply.changedKeys.isEmpty else { return reply.describing(existing, "unchanged", state) }
         }
-        var submission = jobs.submitter.submission(of: specification, by: owner)
+        var submission = submitHandler.submitter.submission(of: specification, by: owner)
         submission.account = account
         do {
-            if existing == nil { submission = try await jobs.submitter.resolved(submission, after: []) }
+            if existing == nil { submission = try await submitHandler.submitter.resolved(submission, after: []) }
         } catch let refusal as Refusal
             where isPlan && refusal.code == .notFound
         {
@@ -105,10 +109,10 @@ struct ServiceHandler: Sendable {
         // Check feasibility without the network: if it was just enabled, nodes may not have addresses yet.
         var trial = submission
         trial.specification.network = nil
-        if !allowsInfeasible, let (cause, message) = await jobs.infeasibility(to: [trial], checksPaths: true) {
+        if !allowsInfeasible, let (cause, message) = await submitHandler.infeasibility(of: [trial], checksPaths: true) {
             throw RPCFailure.infeasible(nil, cause: Reason(cause), message)
         }
-        submission = try await jobs.secrets.sealed(submission)
+        submission = try await submitHandler.secrets.encrypted(submission)
         let command = Command.service(.applyService(submission, replacing: existing?.status.target ?? 0))
         if isPlan {
             try await replica.requireFitsInEntry(for: command)
@@ -118,7 +122,7 @@ struct ServiceHandler: Sendable {
             state = await replica.state
         }
         let service = try Self.service(parsedFile.name, in: state)
-        reply.warnings += service.updateWarnings(in: state, now: jobs.now())
+        reply.warnings += service.updateWarnings(in: state, now: submitHandler.now())
         return reply.describing(service, existing == nil ? "created" : "updated", state)
     }
 
@@ -165,7 +169,7 @@ struct ServiceHandler: Sendable {
                     "no agent can issue a certificate for \(host); set `identity.issuer` on one, or name a secret"
                 )
             case .secret(let name):
-                guard let value = try await jobs.secrets.secret(name, of: owner) else { continue }
+                guard let value = try await submitHandler.secrets.secret(name, of: owner) else { continue }
                 do { _ = try HostCertificate(pem: value) } catch {
                     throw RPCFailure(.invalid, "the secret \(name) is not a certificate for \(host): \(error)")
                 }
@@ -173,11 +177,11 @@ struct ServiceHandler: Sendable {
         }
     }
 
-    private func pinned(_ specification: JobSpecification, owner: UserID) async throws -> JobSpecification {
+    private func withPinnedImage(_ specification: JobSpecification, owner: UserID) async throws -> JobSpecification {
         guard case .registry(let reference) = specification.image else { return specification }
         var result = specification
         do {
-            result.image = .registry(reference: try await sources.pin(reference, specification, owner))
+            result.image = .registry(reference: try await dependencies.pinImage(reference, specification, owner))
         } catch {
             throw RPCFailure(
                 .conflict,
@@ -189,7 +193,7 @@ struct ServiceHandler: Sendable {
     }
 
     private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
-        let size = await jobs.sizeWarning(JobFileContents(jobs: [specification]))
+        let size = await submitHandler.sizeWarning(JobFileContents(jobs: [specification]))
         let ingress = state.missingIngressMessage(
             for: specification.service?.routes ?? [],
             within: specification.allowedSites
@@ -203,7 +207,7 @@ struct ServiceHandler: Sendable {
         to new: JobSpecification,
         account: UnixUser?
     ) async throws -> [String] {
-        var old = try await jobs.secrets.unsealed(template)
+        var old = try await submitHandler.secrets.decrypted(template)
         // Ignore dependencies, which apply only when the service is created and are not part of a version.
         old.name = new.name
         old.after = new.after
@@ -229,10 +233,12 @@ struct ServiceHandler: Sendable {
     // MARK: Reading
 
     func list(_ request: WireServiceListRequest, _ call: RPCCall) async throws -> WireServiceListReply {
-        let (state, viewer, load) = await (replica.state, replica.visibility, sources.load())
+        let (state, viewer, load) = await (replica.state, replica.visibility, dependencies.load())
         let services = state.services.filter { viewer.includes($0.record) }.map { service in
             var wire = service.wireSummary
-            if let load, !service.settings.routes.isEmpty { wire.load = service.wireLoad(load, now: jobs.now()) }
+            if let load, !service.settings.routes.isEmpty {
+                wire.load = service.wireLoad(load, now: submitHandler.now())
+            }
             return wire
         }
         return .with { $0.services = services.sorted { $0.name < $1.name } }
@@ -243,8 +249,8 @@ struct ServiceHandler: Sendable {
         let service = try Self.service(request.service, in: state)
         var wire = service.wire(in: state)
         wire.message = ([wire.message] + state.warnings(about: service)).filter { !$0.isEmpty }.joined(separator: " ")
-        if let load = await sources.load(), !service.settings.routes.isEmpty {
-            wire.load = service.wireLoad(load, now: jobs.now())
+        if let load = await dependencies.load(), !service.settings.routes.isEmpty {
+            wire.load = service.wireLoad(load, now: submitHandler.now())
         }
         return .with { $0.service = wire }
     }
@@ -291,7 +297,7 @@ struct ServiceHandler: Sendable {
         by user: UserID
     ) throws -> Command {
         let id = service.record.id
-        let time = jobs.now()
+        let time = submitHandler.now()
         switch request.change {
         case .scale(let bounds):
             let instances: ServiceSettings.Instances =

@@ -14,10 +14,10 @@ extension ServiceView {
         wire.id = record.id.rawValue
         wire.name = record.specification.name
         wire.user = record.submitter.rawValue
-        wire.state = shownState
-        wire.message = shownMessage
+        wire.state = displayState
+        wire.message = displayMessage
         wire.isSettled = isSettled
-        wire.desired = UInt32(clamping: desired)
+        wire.desired = UInt32(clamping: desiredCount)
         wire.ready = UInt32(clamping: readyCount)
         switch bounds {
         case .range(let minimum, let maximum):
@@ -69,18 +69,18 @@ extension ServiceView {
             $0.requests = UInt64(clamping: traffic.requests)
             $0.errors = UInt64(clamping: traffic.errors)
             $0.inFlight = UInt32(clamping: load.inFlight(of: record.id))
-            $0.waiting = UInt32(clamping: load.waiting(for: record.id))
+            $0.waiting = UInt32(clamping: load.waitingRequests(for: record.id))
             $0.latencySeconds = traffic.latency(percentile: percentile) ?? 0
         }
     }
 
     private var readyCount: Int { instances.count(where: \.isServing) }
 
-    private var desired: Int {
+    private var desiredCount: Int {
         bounds == .everyNode ? instances.count { $0.instance?.retirement == nil } : status.desired
     }
 
-    private var shownState: String {
+    private var displayState: String {
         if isRemoving { return "removing" }
         if record.lock != nil { return "paused" }
         if instances.isEmpty, !mayAddInstances { return "waiting" }
@@ -90,7 +90,7 @@ extension ServiceView {
         case _ where status.stable == nil: return "starting"
         case .canary: return "canary"
         case .rolling: return "updating"
-        case nil: return desired == 0 && readyCount == 0 && bounds != .everyNode ? "asleep" : "running"
+        case nil: return desiredCount == 0 && readyCount == 0 && bounds != .everyNode ? "asleep" : "running"
         }
     }
 
@@ -105,13 +105,13 @@ extension ServiceView {
         if case .range(let minimum, let maximum) = bounds, status.desired < minimum || status.desired > maximum {
             return false
         }
-        return readyCount == desired && instances.allSatisfy { $0.isServing || $0.isAsleep }
+        return readyCount == desiredCount && instances.allSatisfy { $0.isServing || $0.isAsleep }
     }
 
     /// The most relevant status message; empty if the service is healthy.
-    private var shownMessage: String {
+    private var displayMessage: String {
         if let lockMessage = record.lockMessage, !isRemoving { return lockMessage }
-        if shownState == "waiting" { return record.message }
+        if displayState == "waiting" { return record.message }
         if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
             let subject = status.stable == nil ? "Version" : "The update to version"
             return "\(subject) \(version.number) has failed: \(version.failure?.message ?? "see its history")"

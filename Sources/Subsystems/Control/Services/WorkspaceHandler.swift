@@ -20,8 +20,8 @@ struct WorkspaceHandler: Sendable {
     private static let countLimit = 16
 
     let services: ServiceHandler
-    private var replica: Replica { services.jobs.replica }
-    private var now: Timestamp { services.jobs.now() }
+    private var replica: Replica { services.submitHandler.replica }
+    private var now: Timestamp { services.submitHandler.now() }
 
     var routes: [Route] {
         [
@@ -42,7 +42,7 @@ struct WorkspaceHandler: Sendable {
         let workspace = try await find(request.workspace, call)
         try Self.requireMatch(workspace, request)
         let id = workspace.record.id
-        await services.sources.noteActivity(id)
+        await services.dependencies.recordActivity(id)
         if workspace.status.desired == 0 || workspace.isRemoving {
             _ = try await replica.commit(
                 .service(.setWorkspaceAwake(service: id, isAwake: true, by: call.user, time: now))
@@ -55,7 +55,7 @@ struct WorkspaceHandler: Sendable {
         let state = await replica.state
         let name = request.workspace
         let file = try Self.read(Self.template(request.template.isEmpty ? name : request.template, in: state).text)
-        guard isLabel(name) else {
+        guard isDNSLabel(name) else {
             throw RPCFailure(.invalid, "the name of a work space has 1 to 63 of a-z, 0-9 and -")
         }
         guard state.workspaces.count(where: { $0.record.submitter == call.user }) < Self.countLimit else {
@@ -75,7 +75,7 @@ struct WorkspaceHandler: Sendable {
             throw RPCFailure(.invalid, error.problems.map { "\($0.path): \($0.message)" }.joined(separator: "; "))
         }
         // Add a suffix if the name is taken. Unless privacy is enforced, job names are unique across all users.
-        if state.holder(ofName: name, for: call.user) != nil {
+        if state.conflictingJob(named: name, for: call.user) != nil {
             job.name = "\(name.prefix(54))-\(hexDigits(stableHash("\(call.user)/\(name)"), count: 8))"
         }
         _ = try await services.apply(job, call, isPlan: false, allowsInfeasible: true)
@@ -122,7 +122,7 @@ struct WorkspaceHandler: Sendable {
 
     func show(_ request: WireWorkspaceShowRequest, _ call: RPCCall) async throws -> WireWorkspace {
         let workspace = try await find(request.workspace, call)
-        if request.isUsed { await services.sources.noteActivity(workspace.record.id) }
+        if request.isUsed { await services.dependencies.recordActivity(workspace.record.id) }
         return try await waitForSteadyState(workspace, withinSeconds: request.waitSeconds)
     }
 

@@ -20,7 +20,7 @@ struct DeadlineGuard: Sendable {
         _ remedy: String
     ) async throws -> [Acceptance] {
         // Serialized with admission control, so that no deadline is admitted on capacity that is about to be taken.
-        try await controller.submissions.run {
+        try await controller.admissionLock.run {
             try await controller.estimator.requireDeadlinesKept(by: commands, outcome: outcome, remedy: remedy)
             return try await replica.commit(each: commands)
         }
@@ -28,7 +28,7 @@ struct DeadlineGuard: Sendable {
 
     /// Changes a job's objective if admission control agrees or `allowsInfeasible` is set, and returns the verdict.
     func change(_ update: ObjectiveChange, of name: String, allowsInfeasible: Bool) async throws -> AdmissionSummary? {
-        try await controller.submissions.run {
+        try await controller.admissionLock.run {
             var updateWithVerdict = update
             updateWithVerdict.verdict = try await controller.estimator.verdict(after: update)
             let outcome = "'\(name)' was not updated"
@@ -58,7 +58,7 @@ struct DeadlineGuard: Sendable {
     /// Otherwise these jobs could take capacity that other jobs need for their guaranteed deadlines.
     func withdrawGuarantees(of resumedJobs: [JobID]) async {
         // A refusal is expected if the job has ended, or if older agents do not know the command.
-        for command in await replica.state.withdrawals(ofReturning: resumedJobs, now: now()) {
+        for command in await replica.state.guaranteeWithdrawals(forResumed: resumedJobs, now: now()) {
             await bestEffort("withdraw a deadline guarantee") { try await replica.propose(command) }
         }
     }

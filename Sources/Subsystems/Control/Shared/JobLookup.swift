@@ -17,7 +17,7 @@ package struct JobLookup: Sendable {
     }
 
     /// Finds the job and checks that the caller may act on it.
-    func ownJob(_ reference: WireJobReference, _ call: RPCCall) async throws -> JobRecord {
+    func authorizedJob(_ reference: WireJobReference, _ call: RPCCall) async throws -> JobRecord {
         let record = try await replica.resolve(reference.nameOrID)
         try call.request.requireOwner(of: record)
         return record
@@ -28,7 +28,7 @@ package struct JobLookup: Sendable {
         let subscription = hub.subscribe()
         defer { subscription.end() }
         if let record = try await replica.job(id), condition(record) { return record }
-        for await _ in subscription.changes where subscription.take().contains(id) {
+        for await _ in subscription.changes where subscription.takeChangedJobs().contains(id) {
             guard let record = try await replica.job(id) else { break }
             if condition(record) { return record }
         }
@@ -43,11 +43,11 @@ package struct JobLookup: Sendable {
     }
 
     /// Resolves a range of tasks or runs that the caller may act on; nil if the reference is not a range.
-    func ownRange(_ reference: String, _ call: RPCCall) async throws -> JobRange? {
+    func authorizedRange(_ reference: String, _ call: RPCCall) async throws -> JobRange? {
         let split: (parent: String, indices: TaskIndices)?
         do { split = try splitRange(reference) } catch { throw RPCFailure(.invalid, error.description) }
         guard let split else { return nil }
-        let parent = try await ownJob(.with { $0.nameOrID = split.parent }, call)
+        let parent = try await authorizedJob(.with { $0.nameOrID = split.parent }, call)
         // Throws if the job is neither an array nor a schedule.
         if parent.flow?.schedule == nil { _ = try parent.positions(ofTasks: split.indices) }
         return JobRange(parent: parent, indices: split.indices)

@@ -11,26 +11,26 @@ import Transport
 
 /// Builds the summaries of jobs that lists, watches and `job show` return.
 package struct JobSummaries: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let liveness: Liveness
-    let others: OtherNodes?
+    let otherNodes: PeerQueries?
     let now: @Sendable () -> Timestamp
 
     package init(
-        node: OwnNode,
+        node: LocalNodeInfo,
         replica: Replica,
         controller: NodeController,
         liveness: Liveness,
-        others: OtherNodes?,
+        otherNodes: PeerQueries?,
         now: @escaping @Sendable () -> Timestamp
     ) {
         self.node = node
         self.replica = replica
         self.controller = controller
         self.liveness = liveness
-        self.others = others
+        self.otherNodes = otherNodes
         self.now = now
     }
 
@@ -69,7 +69,7 @@ package struct JobSummaries: Sendable {
         guard node.owner == nil, record.state.mayHaveContainer, let holder = record.node,
             await replica.state.node(holder)?.owner != nil
         else { return nil }
-        let report = await others?.reports(of: [holder])[holder]
+        let report = await otherNodes?.reports(of: [holder])[holder]
         return report?.jobs.first { $0.id == record.id.rawValue }.map(JobRuntimeStatus.init)
     }
 
@@ -124,7 +124,7 @@ package struct JobSummaries: Sendable {
     private func containerStatuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
         let own = await controller.allRuntimeStatuses
         let remoteJobs = records.withContainers.filter { $0.node != nil && $0.node != node.node }
-        guard let others = others?.fanOut(for: call), !remoteJobs.isEmpty else { return own }
+        guard let others = otherNodes?.fanOut(for: call), !remoteJobs.isEmpty else { return own }
         let reports = await others.reports(of: Set(remoteJobs.compactMap(\.node)).sorted())
         let state = await replica.state
         let trustedSummaries = reports.flatMap { name, report in
@@ -152,8 +152,8 @@ package struct JobSummaries: Sendable {
         let viewer = await replica.visibility
         for case (let index, let estimate?) in zip(queuedIndices, found) {
             var wire = estimate.wire
-            wire.overtakenBy = estimate.overtakers.map { id in
-                state.shows(id, to: viewer) ? state.job(id)?.specification.name ?? id.rawValue : "another job"
+            wire.overtakenBy = estimate.overtakingJobs.map { id in
+                state.isVisible(id, to: viewer) ? state.job(id)?.specification.name ?? id.rawValue : "another job"
             }
             rows[index].summary.estimate = wire
         }
@@ -187,7 +187,7 @@ extension JobRow {
     init(_ record: JobRecord, status: JobRuntimeStatus?, now: Timestamp) {
         self.init(sortKey: record.sortKey, summary: record.wireSummary(status: status, now: now))
         guard record.state == .queued else { return }
-        if record.shownState == .queued { summary.waitsFor = record.haltMessage ?? record.message }
+        if record.displayState == .queued { summary.waitsFor = record.holdOrPauseMessage ?? record.message }
         if let reason = record.waitReason { summary.waitReason = reason.wire }
         isArray = record.tasks != nil
         isInQueue = record.assignment == nil && !record.isOnHold

@@ -9,7 +9,7 @@ package import SubsystemCore
 
 /// Tells which nodes do not answer, and what that means for their jobs.
 package struct Liveness: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let leader: Leadership?
@@ -18,7 +18,7 @@ package struct Liveness: Sendable {
     let now: @Sendable () -> Timestamp
 
     package init(
-        node: OwnNode,
+        node: LocalNodeInfo,
         replica: Replica,
         controller: NodeController,
         leader: Leadership?,
@@ -41,15 +41,15 @@ package struct Liveness: Sendable {
         let raftStatus = await replica.status
         guard record.state.mayHaveContainer, let site = record.node.flatMap(state.node)?.site else { return "" }
         if let since = state.sites[site].cutOffSince {
-            return CutOff(site, since: since, state, fencing).sentence(for: record)
+            return PartitionedSite(site, since: since, state, fencing).message(for: record)
         }
         // A site that is cut off receives no Raft log entries, so its replica does not record the partition. Infer the
         // partition from the time since the last contact with a leader.
         guard site == node.site, raftStatus.leader == nil, state.knownSites.count > 1,
             let silence = raftStatus.lastLeaderContact?.duration(to: replica.clock()),
-            silence >= SitePlan.silenceLimit(fencing)
+            silence >= SitePlan.partitionThreshold(fencing)
         else { return "" }
-        let sentence = CutOff(site, since: now() - silence, state, fencing).sentence(for: record)
+        let sentence = PartitionedSite(site, since: now() - silence, state, fencing).message(for: record)
         return "\(sentence) Reported by node \(node.node), which has no contact with a leader."
     }
 
@@ -59,7 +59,7 @@ package struct Liveness: Sendable {
             record.state.mayHaveContainer && (record.state != .running || record.request != nil)
         }
         let holders = Set(records.filter(isBusy).compactMap(\.node)).subtracting([node.node])
-        let silent = holders.isEmpty ? [] : await silent(among: holders)
+        let silent = holders.isEmpty ? [] : await unreachableNodes(among: holders)
         var reasons: [JobID: String] = [:]
         for record in records {
             guard isBusy(record), let holder = record.node, silent.contains(holder) else { continue }
@@ -91,24 +91,24 @@ package struct Liveness: Sendable {
     }
 
     /// The unreachable nodes among these; the leader judges by its own contacts, and other agents by gossip.
-    private func silent(among holders: Set<NodeID>) async -> Set<NodeID> {
+    private func unreachableNodes(among holders: Set<NodeID>) async -> Set<NodeID> {
         let contacts = await leader?.lastContacts(with: holders) ?? [:]
         guard !contacts.isEmpty else { return await gossip?.suspects().intersection(holders) ?? [] }
         let moment = replica.clock()
-        return holders.filter { holder in contacts[holder].map { isSilent(since: $0, at: moment) } ?? false }
+        return holders.filter { holder in contacts[holder].map { isUnreachable(since: $0, at: moment) } ?? false }
     }
 
     /// Whether the last contact is older than half the partition timeout.
     ///
     /// When the full timeout has passed, a node that is cut off freezes its jobs.
-    private func isSilent(since contact: ContinuousClock.Instant, at moment: ContinuousClock.Instant) -> Bool {
+    private func isUnreachable(since contact: ContinuousClock.Instant, at moment: ContinuousClock.Instant) -> Bool {
         contact.duration(to: moment) > fencing.partitionTimeout / 2
     }
 
     /// Whether the leader considers the node unreachable; always false on other agents.
-    func isSilent(_ holder: NodeID) async -> Bool {
+    func isUnreachable(_ holder: NodeID) async -> Bool {
         guard holder != node.node, let contact = await leader?.lastContact(with: holder) else { return false }
-        return isSilent(since: contact, at: replica.clock())
+        return isUnreachable(since: contact, at: replica.clock())
     }
 
     /// A message for each job whose state is unknown because of a partition.

@@ -24,14 +24,14 @@ extension Replica {
     }
 
     /// How stale this replica may be, in seconds; 0 on a leader.
-    nonisolated func age(on node: OwnNode) async -> Double {
+    nonisolated func staleness(on node: LocalNodeInfo) async -> Double {
         if await isUpToDate() { return 0 }
         let contact = await status.lastLeaderContact ?? node.startedAt
         return max(0.001, contact.duration(to: clock()).inSeconds)
     }
 
     /// The node of a Raft member; nil while it is unknown.
-    nonisolated func name(of member: RaftMemberID?, on node: OwnNode, _ state: ClusterState) -> String? {
+    nonisolated func name(of member: RaftMemberID?, on node: LocalNodeInfo, _ state: ClusterState) -> String? {
         guard let member else { return nil }
         if member == self.member { return node.node.rawValue }
         return state.node(withMember: member.rawValue)?.node.rawValue
@@ -53,7 +53,7 @@ extension RPCCall {
     var user: UserID { UserID(rawValue: peer.commonName) }
 }
 
-extension OtherNodes {
+extension PeerQueries {
     /// The other nodes to query for a request; nil if the caller is an agent, which gets only this node's data.
-    func fanOut(for call: RPCCall) -> OtherNodes? { call.peer.node == nil ? self : nil }
+    func fanOut(for call: RPCCall) -> PeerQueries? { call.peer.node == nil ? self : nil }
 }

@@ -28,7 +28,7 @@ struct ShareHandler: Sendable {
         if case let viewer = await replica.visibility, viewer.isRestricted {
             let table = await replica.state.shares
             reply.accounts.removeAll {
-                $0.name != ShareAccount.standard.rawValue
+                $0.name != ShareAccount.defaultName.rawValue
                     && !table.effectiveSettings(of: AccountID(rawValue: $0.name)).hasMember(call.user)
             }
         }
@@ -66,7 +66,7 @@ struct ShareHandler: Sendable {
             let name = AccountID(rawValue: request.account.name)
             let table = await replica.state.shares
             reply.warnings += await deadlineWarnings {
-                $0.shareAccount == name || (name == ShareAccount.standard && table.account($0.shareAccount) == nil)
+                $0.shareAccount == name || (name == ShareAccount.defaultName && table.account($0.shareAccount) == nil)
             }
         }
         return reply
@@ -86,7 +86,9 @@ struct ShareHandler: Sendable {
         }
         let removedMembers = Set(request.removeMembers)
         guard !removedMembers.isEmpty else { return warnings }
-        let work = state.work { $0.shareAccount.rawValue == name && removedMembers.contains($0.submitter.rawValue) }
+        let work = state.topLevelJobs {
+            $0.shareAccount.rawValue == name && removedMembers.contains($0.submitter.rawValue)
+        }
         guard !work.isEmpty else { return warnings }
         let names = work.prefix(20).map { "\($0.submitter)/\($0.specification.name)" }.joined(separator: ", ")
         let rest = work.count > 20 ? " and \(work.count - 20) more" : ""
@@ -111,7 +113,7 @@ struct ShareHandler: Sendable {
         }
         var reply = await shares()
         reply.warnings = await deadlineWarnings { $0.specification.scheduling.queue?.rawValue == request.queue.name }
-        let lockedJobs = await replica.state.work {
+        let lockedJobs = await replica.state.topLevelJobs {
             $0.lock == .queueClosed && $0.specification.scheduling.queue?.rawValue == request.queue.name
         }
         reply.warnings += lockedJobs.prefix(10).map {
@@ -134,7 +136,7 @@ struct ShareHandler: Sendable {
         if case let used = state.usedLicences(name), used > total {
             reply.warnings.append("Jobs hold \(used) of licence '\(name)', and keep them until they end.")
         }
-        let blocked = state.work { !$0.holdsLicences && $0.specification.licenceCount(of: name) > total }
+        let blocked = state.topLevelJobs { !$0.holdsLicences && $0.specification.licenceCount(of: name) > total }
         reply.warnings += blocked.prefix(10).map {
             "'\($0.specification.name)' needs more than \(total), and waits until the total is raised."
         }
@@ -166,8 +168,8 @@ struct ShareHandler: Sendable {
         reply.labels = await replica.state.shares.labels(of: name).wire
         if let before, let after = await replica.state.node(name) {
             reply.warnings = await deadlineWarnings {
-                UnschedulableReason.constraint(of: $0.specification, on: before) == nil
-                    && UnschedulableReason.constraint(of: $0.specification, on: after) != nil
+                UnschedulableReason.violatedConstraint(of: $0.specification, on: before) == nil
+                    && UnschedulableReason.violatedConstraint(of: $0.specification, on: after) != nil
             }
         }
         return reply
@@ -207,7 +209,7 @@ struct ShareHandler: Sendable {
 
     /// Warns about admitted jobs whose account may no longer use their reservation.
     private static func excludedAccountWarnings(in reservation: Reservation, _ state: ClusterState) -> [String] {
-        let excludedJobs = state.work {
+        let excludedJobs = state.topLevelJobs {
             $0.specification.scheduling.reservation == reservation.name
                 && !reservation.accounts.contains($0.shareAccount)
         }
@@ -219,7 +221,7 @@ struct ShareHandler: Sendable {
     private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {
         var after = state
         _ = after.apply(.share(.reserve(new, by: UserID(rawValue: "leader"), time: now())))
-        if let owner = SharedAdmission(state: state, suspects: [], now: now()).owner(lateIn: after) {
+        if let owner = SharedAdmission(state: state, suspects: [], now: now()).firstOwner(lateIn: after) {
             throw RPCFailure(
                 .conflict,
                 "\(owner.role.noun) '\(owner.specification.name)' needs these nodes for its admitted deadline; begin the "
@@ -233,7 +235,8 @@ struct ShareHandler: Sendable {
                 job.state != .queued || job.assignment != nil
                 ? ([job] + state.members(of: job.id)).flatMap(\.occupiedNodes)
                 : new.nodes.filter {
-                    state.node($0).flatMap { UnschedulableReason.constraint(of: job.specification, on: $0) } == nil
+                    state.node($0).flatMap { UnschedulableReason.violatedConstraint(of: job.specification, on: $0) }
+                        == nil
                 }
             guard let deadline = job.deadline, deadline > max(new.start, now()),
                 job.specification.scheduling.reservation != new.name,
@@ -251,7 +254,7 @@ struct ShareHandler: Sendable {
     ///
     /// Each of these operations must see the state that the previous operation produced.
     private func change(_ command: @escaping @Sendable (ClusterState) throws -> ShareCommand) async throws {
-        try await controller.submissions.run { _ = try await replica.commit(.share(command(replica.state))) }
+        try await controller.admissionLock.run { _ = try await replica.commit(.share(command(replica.state))) }
     }
 
     private func shares() async -> WireSharesReply {

@@ -7,7 +7,7 @@ import Transport
 // MARK: Requests
 
 /// Checks a number from a request; returns nil for a negative number, which means "remove the limit".
-private func bounded(_ number: Double, atMost maximum: Double) throws -> Double? {
+private func validatedLimit(_ number: Double, atMost maximum: Double) throws -> Double? {
     guard number <= maximum else { throw RPCFailure(.invalid, "\(number) is too large; use a smaller number") }
     return number < 0 ? nil : number
 }
@@ -22,7 +22,7 @@ private func edited<Name: Identifier>(_ names: [Name], adding: [String], removin
 
 extension Duration {
     init?(limit seconds: Double) throws {
-        guard let seconds = try bounded(seconds, atMost: 1e9) else { return nil }
+        guard let seconds = try validatedLimit(seconds, atMost: 1e9) else { return nil }
         self = .milliseconds(Int64((seconds * 1000).rounded()))
     }
 }
@@ -32,15 +32,15 @@ extension ShareAccount {
         var new = self
         let wire = request.account
         let limits = request.account.quota
-        if wire.hasWeight { new.weight = try bounded(wire.weight, atMost: 1e9) ?? 0 }
+        if wire.hasWeight { new.weight = try validatedLimit(wire.weight, atMost: 1e9) ?? 0 }
         if wire.hasSharesWork { new.sharesWork = wire.sharesWork ? true : nil }
         if wire.hasHighestPriority { new.highestPriority = Int(wire.highestPriority) }
         if wire.hasLongestRunSeconds { new.quota.timeLimit = try Duration(limit: wire.longestRunSeconds) }
-        if limits.hasVcpus { new.quota.vcpus = try bounded(limits.vcpus, atMost: 1e9).map { VCPUCount($0) } }
-        if limits.hasGpus { new.quota.gpus = try bounded(limits.gpus, atMost: 1e9) }
-        if limits.hasJobs { new.quota.jobs = try bounded(limits.jobs, atMost: 1e9).map { Int($0) } }
+        if limits.hasVcpus { new.quota.vcpus = try validatedLimit(limits.vcpus, atMost: 1e9).map { VCPUCount($0) } }
+        if limits.hasGpus { new.quota.gpus = try validatedLimit(limits.gpus, atMost: 1e9) }
+        if limits.hasJobs { new.quota.jobs = try validatedLimit(limits.jobs, atMost: 1e9).map { Int($0) } }
         if limits.hasMemoryBytes {
-            new.quota.memory = try bounded(limits.memoryBytes, atMost: 0x1p60).map { .bytes(Int64($0)) }
+            new.quota.memory = try validatedLimit(limits.memoryBytes, atMost: 0x1p60).map { .bytes(Int64($0)) }
         }
         new.members = try edited(members, adding: wire.members, removing: request.removeMembers)
         return new
@@ -64,9 +64,9 @@ extension JobQueue {
 extension Reservation {
     init(_ wire: WireReservation) throws {
         func moment(_ seconds: Double) throws -> Timestamp {
-            Timestamp(seconds: try bounded(seconds, atMost: 8e9) ?? 0)
+            Timestamp(seconds: try validatedLimit(seconds, atMost: 8e9) ?? 0)
         }
-        func amount(_ number: Double) throws -> Double { try bounded(number, atMost: 0x1p60) ?? 0 }
+        func amount(_ number: Double) throws -> Double { try validatedLimit(number, atMost: 0x1p60) ?? 0 }
         try self.init(
             name: ReservationID(rawValue: wire.name),
             start: moment(wire.startUnixSeconds),
@@ -116,13 +116,13 @@ extension WireSharesReply {
             shares.effectiveSettings
         )
         let used = accountRules.map { ledger.used(by: $0.name, at: time) }
-        let totalWeight = accountRules.reduce(0) { $0 + ($1.name == ShareAccount.standard ? 0 : $1.weight) }
+        let totalWeight = accountRules.reduce(0) { $0 + ($1.name == ShareAccount.defaultName ? 0 : $1.weight) }
         let usage = used.reduce(0) { $0 + $1.dominantShare(of: capacity) }
         accounts = zip(accountRules, used).map { account, used in
             var wire = account.wire
             wire.held = ledger.held(by: account.name).wire
             wire.used = used.wire
-            wire.share = account.name == ShareAccount.standard ? 0 : account.weight / totalWeight
+            wire.share = account.name == ShareAccount.defaultName ? 0 : account.weight / totalWeight
             wire.usage = usage > 0 ? used.dominantShare(of: capacity) / usage : 0
             wire.waitingJobs = waiting[account.name] ?? 0
             return wire
@@ -203,14 +203,14 @@ extension Reservation {
 
 extension JobRecord {
     /// `held` or `paused`; nil when it is neither.
-    var haltState: String? {
+    var holdOrPauseState: String? {
         if isPaused { return "paused" }
         return hold != nil || (lock != nil && !state.mayHaveContainer && !state.isFinal) ? "held" : nil
     }
 
     /// Says who held or paused the job, and how to let it continue.
-    var haltMessage: String? {
-        if let lockMessage, state != .stopping, haltState != nil { return lockMessage }
+    var holdOrPauseMessage: String? {
+        if let lockMessage, state != .stopping, holdOrPauseState != nil { return lockMessage }
         guard let halt = pause ?? hold, state != .stopping else { return nil }
 
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name
@@ -223,9 +223,9 @@ extension JobRecord {
     }
 
     func addSchedulingOptions(to summary: inout WireJobSummary, at time: Timestamp) {
-        if let haltState, let haltMessage {
-            summary.halt = haltState
-            summary.message = haltMessage
+        if let holdOrPauseState, let holdOrPauseMessage {
+            summary.halt = holdOrPauseState
+            summary.message = holdOrPauseMessage
         }
         guard specification.hasSchedulingKeys else { return }
         let options = specification.scheduling

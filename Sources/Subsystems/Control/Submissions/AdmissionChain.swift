@@ -214,7 +214,7 @@ package struct AdmissionChain: Sendable {
                 reason: "Its deadline is best effort, not guaranteed."
             )
         }
-        return try await secrets.sealed(submission)
+        return try await secrets.encrypted(submission)
     }
 
     /// Applies submissions to a copy of the state, and throws any error that a real submission would throw.
@@ -224,7 +224,7 @@ package struct AdmissionChain: Sendable {
     func dryRun(_ submissions: [Submission], mayBeSubmitted: Bool) async throws -> String {
         var sealedSubmissions: [Submission] = []
         for submission in submissions {
-            do { sealedSubmissions.append(try await secrets.sealed(submission)) } catch let failure as RPCFailure
+            do { sealedSubmissions.append(try await secrets.encrypted(submission)) } catch let failure as RPCFailure
                 where failure.code == .unavailable
             {
                 sealedSubmissions.append(submission)
@@ -238,7 +238,8 @@ package struct AdmissionChain: Sendable {
         var state = await replica.state
         if let objection = state.versionRefusal(to: command) { throw objection }
         for submission in sealedSubmissions {
-            guard let holder = state.holder(ofName: submission.specification.name, for: submission.submitter) else {
+            guard let holder = state.conflictingJob(named: submission.specification.name, for: submission.submitter)
+            else {
                 continue
             }
             return " The name '\(holder.specification.name)' is in use until job \(holder.id) has ended."

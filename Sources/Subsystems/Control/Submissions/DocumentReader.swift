@@ -16,7 +16,7 @@ struct JobFileContents {
     var deadline: Workflow.Deadline?
 
     /// The file's single job; nil if the file has a workflow, an array, a schedule, dependencies or a delayed start.
-    var single: JobSpecification? { workflow == nil ? jobs.first { !$0.hasFlow } : nil }
+    var singleJob: JobSpecification? { workflow == nil ? jobs.first { !$0.hasFlow } : nil }
 }
 
 /// Parses users' job files, and reports all of their problems at once.
@@ -30,7 +30,7 @@ struct DocumentReader: Sendable {
     }
 
     /// Reads a document that describes a job or a workflow.
-    func work(_ bytes: [UInt8], baseFolder: String) throws -> JobFileContents {
+    func jobFile(_ bytes: [UInt8], baseFolder: String) throws -> JobFileContents {
         let document = try YAMLDocument.read(bytes)
         let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
         let now = WallClock.now()
@@ -46,7 +46,7 @@ struct DocumentReader: Sendable {
     }
 
     /// Reads a job or a workflow, with the document's attachments.
-    func work(_ document: WireDocument) throws -> JobFileContents {
+    func jobFile(_ document: WireDocument) throws -> JobFileContents {
         let work = try read(document)
         if let service = work.jobs.first(where: { $0.service != nil }) {
             throw RPCFailure(.invalid, "'\(service.name)' is a service; use `godwit service apply`")
@@ -86,7 +86,7 @@ struct DocumentReader: Sendable {
 
     private func read(_ document: WireDocument) throws -> JobFileContents {
         do {
-            var work = try self.work([UInt8](document.content), baseFolder: document.workingDirectory)
+            var work = try self.jobFile([UInt8](document.content), baseFolder: document.workingDirectory)
             if !document.enclosures.isEmpty {
                 let attached = try document.attachments()
                 for index in work.jobs.indices { work.jobs[index].attach { attached[$0]?[$1] } }

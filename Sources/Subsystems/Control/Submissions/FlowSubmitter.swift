@@ -19,7 +19,7 @@ struct FlowSubmitter: Sendable {
     /// Commits the submissions atomically, and returns the record of the first.
     func submit(_ submissions: [Submission]) async throws -> JobRecord? {
         var all: [Submission] = []
-        for submission in submissions { all.append(try await secrets.sealed(submission)) }
+        for submission in submissions { all.append(try await secrets.encrypted(submission)) }
         let hasScheduleOrDependencies = all.contains { $0.flow?.schedule != nil || $0.flow?.awaited != nil }
         if hasScheduleOrDependencies, let formatUpgrade = await replica.state.versionRaise(for: .extendedDependencies) {
             _ = try await replica.commit(formatUpgrade)
@@ -52,7 +52,7 @@ struct FlowSubmitter: Sendable {
     {
         // The workflow's own record never runs, but a specification requires an image.
         var specification = JobSpecification(name: name, kind: .batch, image: jobs[0].specification.image)
-        specification.objective = due.map { .deadline(frame: $0.frame) }
+        specification.objective = due.map { .deadline(frame: $0.timeToDeadline) }
         specification.dailyDeadline = due?.timeOfDay
         var parent = submission(of: specification, by: jobs[0].submitter)
         parent.time = jobs[0].time - .nanoseconds(1)
@@ -157,7 +157,7 @@ struct FlowSubmitter: Sendable {
         if job.objective != nil, await !replica.state.mayUse(.sharedDeadlines) {
             sentences.append("Its deadline is a target, not a guarantee.")
         } else if job.objective != nil, job.array == nil || job.schedule != nil {
-            sentences.append(Self.laterAdmission(of: job))
+            sentences.append(Self.deferredAdmissionMessage(of: job))
         }
         if !sentences.isEmpty {
             result.admission = AdmissionSummary(verdict: .bestEffort, reason: sentences.joined(separator: " "))
@@ -166,7 +166,7 @@ struct FlowSubmitter: Sendable {
     }
 
     /// The message for a deadline whose admission check the leader runs later.
-    static func laterAdmission(of job: JobSpecification) -> String {
+    static func deferredAdmissionMessage(of job: JobSpecification) -> String {
         job.schedule == nil
             ? "Its deadline is checked once it is ready to run and its work is known."
             : "The deadline of each run is checked when the run begins."
@@ -175,7 +175,7 @@ struct FlowSubmitter: Sendable {
     /// Adds the admission verdict for the deadline of a whole array or workflow.
     ///
     /// Nothing is added if the deadline is already admitted on the basis of machines that autoscaling will start.
-    func judged(_ submissions: [Submission]) async -> [Submission] {
+    func withAdmissionVerdict(_ submissions: [Submission]) async -> [Submission] {
         guard submissions[0].admission?.verdict.isAdmitted != true,
             var verdict = await controller.estimator.sharedVerdict(on: submissions)
         else { return submissions }

@@ -11,7 +11,7 @@ import SwiftProtobuf
 
 /// Predicts whether, where and when a job will start.
 struct Forecaster: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let gossip: GossipService?
@@ -27,12 +27,12 @@ struct Forecaster: Sendable {
         let trial = await dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
         let state = await replica.state
         // For a job that must wait, run the admission check against the node that it is expected to get later.
-        let expectedNode = (trial.start?.node ?? trial.laterNode).flatMap(state.node)
-        let admission = await controller.admission(of: job, on: expectedNode, beside: trial.competitors, at: moment)
+        let expectedNode = (trial.start?.node ?? trial.eventualNode).flatMap(state.node)
+        let admission = await controller.admission(of: job, on: expectedNode, beside: trial.competingJobs, at: moment)
         var forecast = SubmissionForecast(admission, trial)
         // On a standalone agent even a waiting job will run on this node, so its paths can be checked here.
         if state.isStandalone { forecast.node = expectedNode?.node }
-        return await controller.estimator.completed(forecast, for: job, by: user)
+        return await controller.estimator.completedForecast(forecast, for: job, by: user)
     }
 
     /// Simulates scheduling the first task of an array that may start at once; nil for any other submission.
@@ -53,7 +53,7 @@ struct Forecaster: Sendable {
         var dryRun = await controller.estimator.dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
         // A standalone agent does not record a full disk in the state, so the scheduler's dry run has missed it.
         if await replica.state.isStandalone, let problem = controller.settings.diskProblem() {
-            dryRun.hold(because: .fullDisk(node.node, problem: problem))
+            dryRun.markBlocked(because: .fullDisk(node.node, problem: problem))
         }
         return dryRun
     }

@@ -35,7 +35,7 @@ struct PathCheck: Sendable {
     let controller: NodeController
     let link: (any PeerLink)?
 
-    var route: Route { Route(.pathCheck, answer) }
+    var route: Route { Route(.pathCheck, handleCheck) }
 
     /// Returns a missing path of the job, if any.
     ///
@@ -69,7 +69,7 @@ struct PathCheck: Sendable {
     private static func mayRunOnOfflineNode(_ job: JobSpecification, _ state: ClusterState) -> Bool {
         guard !state.isStandalone else { return false }
         let eligibleNodes = state.members.filter {
-            $0.state != .left && UnschedulableReason.constraint(of: job, on: $0) == nil
+            $0.state != .left && UnschedulableReason.violatedConstraint(of: job, on: $0) == nil
         }
         return !state.machines.classes.isEmpty || eligibleNodes.isEmpty
             || state.members.contains { [.joining, .lost].contains($0.state) }
@@ -78,7 +78,7 @@ struct PathCheck: Sendable {
     /// Asks one group of nodes after the other, and returns a path only if every node reports it as missing.
     private func missingPath(of paths: [String], among groups: [[NodeID]]) async -> MissingPath? {
         let nodes = Array(groups.joined())
-        guard !paths.isEmpty, nodes.count <= OtherNodes.limit else { return nil }
+        guard !paths.isEmpty, nodes.count <= PeerQueries.limit else { return nil }
         var missing: String?
         for group in groups {
             let answers = await withTaskGroup(of: String?.self) { tasks in
@@ -94,22 +94,22 @@ struct PathCheck: Sendable {
     }
 
     private func firstMissing(of paths: [String], on other: NodeID) async -> String? {
-        guard other != node else { return await controller.host.missing(of: paths) }
+        guard other != node else { return await controller.host.firstMissingPath(of: paths) }
         let reply = try? await link?.call(.pathCheck, .with { $0.paths = paths }, on: other, timeout: Self.timeout)
         return paths.first { $0 == reply?.missing }
     }
 
-    private func answer(_ request: WirePathCheckRequest, _ call: RPCCall) async throws -> WirePathCheckReply {
+    private func handleCheck(_ request: WirePathCheckRequest, _ call: RPCCall) async throws -> WirePathCheckReply {
         let caller = try call.request.callingNode()
-        guard await replica.votes(caller) else {
+        guard await replica.isVoter(caller) else {
             throw RPCFailure(.forbidden, "node \(caller) is not a voter, and only a leader checks paths")
         }
-        let missing = await controller.host.missing(of: request.paths)
+        let missing = await controller.host.firstMissingPath(of: request.paths)
         return .with { $0.missing = missing ?? "" }
     }
 }
 
 extension Method<WirePathCheckRequest, WirePathCheckReply> {
     /// Asks a node which of some paths it lacks.
-    static let pathCheck = Self(.pathCheck, place: .here, right: .node, on: .byVoters)
+    static let pathCheck = Self(.pathCheck, routing: .local, permission: .node, on: .votersOnly)
 }

@@ -25,8 +25,8 @@ struct RestartHandler: Sendable {
     }
 
     func restart(_ request: WireJobRestartRequest, _ call: RPCCall) async throws -> WireJobRestartReply {
-        let range = try await lookup.ownRange(request.job.nameOrID, call)
-        let namedJob = if let range { range.parent } else { try await lookup.ownJob(request.job, call) }
+        let range = try await lookup.authorizedRange(request.job.nameOrID, call)
+        let namedJob = if let range { range.parent } else { try await lookup.authorizedJob(request.job, call) }
         let (record, index) = try await lookup.arrayOrItself(namedJob)
         try record.requireNotService("restarted as a job")
         try record.requireNotGangMember("restarted")
@@ -37,7 +37,7 @@ struct RestartHandler: Sendable {
         if record.role.isTemplate { throw record.templateRefusal }
         if let range { _ = try record.positions(ofTasks: range.indices) }
         let name = record.specification.name
-        let fromFile = request.hasDocument ? try DocumentReader().work(request.document).jobs : []
+        let fromFile = request.hasDocument ? try DocumentReader().jobFile(request.document).jobs : []
         let indices = range?.indices ?? index.map(TaskIndices.init(index:))
         let restart = RestartOptions(onlyFailed: request.onlyFailed, indices: indices, fromFile: fromFile, call: call)
         var result = JobRecord?.none
@@ -91,7 +91,7 @@ struct RestartHandler: Sendable {
     }
 
     func trigger(_ request: WireJobTriggerRequest, _ call: RPCCall) async throws -> WireJobTriggerReply {
-        let schedule = try await lookup.ownJob(request.job, call)
+        let schedule = try await lookup.authorizedJob(request.job, call)
         let acceptance = try await replica.commit(.flow(.trigger(job: schedule.id, by: call.user, time: now())))
         // A request retried after a failover submits nothing, because its first attempt started the newest run.
         let newest = try await replica.job(schedule.id)?.flow?.schedule?.last ?? 0
@@ -193,7 +193,7 @@ struct RestartHandler: Sendable {
                     dependsOnRestarted ? restart.forDependent : restart
                 )
                 // Leave out a step that would be skipped again, so that its dependents do not run twice.
-                let isBroken = new.flow?.awaited?.contains(where: \.isBroken) == true
+                let isBroken = new.flow?.awaited?.contains(where: \.isUnsatisfiable) == true
                 if restart.onlyFailed, step.isSkipped, !dependsOnRestarted, isBroken { continue }
                 submissions.append(new)
                 restarted.add(job.specification, tasks: new.flow?.tasks)
@@ -247,7 +247,7 @@ struct RestartHandler: Sendable {
         let name = job.name.prefix { $0 != "[" }
         if let fromFile = restart.fromFile.first(where: { $0.name == name }) {
             let known =
-                record.hasRedactedFields ? nil : record.hasEncryptedFields ? try? await secrets.unsealed(record) : job
+                record.hasRedactedFields ? nil : record.hasEncryptedFields ? try? await secrets.decrypted(record) : job
             guard job.steps?.count == fromFile.steps?.count else {
                 throw RPCFailure(
                     .conflict,
@@ -269,7 +269,7 @@ struct RestartHandler: Sendable {
             let why = restart.fromFile.isEmpty ? lost : "the file has no such job"
             throw RPCFailure(.conflict, "'\(name)' was not restarted: \(why); give its job file with --env-from")
         } else {
-            job = try await secrets.unsealed(record)
+            job = try await secrets.decrypted(record)
         }
         job.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
         // Drop a reservation that has ended.

@@ -38,7 +38,7 @@ extension SubmitHandler {
             (record, dryRun) =
                 work.deadline == nil && (work.jobs[0].array == nil || work.jobs[0].objective == nil)
                 ? try await submit(new: work, request, call)
-                : try await controller.submissions.run { try await submit(new: work, request, call) }
+                : try await controller.admissionLock.run { try await submit(new: work, request, call) }
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // Report the admission result of the array's deadline, since the array's own message only counts its tasks.
@@ -49,7 +49,7 @@ extension SubmitHandler {
             $0.id = record.id.rawValue
             $0.name = record.specification.name
             $0.number = UInt64(record.number ?? 0)
-            if let admission = record.shownAdmission { $0.admission = admission.asAccepted.wire }
+            if let admission = record.displayAdmission { $0.admission = admission.asAccepted.wire }
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
             if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
             let wait = dryRun?.reason.map { " \($0.message)" } ?? ""
@@ -65,7 +65,7 @@ extension SubmitHandler {
     ) async throws -> (JobRecord?, DryRun?) {
         var newJobs = try await submissions(of: work, .submission, call)
         if !request.allowInfeasible,
-            let (cause, message) = await infeasibility(to: newJobs, checksPaths: request.refuseMissing)
+            let (cause, message) = await infeasibility(of: newJobs, checksPaths: request.refuseMissing)
         {
             throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
@@ -73,7 +73,7 @@ extension SubmitHandler {
         newJobs[0].token = try await checks.token(hash: request.tokenHash, call)
         let dryRun = await forecaster.dryRun(ofArray: newJobs[0])
         let record = try await submitter.submit(newJobs)
-        if let estimate = dryRun?.estimate { await controller.estimator.note(estimate, for: newJobs[0].id) }
+        if let estimate = dryRun?.estimate { await controller.estimator.recordEstimate(estimate, for: newJobs[0].id) }
         return (record, dryRun)
     }
 
@@ -89,7 +89,7 @@ extension SubmitHandler {
             admission?.reason += " \(wait.message)"
         }
         admission?.reason += remark
-        if let reason = await infeasibility(to: newJobs, checksPaths: maySubmit)?.message {
+        if let reason = await infeasibility(of: newJobs, checksPaths: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
         let warning = await warnings(about: work, verdict: newJobs[0].flow?.sharedVerdict)
@@ -128,16 +128,18 @@ extension SubmitHandler {
             submission.account = admitted.account
             newJobs.append(try await submitter.resolved(submission, after: newJobs, mayGuarantee: work.workflow == nil))
         }
-        guard let name = work.workflow else { return await submitter.judged(newJobs) }
+        guard let name = work.workflow else { return await submitter.withAdmissionVerdict(newJobs) }
         if let schedule = work.schedule {
             return try await submitter.workflow(name, of: newJobs, on: schedule, due: work.deadline)
         }
         let steps = newJobs.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
-        return await submitter.judged(submitter.workflow(name, of: newJobs, steps: steps, due: work.deadline))
+        return await submitter.withAdmissionVerdict(
+            submitter.workflow(name, of: newJobs, steps: steps, due: work.deadline)
+        )
     }
 
     /// The reason that one of the submissions can never start, if that is already known.
-    func infeasibility(to submissions: [Submission], checksPaths: Bool) async -> (cause: Reason.Code, message: String)?
+    func infeasibility(of submissions: [Submission], checksPaths: Bool) async -> (cause: Reason.Code, message: String)?
     {
         // Limit the total time, because a workflow has many jobs and each path check may wait for other nodes.
         let checkDeadline = ContinuousClock.now + PathCheck.timeout

@@ -15,7 +15,7 @@ import Waiting
 
 /// Answers `job submit` and `job plan`.
 struct SubmitHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let controller: NodeController
     let checks: AdmissionChain
@@ -31,8 +31,8 @@ struct SubmitHandler: Sendable {
     }
 
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
-        let work = try DocumentReader().work(request.document)
-        guard let job = work.single else { return try await submit(work, request, call) }
+        let work = try DocumentReader().jobFile(request.document)
+        guard let job = work.singleJob else { return try await submit(work, request, call) }
         let (specification, account) = try await checks.admit(job, .submission, call)
         if let problem = await controller.reasonItCannotRun(specification) {
             throw RPCFailure.neverRuns(specification.name, on: node.node, problem)
@@ -43,7 +43,7 @@ struct SubmitHandler: Sendable {
         var reply =
             specification.objective == nil
             ? try await submit(specification, request, by: call.user, as: account, token: token)
-            : try await controller.submissions.run {
+            : try await controller.admissionLock.run {
                 try await submit(specification, request, by: call.user, as: account, token: token)
             }
         // Older clients do not set `refuseMissing`, and expect only this node's paths to be checked.
@@ -66,7 +66,7 @@ struct SubmitHandler: Sendable {
         let moment = now()
         let forecast = await forecaster.forecast(for: specification, by: user, at: moment)
         var admission = forecast.admission
-        let estimateNote = specification.estimate.map { " " + $0.sentence(about: specification) } ?? ""
+        let estimateNote = specification.estimate.map { " " + $0.message(about: specification) } ?? ""
         admission.reason += estimateNote
         // A retried request must not be refused because of the job that its first attempt created.
         let isRetry = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
@@ -80,7 +80,7 @@ struct SubmitHandler: Sendable {
             let checksPaths = request.refuseMissing && account == nil
             let pathProblem =
                 isInfeasible || !checksPaths ? nil : await missingPathMessage(specification, on: forecast.node)
-            if let reason = isInfeasible ? forecast.refusal + estimateNote : pathProblem {
+            if let reason = isInfeasible ? forecast.refusalMessage + estimateNote : pathProblem {
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.blocker?.reason
                 let missing = Reason(.missingPath, node: forecast.node)
                 throw RPCFailure.infeasible(specification.name, cause: isInfeasible ? cause : missing, reason)
@@ -99,8 +99,8 @@ struct SubmitHandler: Sendable {
         submission.waitReason = forecast.blocker?.reason
         submission.token = token
         // If capacity is free, the submission and the start share one write to the disk.
-        var commands: [Command] = [.job(.submit(try await secrets.sealed(submission)))]
-        if let start = forecast.dryRun.start, !forecast.dryRun.needsPass {
+        var commands: [Command] = [.job(.submit(try await secrets.encrypted(submission)))]
+        if let start = forecast.dryRun.start, !forecast.dryRun.needsSchedulingPass {
             commands.append(.job(.assign(job: submission.id, node: start.node, reason: start.reason, time: moment)))
         }
         let outcome = try await controller.proposeAndBegin(commands)[0]
@@ -123,7 +123,7 @@ struct SubmitHandler: Sendable {
             let assigned = forecast.blocker?.reason.code == .diskFull ? nil : record.assignedNode
             reply.node = (assigned ?? record.node)?.rawValue ?? ""
             // The admission message of a waiting job begins with its wait reason.
-            if reply.node.isEmpty, forecast.isWaiting || !forecast.dryRun.needsPass {
+            if reply.node.isEmpty, forecast.isWaiting || !forecast.dryRun.needsSchedulingPass {
                 reply.waitsFor = forecast.isWaiting ? admission.reason : record.message
                 if let reason = submission.waitReason ?? record.waitReason { reply.waitReason = reason.wire }
             }
@@ -133,16 +133,16 @@ struct SubmitHandler: Sendable {
             }
             if reply.node.isEmpty, id == submission.id, let estimate = forecast.dryRun.estimate {
                 reply.estimate = estimate.wire
-                await controller.estimator.note(estimate, for: id)
+                await controller.estimator.recordEstimate(estimate, for: id)
             }
         }
         return reply
     }
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
-        let work = try DocumentReader().work(request.document)
+        let work = try DocumentReader().jobFile(request.document)
         var reply: WireJobPlanReply
-        if let job = work.single { reply = try await plan(job, call) } else { reply = try await plan(work, call) }
+        if let job = work.singleJob { reply = try await plan(job, call) } else { reply = try await plan(work, call) }
         reply.addEstimates(for: work.jobs, of: call.user, from: await replica.state.runHistory)
         return reply
     }
@@ -157,7 +157,7 @@ struct SubmitHandler: Sendable {
         let remark = try await checks.dryRun([trial], mayBeSubmitted: maySubmit)
         let forecast = await forecaster.forecast(for: specification, by: call.user, at: moment, isThorough: true)
         var admission = forecast.admission
-        if admission.verdict == .infeasible { admission.reason = forecast.refusal }
+        if admission.verdict == .infeasible { admission.reason = forecast.refusalMessage }
         if let start = forecast.dryRun.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
         if let problem = await controller.reasonItCannotRun(specification) {
             admission.verdict = .infeasible

@@ -4,8 +4,8 @@ import Transport
 
 extension WireDocument {
     /// The document's attachments by purpose and path; throws `RPCFailure` for an invalid one.
-    func attachments() throws -> [JobSpecification.Need: [String: FileAttachment]] {
-        var attachmentsByNeed: [JobSpecification.Need: [String: FileAttachment]] = [:]
+    func attachments() throws -> [JobSpecification.LocalFileKind: [String: FileAttachment]] {
+        var attachmentsByNeed: [JobSpecification.LocalFileKind: [String: FileAttachment]] = [:]
         for enclosure in enclosures {
             let variables = enclosure.variables.map { JobSpecification.EnvironmentVariable(name: $0, value: $1) }
             let areValid = variables.allSatisfy {
@@ -17,7 +17,7 @@ extension WireDocument {
                     "the attachment \(enclosure.path) has an invalid checksum or environment variable; check the file"
                 )
             }
-            let need: JobSpecification.Need =
+            let need: JobSpecification.LocalFileKind =
                 enclosure.need == .variables ? .variables : enclosure.need == .image ? .image : .input
             attachmentsByNeed[need, default: [:]][enclosure.path] =
                 need == .variables

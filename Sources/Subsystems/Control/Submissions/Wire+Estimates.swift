@@ -15,7 +15,7 @@ extension WireJobPlanReply {
             work.append(found.wire(job: job.name))
             warnings += found.warnings(about: job)
             guard work.count <= Self.describedLimit else { continue }
-            let sentence = (jobs.count > 1 ? "'\(job.name)': " : "") + found.sentence(about: job)
+            let sentence = (jobs.count > 1 ? "'\(job.name)': " : "") + found.message(about: job)
             // The verdict on an array or workflow already names some of its estimates.
             if !admission.reason.contains(sentence) { admission.reason += " " + sentence }
         }

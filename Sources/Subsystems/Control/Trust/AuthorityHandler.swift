@@ -11,7 +11,7 @@ import Waiting
 
 /// Answers `ca trust`: adds, removes and lists certificate authorities.
 struct AuthorityHandler: Sendable {
-    let node: OwnNode
+    let node: LocalNodeInfo
     let replica: Replica
     let trust: TrustView?
     let now: @Sendable () -> Timestamp
@@ -27,7 +27,7 @@ struct AuthorityHandler: Sendable {
     func addAuthority(_ request: WireAuthorityAddRequest, _ call: RPCCall) async throws -> WireAuthorityAddReply {
         let certificates: [Certificate]
         do {
-            certificates = try readAuthorities(pem: Array(request.pem.utf8), place: "the file")
+            certificates = try readAuthorities(pem: Array(request.pem.utf8), source: "the file")
         } catch let error as TLSError {
             throw RPCFailure(.invalid, error.message)
         }
@@ -51,7 +51,7 @@ struct AuthorityHandler: Sendable {
             by: call.user,
             time: now()
         )
-        if let site = authority.site, !isLabel(site.rawValue) {
+        if let site = authority.site, !isDNSLabel(site.rawValue) {
             throw RPCFailure(
                 .invalid,
                 "'\(site)' cannot name a site: use 1 to 63 of a-z, 0-9 and -, with no hyphen first or last"
@@ -152,7 +152,7 @@ struct AuthorityHandler: Sendable {
 
     private func wire(_ authority: TrustedAuthority) throws -> WireAuthority {
         var wire = WireAuthority()
-        if let certificate = try readAuthorities(pem: Array(authority.pem.utf8), place: "an authority").first {
+        if let certificate = try readAuthorities(pem: Array(authority.pem.utf8), source: "an authority").first {
             wire = self.wire(certificate)
         }
         wire.site = authority.site?.rawValue ?? ""

@@ -80,7 +80,7 @@ struct RevocationHandler: Sendable {
             lines = [
                 "Node \(node) was the only voter. Give it a new certificate, or run `godwitd recover` on another node."
             ]
-        } else if case let count = VoterPlan.wantedCount(at: remainingCandidates.map(\.site)),
+        } else if case let count = VoterPlan.desiredVoterCount(at: remainingCandidates.map(\.site)),
             count < raftStatus.membership.voters.count
         {
             lines.append(
@@ -128,7 +128,7 @@ struct RevocationHandler: Sendable {
     /// Since state format 11, the revocation itself locks all of the user's jobs.
     func holdJobs(of owner: UserID, _ call: RPCCall) async throws -> (held: [String], runningCount: Int) {
         if case let state = await replica.state, state.has(.accessLocks) {
-            return (state.work { $0.submitter == owner && $0.lock != nil }.map(\.specification.name), 0)
+            return (state.topLevelJobs { $0.submitter == owner && $0.lock != nil }.map(\.specification.name), 0)
         }
         let jobs = await replica.state.jobs(in: .live).filter { $0.submitter == owner }
         let ids = Set(jobs.map(\.id))

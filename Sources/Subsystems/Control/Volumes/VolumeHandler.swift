@@ -117,7 +117,7 @@ struct VolumeHandler: Sendable {
 
     private func reply(_ id: VolumeID, _ call: RPCCall) async throws -> WireVolumeReply {
         let state = await replica.state
-        let volume = try state.volumes.existing(id)
+        let volume = try state.volumes.existingVolume(id)
         let storage = try state.volumes.existingStorage(volume.storage)
         var reply = WireVolumeReply()
         reply.storage = storage.wire(with: state.volumes.all.filter { $0.storage == storage.name }, for: call)

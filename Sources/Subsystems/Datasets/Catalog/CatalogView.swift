@@ -17,13 +17,13 @@ struct CatalogView {
         viewer.seesAll || viewer.user != nil && state.datasets[name]?.owner == viewer.user
     }
 
-    func sees(_ name: DatasetID) -> Bool { mayAudit(name) || state.datasets[name].flatMap(access) != nil }
+    func maySee(_ name: DatasetID) -> Bool { mayAudit(name) || state.datasets[name].flatMap(access) != nil }
 
     /// Whether the caller may see a version.
     ///
     /// A user who has read it can trace its lineage even after the grant has ended.
-    func sees(_ version: DatasetVersion) -> Bool {
-        sees(version.id.name) || viewer.user.map(version.readers.contains) == true
+    func maySee(_ version: DatasetVersion) -> Bool {
+        maySee(version.id.name) || viewer.user.map(version.readers.contains) == true
     }
 
     private func access(to dataset: Dataset) -> DatasetAccess? {
@@ -31,7 +31,7 @@ struct CatalogView {
     }
 
     func dataset(_ name: DatasetID) throws -> Dataset {
-        if let dataset = state.datasets[name], sees(name) { return dataset }
+        if let dataset = state.datasets[name], maySee(name) { return dataset }
         throw Refusal.noDataset(name, for: viewer.user ?? UserID(rawValue: "the caller"))
     }
 
@@ -87,7 +87,7 @@ struct CatalogView {
         wire.fileCount = UInt64(clamping: version.content.fileCount)
         // A lineage may list versions that the caller cannot read. Hide their digests, which would let the caller
         // confirm a guess of the content.
-        guard sees(version) else { return wire }
+        guard maySee(version) else { return wire }
         wire.manifest = version.content.manifest
         wire.holders = version.holders.filter { state.node($0)?.state.isLive == true }.map(\.rawValue)
         switch version.content.origin {
@@ -113,14 +113,14 @@ struct CatalogView {
         wire.inputs = record.inputs.map(\.description)
         wire.outputs = record.outputs.map(\.description)
         wire.invalid = record.inputs.contains { state.datasets[$0]?.withdrawal != nil }
-        if seesJob(record) { wire.command = record.command }
+        if maySeeJob(record) { wire.command = record.command }
         return wire
     }
 
     /// Whether the caller may see a job's details; access to one of the job's output data sets is enough.
-    func seesJob(_ record: ProvenanceRecord) -> Bool {
+    func maySeeJob(_ record: ProvenanceRecord) -> Bool {
         state.visibility(for: viewer).includes(owner: record.user, account: record.account)
-            || record.outputs.contains { sees($0.name) }
+            || record.outputs.contains { maySee($0.name) }
     }
 }
 

@@ -26,7 +26,7 @@ struct DatasetCatalog: Sendable {
         var reply = WireDatasetListReply()
         var budget = ReplyBudget(byteCount: 900 << 10)
         if let user = view.viewer.user { reply.notices = view.state.datasets.notices(for: user, at: view.time) }
-        for dataset in view.state.datasets.all where dataset.removed == nil && view.sees(dataset.name) {
+        for dataset in view.state.datasets.all where dataset.removed == nil && view.maySee(dataset.name) {
             let row = view.summary(dataset)
             guard budget.take(row) else {
                 reply.notices.append("The list is too long, and ends before '\(dataset.name)'.")
@@ -173,7 +173,7 @@ struct DatasetCatalog: Sendable {
     }
 
     private static func grantee(user: String, account: String) throws -> DatasetGrant.Grantee {
-        guard user.isEmpty != account.isEmpty, isLabel(user + account) else {
+        guard user.isEmpty != account.isEmpty, isDNSLabel(user + account) else {
             throw RPCFailure(.invalid, "name either a user or an account, with 1 to 63 of a-z, 0-9 and -")
         }
         return user.isEmpty ? .account(name: AccountID(rawValue: account)) : .user(name: UserID(rawValue: user))

@@ -39,7 +39,7 @@ struct LineageHandler: Sendable {
         let descendants = request.direction == "up" ? [] : table.descendants(of: starts.down)
         // An owner sees every version derived from their data, no matter who created it.
         let auditable = Set(table.descendants(of: descendants.map(\.id).filter { view.mayAudit($0.name) }).map(\.id))
-        let visibleDescendants = descendants.filter { auditable.contains($0.id) || view.sees($0) }
+        let visibleDescendants = descendants.filter { auditable.contains($0.id) || view.maySee($0) }
         try await page.fill(ancestors: ancestors, descendants: visibleDescendants, auditable: auditable)
         page.reply.cluster = call.peer.cluster.rawValue
         page.reply.warning = try await replica.warning(about: .provenance)
@@ -49,7 +49,7 @@ struct LineageHandler: Sendable {
     private func versions(_ reference: DatasetReference, _ view: CatalogView) throws -> [DatasetVersionID] {
         guard let number = reference.number else { return try view.dataset(reference.name).versions.map(\.id) }
         let id = DatasetVersionID(reference.name, number)
-        if let version = view.state.datasets[id], view.sees(version) { return [id] }
+        if let version = view.state.datasets[id], view.maySee(version) { return [id] }
         return [try view.dataset(reference.name).existingVersion(number).id]
     }
 
@@ -68,7 +68,7 @@ struct LineageHandler: Sendable {
                 user: view.viewer.seesAll ? nil : view.viewer.user
             )
         }
-        if let found, view.seesJob(found) || found.inputs.contains(where: { view.mayAudit($0.name) }) { return found }
+        if let found, view.maySeeJob(found) || found.inputs.contains(where: { view.mayAudit($0.name) }) { return found }
         throw RPCFailure(
             .notFound,
             "no job '\(reference.prefix(100))' has started with a data set; check its name or ID"

@@ -15,11 +15,11 @@ struct LineagePage {
         /// The ID of the last live reader listed.
         ///
         /// An offset would not work, since jobs start and end between pages.
-        var liveReader = ""
+        var lastLiveReader = ""
         /// The next page lists ended readers whose record numbers are below this.
-        var before = UInt64.max
+        var recordNumberLimit = UInt64.max
 
-        var token: String { "\(versions).\(liveReader).\(before)" }
+        var token: String { "\(versions).\(lastLiveReader).\(recordNumberLimit)" }
 
         init(token: String) throws {
             guard !token.isEmpty else { return }
@@ -27,8 +27,8 @@ struct LineagePage {
             guard parts.count == 3, let versions = UInt32(parts[0]), let before = UInt64(parts[2])
             else { throw RPCFailure(.invalid, "the page token is not from an earlier reply; ask again without it") }
             self.versions = Int(versions)
-            liveReader = String(parts[1])
-            self.before = before
+            lastLiveReader = String(parts[1])
+            self.recordNumberLimit = before
         }
     }
 
@@ -85,10 +85,10 @@ struct LineagePage {
                 count + liveReadersByVersion[version.id, default: []].count
             )
         }
-        for id in Set(liveReadersByVersion.values.joined()).sorted() where id.rawValue > position.liveReader {
+        for id in Set(liveReadersByVersion.values.joined()).sorted() where id.rawValue > position.lastLiveReader {
             guard hasSpace() else { return }
             if let record = try await record(of: id) { add(record) }
-            position.liveReader = id.rawValue
+            position.lastLiveReader = id.rawValue
         }
         try await addEndedReaders(of: descendants.map { (id: $0.id, user: user(for: $0.id)) })
     }
@@ -106,14 +106,14 @@ struct LineagePage {
         while true {
             let found = try await store.readers(
                 of: versions,
-                before: position.before,
+                before: position.recordNumberLimit,
                 limit: max(0, remainingCount) + 1
             )
             guard !found.isEmpty else { return }
             for numbered in found {
                 guard hasSpace() else { return }
                 add(numbered.record)
-                position.before = numbered.number
+                position.recordNumberLimit = numbered.number
             }
         }
     }

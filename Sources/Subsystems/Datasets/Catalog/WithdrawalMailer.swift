@@ -10,7 +10,7 @@ import SubsystemCore
 ///
 /// It runs on the leader, and uses the email address from each user's login.
 actor WithdrawalMailer: Service {
-    private static let retryPause = Duration.seconds(60)
+    private static let retryDelay = Duration.seconds(60)
     private static let ageLimit = Duration.seconds(6 * 3600)
 
     private let replica: Replica
@@ -37,7 +37,7 @@ actor WithdrawalMailer: Service {
         guard await !replica.state.datasets.pendingMails.isEmpty, await replica.isUpToDate() else { return }
         let state = await replica.state
         for mail in state.datasets.pendingMails where retries[mail.user] ?? .epoch <= now() && !Task.isCancelled {
-            retries[mail.user] = now() + Self.retryPause
+            retries[mail.user] = now() + Self.retryDelay
             switch await send(mail, state) {
             case .sent: break
             case .failed where now() < mail.time + Self.ageLimit: continue

@@ -11,16 +11,16 @@ import Synchronization
 // A node verifies its copies of data set versions periodically, and whenever a receiver reports corrupt data from it.
 extension ContentService {
     /// The least time between requested checks of one copy, so that requests cannot keep the disk busy.
-    private static let verificationPause = Duration.seconds(3600)
+    private static let minimumVerificationInterval = Duration.seconds(3600)
     static let damageRemedy = "uploading the same files with `godwit dataset update` repairs it"
 
     /// Verifies a version in the background, and starts a repair if it is damaged and another source exists.
     func beginVerification(of version: DatasetVersion) {
         let entry = entry(of: version)
-        let isDue = upkeep.withLock { upkeep in
-            upkeep.verified = upkeep.verified.filter { $0.value + Self.verificationPause > .now }
-            guard entry.hasTree, upkeep.verified[entry] == nil else { return false }
-            upkeep.verified[entry] = .now
+        let isDue = reconcileState.withLock { upkeep in
+            upkeep.verifiedAt = upkeep.verifiedAt.filter { $0.value + Self.minimumVerificationInterval > .now }
+            guard entry.hasTree, upkeep.verifiedAt[entry] == nil else { return false }
+            upkeep.verifiedAt[entry] = .now
             return true
         }
         guard isDue else { return }
@@ -43,7 +43,7 @@ extension ContentService {
                 await verify(version, bytesPerSecond: store.scrubRate)
             }
             // Recheck damaged copies, since a node that can repair them may have come back.
-            guard upkeep.withLock(\.damagedCount) > 0 else { continue }
+            guard reconcileState.withLock(\.damagedCount) > 0 else { continue }
             for entry in entries where entry.isDamaged {
                 guard let version = await replica.state.datasets.keptVersion(in: entry) else { continue }
                 if await hasOtherSource(version) { await verify(version, bytesPerSecond: 0) }
@@ -58,7 +58,7 @@ extension ContentService {
             if bytesPerSecond > 0, !entry.isDamaged, try await isIntact(entry, bytesPerSecond: bytesPerSecond) {
                 return
             }
-            defer { requestUpkeep() }
+            defer { requestReconcile() }
             let isNewDamage = try await store.withLock(entry) { try await markIfDamaged(version) }
             if isNewDamage { try await warnReaders(of: version) }
         } catch {
@@ -73,7 +73,7 @@ extension ContentService {
         let entry = entry(of: version)
         let wasDamaged = entry.isDamaged
         guard try await !isIntact(entry, bytesPerSecond: 0), entry.hasTree else {
-            try FileSystem.removeAll(entry.damageMark)
+            try FileSystem.removeAll(entry.damageMarker)
             return false
         }
         logger.error("dataset.damaged", metadata: ["version": "\(version.id)"])
@@ -81,7 +81,7 @@ extension ContentService {
         if await hasOtherSource(version) {
             try entry.beginRepair()
         } else {
-            try FileSystem.writeAtomically("", to: entry.damageMark, mode: 0o600)
+            try FileSystem.writeAtomically("", to: entry.damageMarker, mode: 0o600)
         }
         return !wasDamaged
     }
@@ -96,7 +96,7 @@ extension ContentService {
         guard let manifest = try? await entry.manifest() else { return false }
         return try await withCancellationCheck { check in
             try await tryOnThread {
-                try TargetFolder(root: entry.tree, manifest: manifest).isIntact { count in
+                try TargetFolder(root: entry.treePath, manifest: manifest).isIntact { count in
                     try check()
                     if bytesPerSecond > 0 { usleep(UInt32(min(count * 1_000_000 / bytesPerSecond, 1_000_000))) }
                 }

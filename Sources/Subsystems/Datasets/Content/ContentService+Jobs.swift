@@ -14,8 +14,8 @@ extension ContentService: DatasetSupplier {
         let job = try await files.record(id)
         for (version, _) in try await inputs(of: job) {
             if has(version), entry(of: version).hasTree || version.isInFolder { continue }
-            try await files.providing("data set \(version.id)", to: job) { progress in
-                try await fetch(version, for: id, progress, tries: TransferRetries())
+            try await files.withInputProgress("data set \(version.id)", to: job) { progress in
+                try await fetch(version, for: id, progress, retries: TransferRetries())
                 guard case .storage(_, let login) = version.content.origin else { return }
                 try await cacheBucket(of: version, key: key(named: login, of: version, for: id), progress)
             }
@@ -33,7 +33,11 @@ extension ContentService: DatasetSupplier {
                 let shared = try await sharedFolder(of: version)
                 try await shared?.requireUnchanged(entry.manifest())
                 mounts.append(
-                    SuppliedMount(folder: try shared?.held ?? HeldFile(entry.tree), target: target, isReadOnly: true)
+                    SuppliedMount(
+                        folder: try shared?.handle ?? PathDescriptor(entry.treePath),
+                        target: target,
+                        isReadOnly: true
+                    )
                 )
             } catch {
                 throw Self.failure("Node \(node) cannot provide data set \(version.id): \(error)")
@@ -46,7 +50,7 @@ extension ContentService: DatasetSupplier {
         let job = try await files.record(key.job)
         guard let name = job.specification.outputDataset else { return }
         let manifest = try await withCancellationCheck { check in
-            try await tryOnThread { try SourceFolder(HeldFile(folder)).manifest { _, _ in try check() } }
+            try await tryOnThread { try SourceFolder(PathDescriptor(folder)).manifest { _, _ in try check() } }
         }
         let dataset = try await dataset(name)
         try await storeContent(manifest, of: dataset, adopting: folder) { target, missing, _ in

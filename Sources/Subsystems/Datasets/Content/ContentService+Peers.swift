@@ -40,7 +40,7 @@ extension ContentService {
 
     func requirePresent(_ version: DatasetVersion) throws {
         guard !has(version) else { return }
-        if version.holders.contains(node) { requestUpkeep() }
+        if version.holders.contains(node) { requestReconcile() }
         throw RPCFailure(.notFound, "node \(node) does not have \(version.id)")
     }
 
@@ -69,23 +69,25 @@ extension ContentService {
         )
         let shared = try await sharedFolder(of: version)
         try await shared?.requireUnchanged(manifest)
-        let folder = try shared ?? GuardedFolder(held: HeldFile(entry.tree), account: nil)
-        let reader = ContentReader(selection, of: manifest, in: SourceFolder(folder.held))
+        let folder = try shared ?? GuardedFolder(handle: PathDescriptor(entry.treePath), unixUser: nil)
+        let reader = ContentReader(selection, of: manifest, in: SourceFolder(folder.handle))
         while let piece = try await folder.withCredentials({ try reader.next() }) { try await send(piece) }
     }
 
     // MARK: Fetching
 
     /// Fetches a version's manifest and stored files, unless this node has them.
-    func fetch(_ version: DatasetVersion, for job: JobID?, _ progress: Progress, tries: TransferRetries) async throws {
+    func fetch(_ version: DatasetVersion, for job: JobID?, _ progress: Progress, retries: TransferRetries) async throws
+    {
         // This lock lets only one of many concurrent jobs load the manifest. It must differ from the lock of the
         // version's store entry, which `storeContent` takes.
         try await store.withLock(store.entry("fetch-" + version.content.manifest, of: version.id.name)) {
             guard !has(version) else { return }
-            let manifest = try await manifest(of: version, for: job, tries: tries)
+            let manifest = try await manifest(of: version, for: job, retries: retries)
             guard version.isStored else { return }
             let total = manifest.size
-            try await fromPeers(version, for: job, tries: tries, bytesSoFar: { progress.done }) { source in
+            try await fromPeers(version, for: job, tries: retries, bytesSoFar: { progress.transferredBytes }) {
+                source in
                 try await storeContent(manifest, of: requireUnpurged(version)) { target, missing, requireSpace in
                     let size = missing.size(in: manifest)
                     var request = WireDatasetReadRequest(version.id, for: job)
@@ -94,7 +96,7 @@ extension ContentService {
                         try await self.link.stream(.datasetFetch, request, from: source) { piece in
                             try requireSpace(.zero)
                             try await pipeline.add(piece.data)
-                            progress.note(total - size + pipeline.received, of: total)
+                            progress.update(total - size + pipeline.received, of: total)
                         }
                     }
                     let metadata: Logger.Metadata = [
@@ -107,9 +109,9 @@ extension ContentService {
     }
 
     /// Returns a version's manifest, fetching and saving it if this node lacks it.
-    func manifest(of version: DatasetVersion, for job: JobID?, tries: TransferRetries) async throws -> Manifest {
+    func manifest(of version: DatasetVersion, for job: JobID?, retries: TransferRetries) async throws -> Manifest {
         if let localManifest = try? await entry(of: version).manifest() { return localManifest }
-        let manifest = try await fromPeers(version, for: job, tries: tries) { source in
+        let manifest = try await fromPeers(version, for: job, tries: retries) { source in
             let received = Shared<[UInt8]>([])
             try await link.stream(.datasetFetch, WireDatasetReadRequest(version.id, for: job), from: source) { piece in
                 try received.value.withLock { bytes in

@@ -20,21 +20,26 @@ import Transport
 
 /// An open folder, with the Unix user who reads it.
 struct GuardedFolder: Sendable {
-    let held: HeldFile
+    let handle: PathDescriptor
     /// Nil means the agent's own user.
-    let account: UnixUser?
+    let unixUser: UnixUser?
 
     /// Runs blocking work with that user's rights.
     func withCredentials<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
         try await tryOnThread {
-            guard let account else { return try body() }
-            return try FileSystem.withCredentials(user: account.uid, group: account.gid, groups: account.groups, body)
+            guard let unixUser else { return try body() }
+            return try FileSystem.withCredentials(
+                user: unixUser.uid,
+                group: unixUser.gid,
+                groups: unixUser.groups,
+                body
+            )
         }
     }
 
     /// Lists the folder, and refuses mounts below it, which a container would not see.
     func list() async throws -> [Manifest.Entry] {
-        try await withCredentials { try SourceFolder(held).list(refusingMounts: true) }
+        try await withCredentials { try SourceFolder(handle).list(refusingMounts: true) }
     }
 
     /// Throws if any name, size or modification time differs from the manifest.
@@ -53,7 +58,7 @@ extension ContentError {
 // Versions that refer to a bucket or to a shared folder. Both are read with the rights of the version's creator.
 extension ContentService {
     /// How many objects are requested at a time.
-    private static let objectsAtOnce = 8
+    private static let concurrentObjectLimit = 8
 
     /// Opens the folder that a version refers to; nil if it refers to none.
     func sharedFolder(of version: DatasetVersion) async throws -> GuardedFolder? {
@@ -63,18 +68,18 @@ extension ContentService {
 
     private func open(_ path: String, for user: UserID, isConfined: Bool) async throws -> GuardedFolder {
         let access = await replica.state.access
-        let account = isConfined && access.isEnforced(.paths) ? try access.requireAccount(of: user) : nil
+        let account = isConfined && access.isEnforced(.paths) ? try access.requireUnixUser(of: user) : nil
         let context = account.map { access.securityContext(of: user, boundTo: $0) }
         let held = try await tryOnThread { [nodeFiles] in try nodeFiles?.userFiles.openFolder(path, under: context) }
         guard let held, held.status?.kind == .folder else {
             throw ContentError("there is no folder \(path) on this node; mount it here, or use a node that has it")
         }
-        return GuardedFolder(held: held, account: account)
+        return GuardedFolder(handle: held, unixUser: account)
     }
 
     // MARK: Scans
 
-    func answerScan(_ order: WireDatasetOrder, _ replies: Replies<WireDatasetScanReply>) async throws {
+    func handleScan(_ order: WireDatasetOrder, _ replies: Replies<WireDatasetScanReply>) async throws {
         try await replica.requireVoter(replies.call)
         try await scan(order, replies)
     }
@@ -93,7 +98,7 @@ extension ContentService {
         defer { reporter.cancel() }
         // Omit file names from the errors of a restricted data set: errors pass through the leader, which may be at
         // another site.
-        let digest = try await transferring(for: user, showsNames: dataset.sites == nil) {
+        let digest = try await withTransferSlot(for: user, showsNames: dataset.sites == nil) {
             // Reuse digests only from this user's own earlier scan, which proved that the user can read those files.
             let earlier = dataset.versions.last { $0.content.origin == origin && $0.creator == user && $0.isUsable }
             var earlierManifest: Manifest?
@@ -139,8 +144,8 @@ extension ContentService {
         let total = listedEntries.unhashedSize
         return try await withCancellationCheck { check in
             try await folder.withCredentials {
-                try SourceFolder(folder.held).hashed(listedEntries) {
-                    progress.note($0, of: total)
+                try SourceFolder(folder.handle).hashed(listedEntries) {
+                    progress.update($0, of: total)
                     try check()
                 }
             }
@@ -168,8 +173,8 @@ extension ContentService {
             guard listedEntries.count <= Manifest.entryLimit else { throw Manifest.tooLargeError }
         }
         listedEntries = listedEntries.withDigests(from: earlierManifest)
-        progress.note(0, of: listedEntries.unhashedSize)
-        return try await listedEntries.concurrentMap(limit: Self.objectsAtOnce) { entry in
+        progress.update(0, of: listedEntries.unhashedSize)
+        return try await listedEntries.concurrentMap(limit: Self.concurrentObjectLimit) { entry in
             guard entry.isFile, entry.content.isEmpty else { return entry }
             var hashed = entry
             hashed.content = try await TransferRetries().run {
@@ -191,8 +196,8 @@ extension ContentService {
         let bucket = try await files.bucket(place, key: key, named: login, of: version.creator, isConfined: isConfined)
         let manifest = try await entry(of: version).manifest()
         try await storeContent(manifest, of: requireUnpurged(version)) { target, missing, requireSpace in
-            progress.note(0, of: missing.size(in: manifest) + missing.offset)
-            try await missing.indices.concurrentMap(limit: Self.objectsAtOnce) { index in
+            progress.update(0, of: missing.size(in: manifest) + missing.offset)
+            try await missing.indices.concurrentMap(limit: Self.concurrentObjectLimit) { index in
                 try await TransferRetries().run {
                     try requireSpace(DiskUse(bytes: manifest.entries[index].size, files: 1))
                     try await Self.download(index, from: bucket, into: target)
@@ -280,14 +285,14 @@ extension [Manifest.Entry] {
 extension WireDatasetScanReply {
     fileprivate init(_ progress: Progress) {
         self.init()
-        readBytes = UInt64(progress.done)
+        readBytes = UInt64(progress.transferredBytes)
         totalBytes = UInt64(progress.total ?? 0)
     }
 }
 
 extension AccessPolicy {
-    fileprivate func requireAccount(of user: UserID) throws -> UnixUser {
-        if let account = account(of: user) { return account }
+    fileprivate func requireUnixUser(of user: UserID) throws -> UnixUser {
+        if let account = unixUser(of: user) { return account }
         throw RPCFailure(
             .forbidden,
             "\(user) has no Unix user to read a shared folder with; an administrator gives one with `godwit access "

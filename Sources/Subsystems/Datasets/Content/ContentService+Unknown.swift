@@ -17,14 +17,14 @@ extension ContentService: UnknownDataStore {
     /// Writes each version's metadata beside its files, so that it can be adopted if the cluster state is lost.
     ///
     /// It blocks its thread.
-    func writeNotes(by table: DatasetTable) {
-        let writtenNotes = upkeep.withLock(\.notes)
-        var notes: [ContentStore.Entry: DatasetNote] = [:]
+    func writeMetadata(by table: DatasetTable) {
+        let writtenNotes = reconcileState.withLock(\.writtenMetadata)
+        var notes: [ContentStore.Entry: DatasetSidecar] = [:]
         for entry in store.entries() where entry.hasManifest {
             guard let dataset = table[entry.name], let version = table.keptVersion(in: entry) else { continue }
-            let note = DatasetNote(version, of: dataset, in: table)
+            let note = DatasetSidecar(version, of: dataset, in: table)
             do {
-                if FileSystem.exists(entry.draftMark) || writtenNotes[entry] ?? entry.note != note {
+                if FileSystem.exists(entry.draftMarker) || writtenNotes[entry] ?? entry.versionMetadata != note {
                     try entry.write(note)
                 }
                 notes[entry] = note
@@ -32,7 +32,7 @@ extension ContentService: UnknownDataStore {
                 logger.warning("dataset.note.failed", metadata: ["version": "\(version.id)", "error": "\(error)"])
             }
         }
-        upkeep.withLock { [notes] in $0.notes = notes }
+        reconcileState.withLock { [notes] in $0.writtenMetadata = notes }
     }
 
     private func unknownEntries() async -> [ContentStore.Entry] {
@@ -43,7 +43,7 @@ extension ContentService: UnknownDataStore {
 
     package func unknownItems() async -> [WireUnknownItem] {
         await unknownEntries().map { entry in
-            let note = entry.note
+            let note = entry.versionMetadata
             var item = WireUnknownItem(kind, entry.itemName)
             item.user = note?.dataset.owner.rawValue ?? ""
             item.detail = note?.version.id.description ?? ""
@@ -63,19 +63,19 @@ extension ContentService: UnknownDataStore {
         do { try existingDataset?.refuseWithdrawnFiles(in: manifest) } catch {
             throw ContentError("it may hold files that were withdrawn, so it can only be deleted")
         }
-        if let note = entry.note { return try JSONEncoder().encode(note) }
+        if let note = entry.versionMetadata { return try JSONEncoder().encode(note) }
         // The leader fills in a missing owner.
         let dataset =
             existingDataset ?? Dataset(name: entry.name, owner: UserID(rawValue: ""), created: entry.manifestTime)
         let site = state.node(node).map { [$0.site] } ?? []
         let sites = state.datasets.restrictsData(at: site) ? site : nil
-        let note = DatasetNote(DatasetContent(manifest), of: dataset, created: entry.manifestTime, sites: sites)
+        let note = DatasetSidecar(DatasetContent(manifest), of: dataset, created: entry.manifestTime, sites: sites)
         return try JSONEncoder().encode(note)
     }
 
     package func delete(_ item: WireUnknownItem) async throws {
         for entry in await unknownEntries() where entry.itemName == item.name { try store.discard(entry.path) }
-        try await collect(evictingDownTo: store.cacheLimit)
+        try await collectGarbage(evictingDownTo: store.cacheLimit)
     }
 }
 

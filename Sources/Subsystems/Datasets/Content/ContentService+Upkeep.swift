@@ -13,17 +13,17 @@ import Waiting
 // Reconciles this node's store with the catalog: fetches replicas, purges withdrawn versions and bounds the cache.
 extension ContentService: Service {
     /// The state that reconcile passes share with the rest of the service.
-    struct Upkeep {
+    struct ReconcileState {
         var subscription: ChangeHub.Subscription?
         var isDue = true
         /// The replicas that are being fetched, each with its version's creation time.
         var fetches: [DatasetVersionID: Timestamp] = [:]
         /// When copies were last checked for damage.
-        var verified: [ContentStore.Entry: ContinuousClock.Instant] = [:]
+        var verifiedAt: [ContentStore.Entry: ContinuousClock.Instant] = [:]
         /// Whether the last pass could not delete something.
         var hasFailed = false
         /// The version metadata that has already been written to disk.
-        var notes: [ContentStore.Entry: DatasetNote] = [:]
+        var writtenMetadata: [ContentStore.Entry: DatasetSidecar] = [:]
         /// How many copies here are damaged and have no replacement.
         var damagedCount = 0
     }
@@ -36,8 +36,8 @@ extension ContentService: Service {
     private static let draftLifetime = Duration.seconds(86400)
 
     /// Schedules a pass although the catalog has not changed.
-    func requestUpkeep() {
-        upkeep.withLock {
+    func requestReconcile() {
+        reconcileState.withLock {
             $0.isDue = true
             $0.subscription?.wake()
         }
@@ -46,7 +46,7 @@ extension ContentService: Service {
     package func run() async throws {
         let subscription = hub.subscribe(toAll: true)
         defer { subscription.end() }
-        upkeep.withLock { $0.subscription = subscription }
+        reconcileState.withLock { $0.subscription = subscription }
         subscription.wake()
         await cancelWhenGracefulShutdown { [self] in
             await withDiscardingTaskGroup { group in
@@ -55,9 +55,9 @@ extension ContentService: Service {
                 var timer = Task<Void, any Error>?.none
                 defer { timer?.cancel() }
                 for await _ in subscription.changes {
-                    _ = subscription.take()
+                    _ = subscription.takeChangedJobs()
                     let table = await replica.state.datasets
-                    if upkeep.withLock({ exchange(&$0.isDue, with: false) }) || table != lastTable {
+                    if reconcileState.withLock({ exchange(&$0.isDue, with: false) }) || table != lastTable {
                         lastTable = table
                         if !table.all.isEmpty, !exchange(&isScrubbing, with: true) {
                             group.addTask(name: "dataset.scrub") { await self.scrubUntilCancelled() }
@@ -66,7 +66,7 @@ extension ContentService: Service {
                             group.addTask(name: "dataset.replica") { await self.replicate(version) }
                         }
                         timer?.cancel()
-                        timer = await pass(table).map(requestUpkeep(after:))
+                        timer = await reconcile(table).map(requestReconcile(after:))
                     }
                     // Limit the rate of wakeups, since most state changes concern only jobs.
                     try? await Task.sleep(for: .milliseconds(200))
@@ -75,25 +75,25 @@ extension ContentService: Service {
         }
     }
 
-    private func requestUpkeep(after pause: Duration) -> Task<Void, any Error> {
+    private func requestReconcile(after pause: Duration) -> Task<Void, any Error> {
         Task(name: "dataset.upkeep") {
             try await Task.sleep(for: pause)
-            requestUpkeep()
+            requestReconcile()
         }
     }
 
     /// Runs one reconcile pass, and returns the delay until the next; nil if the store is empty.
-    private func pass(_ table: DatasetTable) async -> Duration? {
+    private func reconcile(_ table: DatasetTable) async -> Duration? {
         tickets.withLock { $0 = $0.mapValues { $0.filter { $0.expires > .now } }.filter { !$1.isEmpty } }
         var pause: Duration?
         do {
-            pause = try await collect(evictingDownTo: store.cacheLimit)
-            upkeep.withLock { $0.hasFailed = false }
+            pause = try await collectGarbage(evictingDownTo: store.cacheLimit)
+            reconcileState.withLock { $0.hasFailed = false }
         } catch {
             // Log no path, because it may contain a sensitive file name.
             let reason = (error as? SystemError)?.reason ?? "\(error)"
             logger.error("dataset.purge.failed", metadata: ["folder": "\(store.folder)", "error": "\(reason)"])
-            upkeep.withLock { $0.hasFailed = true }
+            reconcileState.withLock { $0.hasFailed = true }
             pause = .seconds(30)
         }
         for version in table.all.flatMap(\.versions) where version.holders.contains(node) && !has(version) {
@@ -113,7 +113,7 @@ extension ContentService: Service {
     private func beginFetches(in table: DatasetTable) -> [DatasetVersion] {
         // Fetch one version per data set at a time, newest first, so that the older versions can hard-link its files.
         let wanted = table.all.compactMap { $0.versions.last { $0.wantedHolders.contains(node) } }
-        return upkeep.withLock { upkeep in
+        return reconcileState.withLock { upkeep in
             let busyDatasets = upkeep.fetches.keys.map(\.name)
             let new = wanted.filter { !busyDatasets.contains($0.id.name) }.prefix(Self.fetchLimit - busyDatasets.count)
             for version in new { upkeep.fetches[version.id] = version.created }
@@ -123,14 +123,14 @@ extension ContentService: Service {
 
     private func replicate(_ version: DatasetVersion) async {
         do {
-            try await fetch(version, for: nil, Progress(), tries: TransferRetries(pauses: [.seconds(1), .seconds(4)]))
+            try await fetch(version, for: nil, Progress(), retries: TransferRetries(delays: [.seconds(1), .seconds(4)]))
         } catch {
             if Task.isCancelled { return }
             logger.warning("dataset.replica.failed", metadata: ["version": "\(version.id)", "error": "\(error)"])
         }
         if await !report(version.id, isHeld: has(version)) { try? await Task.sleep(for: .seconds(2)) }
-        upkeep.withLock { $0.fetches[version.id] = nil }
-        requestUpkeep()
+        reconcileState.withLock { $0.fetches[version.id] = nil }
+        requestReconcile()
     }
 
     private func report(_ id: DatasetVersionID, isHeld: Bool) async -> Bool {
@@ -141,9 +141,9 @@ extension ContentService: Service {
 
     /// Purges withdrawn and removed versions, evicts the least recently used, and returns the delay until the next run.
     @discardableResult
-    func collect(evictingDownTo limit: ByteCount) async throws -> Duration? {
+    func collectGarbage(evictingDownTo limit: ByteCount) async throws -> Duration? {
         guard FileSystem.exists(store.folder) else { return nil }
-        return try await collecting.run {
+        return try await collectionLock.run {
             let mayEvict = await isCurrent
             let table = await replica.state.datasets
             let needed = Set(await replica.state.jobs(in: .on(node)).flatMap { $0.datasets?.inputs ?? [] })
@@ -151,7 +151,7 @@ extension ContentService: Service {
             return try await tryOnThread { [self] in
                 let pause = try discard(by: table, needed: needed, limit: mayEvict ? limit : nil)
                 try store.emptyTrash()
-                writeNotes(by: table)
+                writeMetadata(by: table)
                 return pause
             }
         }
@@ -161,7 +161,7 @@ extension ContentService: Service {
     private func discard(by table: DatasetTable, needed: Set<DatasetVersionID>, limit: ByteCount?) throws -> Duration? {
         let entries = store.entries()
         let moment = now()
-        let datasetsBeingLinked = upkeep.withLock {
+        let datasetsBeingLinked = reconcileState.withLock {
             $0.fetches.filter { $0.value + Self.successorWait > moment }.keys.map(\.name)
         }
         var cachedItems: [(paths: [String], used: Timestamp, size: ByteCount)] = []
@@ -181,8 +181,8 @@ extension ContentService: Service {
                 try store.discard(entry.path)
                 logger.info("dataset.draft.expired", metadata: ["dataset": "\(entry.name)"])
             case .cache(let size, let keepsManifest):
-                guard entry.hasTree || FileSystem.exists(entry.part) else { continue }
-                cachedItems.append((keepsManifest ? [entry.tree, entry.part] : [entry.path], used, size))
+                guard entry.hasTree || FileSystem.exists(entry.partialPath) else { continue }
+                cachedItems.append((keepsManifest ? [entry.treePath, entry.partialPath] : [entry.path], used, size))
             }
         }
         var remainingSpace = limit ?? .bytes(.max)
@@ -196,7 +196,7 @@ extension ContentService: Service {
             }
         }
         let damagedCount = entries.count(where: \.isDamaged)
-        upkeep.withLock { $0.damagedCount = damagedCount }
+        reconcileState.withLock { $0.damagedCount = damagedCount }
         return entries.isEmpty ? nil : pause
     }
 
@@ -205,11 +205,11 @@ extension ContentService: Service {
     /// The problems that `godwit status` shows.
     func problems() async -> [Problem] {
         var problems: [Problem] = []
-        if upkeep.withLock(\.hasFailed) {
+        if reconcileState.withLock(\.hasFailed) {
             let message = "Files of data sets cannot be deleted here. See dataset.purge.failed in the agent's log."
             problems.append(Problem(Reason(.datasetStorage, node: node), message: message))
         }
-        if case let count = upkeep.withLock(\.damagedCount), count > 0 {
+        if case let count = reconcileState.withLock(\.damagedCount), count > 0 {
             let message =
                 "Versions of data sets are damaged and have no other replica (\(count)). dataset.damaged in the "
                 + "agent's log names them; \(Self.damageRemedy)."

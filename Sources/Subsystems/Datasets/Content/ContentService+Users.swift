@@ -25,7 +25,7 @@ extension ContentService {
         }
         let user = replies.call.requester
         let dataset = try await writableDataset(request.name, by: user)
-        try await transferring(for: user, showsNames: true) {
+        try await withTransferSlot(for: user, showsNames: true) {
             try await replies.send(WireDatasetUploadReply())
             var pieces = laterRequests.makeAsyncIterator()
             var bytes = [UInt8]()
@@ -58,7 +58,7 @@ extension ContentService {
         guard let ticket = tickets.withLock({ $0[user]?.last { $0.version == id } }), ticket.expires > .now else {
             throw RPCFailure(.unavailable, "the leader has not admitted this download on node \(node); start it again")
         }
-        try await transferring(for: user, showsNames: true) {
+        try await withTransferSlot(for: user, showsNames: true) {
             if request.hasFiles, case .storage = version.content.origin {
                 try await cacheBucket(of: version, key: ticket.key, Progress())
             }
@@ -76,12 +76,12 @@ extension ContentService {
             isAdministrator: call.peer.right == .admin,
             at: now()
         )
-        return try await transferring(for: user, showsNames: true) {
+        return try await withTransferSlot(for: user, showsNames: true) {
             // Manifests are read in two passes, so that only one is in memory at a time.
             let keptVersions = dataset.versions.filter(\.keepsFiles)
             var search = FileSearch(paths: request.paths)
-            for version in keptVersions { search.learn(from: try await searchedManifest(of: version)) }
-            if let unknown = search.unmatched.first {
+            for version in keptVersions { search.collectDigests(from: try await searchedManifest(of: version)) }
+            if let unknown = search.unmatchedPaths.first {
                 throw RPCFailure(
                     .notFound,
                     "no version of '\(name)' has '\(unknown.prefix(200))', so nothing was withdrawn; give the path "
@@ -119,7 +119,7 @@ extension ContentService {
     }
 
     private func searchedManifest(of version: DatasetVersion) async throws -> Manifest {
-        do { return try await manifest(of: version, for: nil, tries: TransferRetries(pauses: [])) } catch let problem
+        do { return try await manifest(of: version, for: nil, retries: TransferRetries(delays: [])) } catch let problem
             as FileProblem
         {
             throw FileProblem("\(version.id) cannot be searched (\(problem)); try again later, or withdraw it whole")
@@ -136,7 +136,7 @@ extension ContentService {
         if base.isStored {
             // `storeContent` has hard-linked the files, so only those at the file system's link limit are copied.
             try await storeContent(manifest, of: dataset) { target, missing, _ in
-                try await self.copy(missing, from: self.entry(of: base).tree, into: target)
+                try await self.copy(missing, from: self.entry(of: base).treePath, into: target)
             }
         } else {
             try await storeContent(manifest, of: dataset)
@@ -148,12 +148,12 @@ extension ContentService {
 
     // MARK: Requests from the leader
 
-    func answerOrder(_ order: WireDatasetOrder, _ call: RPCCall) async throws -> WireDatasetTransferReply {
+    func handleOrder(_ order: WireDatasetOrder, _ call: RPCCall) async throws -> WireDatasetTransferReply {
         try await replica.requireVoter(call)
-        return try await carryOut(order)
+        return try await perform(order)
     }
 
-    func carryOut(_ order: WireDatasetOrder) async throws -> WireDatasetTransferReply {
+    func perform(_ order: WireDatasetOrder) async throws -> WireDatasetTransferReply {
         let name = DatasetID(rawValue: order.name)
         let user = UserID(rawValue: order.user)
         if order.version != 0 {

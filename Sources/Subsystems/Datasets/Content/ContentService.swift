@@ -47,7 +47,7 @@ package final class ContentService: Sendable {
     let replica: Replica
     let hub: ChangeHub
     let link: any PeerLink
-    let secrets: SecretKeeper
+    let secrets: SecretManager
     let files: FileService
     let store: ContentStore
     /// Nil in an agent with simulated containers.
@@ -56,8 +56,8 @@ package final class ContentService: Sendable {
     let now: @Sendable () -> Timestamp
     let tickets = Mutex<[UserID: [Ticket]]>([:])
     let drafts = Mutex<[UserID: [Draft]]>([:])
-    let upkeep = Mutex(Upkeep())
-    let collecting = AsyncMutex()
+    let reconcileState = Mutex(ReconcileState())
+    let collectionLock = AsyncMutex()
     private let transfers = Mutex<[UserID: Int]>([:])
 
     package init(
@@ -65,7 +65,7 @@ package final class ContentService: Sendable {
         replica: Replica,
         hub: ChangeHub,
         link: any PeerLink,
-        secrets: SecretKeeper,
+        secrets: SecretManager,
         files: FileService,
         store: ContentStore,
         nodeFiles: NodeFiles?,
@@ -120,8 +120,11 @@ package final class ContentService: Sendable {
     /// Runs a transfer within the user's concurrency limit.
     ///
     /// Errors include file names only if `showsNames` is set.
-    func transferring<Value>(for user: UserID, showsNames: Bool, _ body: () async throws -> Value) async throws -> Value
-    {
+    func withTransferSlot<Value>(
+        for user: UserID,
+        showsNames: Bool,
+        _ body: () async throws -> Value
+    ) async throws -> Value {
         let count = transfers.withLock { counts in
             counts[user, default: 0] += 1
             return counts[user, default: 0]
@@ -157,7 +160,7 @@ package final class ContentService: Sendable {
         fill: ((TargetFolder, Selection, _ requireSpace: @escaping SpaceCheck) async throws -> Void)? = nil
     ) async throws {
         let entry = store.entry(manifest.digest, of: dataset.name)
-        defer { requestUpkeep() }
+        defer { requestReconcile() }
         try await store.withLock(entry) {
             if fill != nil, entry.isDamaged { try entry.beginRepair() }
             let inodes = Int64(fill == nil || entry.hasTree ? 0 : manifest.entries.count)
@@ -179,7 +182,7 @@ package final class ContentService: Sendable {
 
     /// Copies the files that could not be hard-linked from a local folder.
     func copy(_ missing: Selection, from folder: String, into target: TargetFolder) async throws {
-        let reader = ContentReader(missing, of: target.manifest, in: SourceFolder(try HeldFile(folder)))
+        let reader = ContentReader(missing, of: target.manifest, in: SourceFolder(try PathDescriptor(folder)))
         let writer = ContentWriter(missing, into: target)
         try await tryOnThread { while let piece = try reader.next() { try writer.append(piece) } }
         try writer.finish()
@@ -193,7 +196,7 @@ package final class ContentService: Sendable {
         try FileSystem.createFolder(store.folder, mode: 0o700)
         var check = await files.spaceCheck(in: store.folder, of: dataset.owner)
         if (try? check(additionalUse)) == nil {
-            try await collect(evictingDownTo: .zero)
+            try await collectGarbage(evictingDownTo: .zero)
             check = await files.spaceCheck(in: store.folder, of: dataset.owner)
             try check(additionalUse)
         }
@@ -214,10 +217,10 @@ extension Subsystem {
         let routes: [Route] = [
             Route(.datasetOpen, leader.open), Route(streaming: .datasetScan, leader.scan),
             Route(.datasetCommit, leader.commit), Route(.datasetWithdrawFiles, leader.withdraw),
-            Route(.datasetLogin, leader.login), Route(exchanging: .datasetUpload, service.upload),
+            Route(.datasetLogin, leader.bucketCredentials), Route(bidirectional: .datasetUpload, service.upload),
             Route(streaming: .datasetDownload, service.download), Route(.datasetSearch, service.search),
             Route(.datasetFind, service.find), Route(streaming: .datasetFetch, service.send),
-            Route(.datasetOrder, service.answerOrder), Route(streaming: .datasetScanOrder, service.answerScan),
+            Route(.datasetOrder, service.handleOrder), Route(streaming: .datasetScanOrder, service.handleScan),
         ]
         return Subsystem(
             "content",
@@ -233,29 +236,29 @@ extension Method<WireDatasetReadRequest, WireDatasetPiece> {
     /// Whether a node has a version.
     static let datasetFind = Self(
         .datasetFind,
-        place: .here,
-        right: .node,
-        on: .heldJob,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
         lineage: .field(\.lineage),
         timeout: { _ in .seconds(4) }
     )
     /// Streams a version's manifest or files.
     static let datasetFetch = Self(
         .datasetFetch,
-        place: .here,
-        right: .node,
-        on: .heldJob,
-        flow: .replies,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
+        streaming: .serverStream,
         lane: .copies,
         lineage: .field(\.lineage),
-        isEndless: { _ in true }
+        isLongRunning: { _ in true }
     )
     /// Returns the key of the bucket that a version refers to.
     static let datasetLogin = Self(
         .datasetLogin,
-        place: .here,
-        right: .node,
-        on: .heldJob,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
         lineage: .field(\.lineage),
         timeout: { _ in .seconds(5) }
     )
@@ -265,9 +268,9 @@ extension Method<WireDatasetOrder, WireDatasetTransferReply> {
     /// Asks a node to admit a download, or to describe a draft.
     static let datasetOrder = Self(
         .datasetOrder,
-        place: .here,
-        right: .node,
-        on: .byVoters,
+        routing: .local,
+        permission: .node,
+        on: .votersOnly,
         lineage: .field(\.lineage),
         timeout: { _ in .seconds(5) }
     )
@@ -277,11 +280,11 @@ extension Method<WireDatasetOrder, WireDatasetScanReply> {
     /// Asks a node to scan a bucket or shared folder.
     static let datasetScanOrder = Self(
         .datasetScanOrder,
-        place: .here,
-        right: .node,
-        on: .byVoters,
-        flow: .replies,
+        routing: .local,
+        permission: .node,
+        on: .votersOnly,
+        streaming: .serverStream,
         lineage: .field(\.lineage),
-        isEndless: { _ in true }
+        isLongRunning: { _ in true }
     )
 }

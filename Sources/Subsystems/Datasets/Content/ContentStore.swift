@@ -20,10 +20,10 @@ package final class ContentStore: Sendable {
         let path: String
 
         /// The folder with the complete files, which is never modified.
-        var tree: String { path + "/tree" }
+        var treePath: String { path + "/tree" }
         /// The folder that receives the files during a transfer.
-        var part: String { path + "/part" }
-        var hasTree: Bool { FileSystem.exists(tree) }
+        var partialPath: String { path + "/part" }
+        var hasTree: Bool { FileSystem.exists(treePath) }
         var hasManifest: Bool { FileSystem.exists(path + "/manifest") }
         var lastUse: Timestamp? { FileSystem.status(path)?.modified }
         /// The data set's count of withdrawals and removals (`purgeCount`) when this entry was last written.
@@ -32,26 +32,26 @@ package final class ContentStore: Sendable {
         /// A marker file that exists until the upload is committed as a version.
         ///
         /// Only uncommitted uploads expire.
-        var draftMark: String { path + "/draft" }
+        var draftMarker: String { path + "/draft" }
         /// A marker file that exists while the tree is known to differ from its manifest.
-        var damageMark: String { path + "/damaged" }
-        var isDamaged: Bool { hasTree && FileSystem.exists(damageMark) }
+        var damageMarker: String { path + "/damaged" }
+        var isDamaged: Bool { hasTree && FileSystem.exists(damageMarker) }
         /// Whether the entry is an uncommitted upload or an incomplete transfer.
-        var isDraft: Bool { FileSystem.exists(draftMark) || !hasTree && note?.version.isStored != false }
+        var isDraft: Bool { FileSystem.exists(draftMarker) || !hasTree && versionMetadata?.version.isStored != false }
         /// The metadata of the version that the entry last belonged to; agents before 0.6.0 wrote none.
-        var note: DatasetNote? {
-            try? JSONDecoder().decode(DatasetNote.self, from: Data(FileSystem.read(path + "/version.json")))
+        var versionMetadata: DatasetSidecar? {
+            try? JSONDecoder().decode(DatasetSidecar.self, from: Data(FileSystem.read(path + "/version.json")))
         }
 
-        func write(_ note: DatasetNote) throws {
-            try FileSystem.removeAll(draftMark)
+        func write(_ note: DatasetSidecar) throws {
+            try FileSystem.removeAll(draftMarker)
             try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(note)), to: path + "/version.json", mode: 0o600)
         }
 
         /// Renames a damaged tree to the partial folder, from which the next transfer resumes.
         func beginRepair() throws {
-            try FileSystem.move(tree, to: part)
-            try FileSystem.removeAll(damageMark)
+            try FileSystem.move(treePath, to: partialPath)
+            try FileSystem.removeAll(damageMarker)
         }
 
         func touch() { _ = unsafe utimes(path, nil) }
@@ -68,7 +68,7 @@ package final class ContentStore: Sendable {
         func save(_ manifest: Manifest, purgeCount: Int) async throws {
             try await tryOnThread {
                 try FileSystem.createFolder(path, mode: 0o700)
-                if !hasManifest { try FileSystem.replace(draftMark, with: "") }
+                if !hasManifest { try FileSystem.replace(draftMarker, with: "") }
                 try FileSystem.writeAtomically("\(purgeCount)", to: path + "/purges", mode: 0o600)
                 try FileSystem.writeAtomically(manifest.bytes, to: path + "/manifest", mode: 0o600)
                 for folder in [path, FileSystem.parent(of: path)] { try FileSystem.synchronizeFolder(of: folder) }
@@ -77,18 +77,18 @@ package final class ContentStore: Sendable {
 
         /// Creates the partial folder for a transfer; fails if the entry was purged meanwhile.
         func target(for manifest: Manifest) throws -> TargetFolder {
-            guard unsafe mkdir(part, 0o755) == 0 || errno == EEXIST, unsafe chmod(part, 0o755) == 0 else {
-                throw SystemError.last("create folder", part)
+            guard unsafe mkdir(partialPath, 0o755) == 0 || errno == EEXIST, unsafe chmod(partialPath, 0o755) == 0 else {
+                throw SystemError.last("create folder", partialPath)
             }
-            return TargetFolder(root: part, manifest: manifest)
+            return TargetFolder(root: partialPath, manifest: manifest)
         }
 
         /// Flushes the partial folder, and renames it to the complete tree.
         func complete() async throws {
             try await tryOnThread {
-                try FileSystem.removeAll(damageMark)
-                try TargetFolder.flush(part)
-                try FileSystem.move(part, to: tree)
+                try FileSystem.removeAll(damageMarker)
+                try TargetFolder.flush(partialPath)
+                try FileSystem.move(partialPath, to: treePath)
             }
         }
     }
@@ -121,7 +121,7 @@ package final class ContentStore: Sendable {
 
     func entries() -> [Entry] {
         let names: [String] = (try? FileSystem.list(folder)) ?? []
-        return names.filter { isLabel($0) }.flatMap { name -> [Entry] in
+        return names.filter { isDNSLabel($0) }.flatMap { name -> [Entry] in
             let digests: [String] = (try? FileSystem.list("\(folder)/\(name)")) ?? []
             return digests.map { entry($0, of: DatasetID(rawValue: name)) }
         }
@@ -142,7 +142,7 @@ package final class ContentStore: Sendable {
         var others: [TargetFolder] = []
         for sibling in siblings where others.count < Self.siblingLimit && sibling.hasTree && !sibling.isDamaged {
             guard let manifest = try? await sibling.manifest() else { continue }
-            others.append(TargetFolder(root: sibling.tree, manifest: manifest))
+            others.append(TargetFolder(root: sibling.treePath, manifest: manifest))
         }
         return try await tryOnThread { [others] in try target.prepare(linkingFrom: others) }
     }

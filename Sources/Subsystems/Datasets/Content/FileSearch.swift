@@ -29,10 +29,10 @@ struct FileSearch {
     }
 
     /// The paths that no manifest had.
-    var unmatched: [String] { paths.subtracting(foundPaths).sorted() }
+    var unmatchedPaths: [String] { paths.subtracting(foundPaths).sorted() }
 
     /// Collects the digests of the named files; call it for every manifest before ``matches(_:)``.
-    mutating func learn(from manifest: Manifest) {
+    mutating func collectDigests(from manifest: Manifest) {
         var namedDigests = Set<String>()
         var otherDigests = Set<String>()
         for entry in manifest.entries {

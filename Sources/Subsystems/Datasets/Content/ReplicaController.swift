@@ -25,17 +25,17 @@ struct ReplicaController: LeaderController {
     private var lastIdleInputs: (datasets: DatasetTable, nodes: [NodeRecord])?
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
-        commands(for: view.state, doubted: view.unresponsiveNodes, now: view.now).map { .propose(.dataset($0)) }
+        commands(for: view.state, suspects: view.unresponsiveNodes, now: view.now).map { .propose(.dataset($0)) }
     }
 
-    mutating func commands(for state: ClusterState, doubted: Set<NodeID>, now: Timestamp) -> [DatasetCommand] {
+    mutating func commands(for state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [DatasetCommand] {
         guard !state.datasets.all.isEmpty,
             lastIdleInputs?.datasets != state.datasets || lastIdleInputs?.nodes != state.nodes
         else {
             return []
         }
         let availableNodes = state.members.filter {
-            $0.keepsReplicas && $0.state == .active && !doubted.contains($0.node)
+            $0.keepsReplicas && $0.state == .active && !suspects.contains($0.node)
         }
         var commands: [DatasetCommand] = []
         for dataset in state.datasets.all {
@@ -55,7 +55,7 @@ struct ReplicaController: LeaderController {
                         now: now
                     )
                     for node in ranked.prefix(missingCount - wanted.count) {
-                        noteAttempt(of: node, for: version.id, now: now)
+                        recordAttempt(of: node, for: version.id, now: now)
                         wanted.append(node)
                     }
                 }
@@ -69,7 +69,7 @@ struct ReplicaController: LeaderController {
             }
         }
         attempts = attempts.filter { state.datasets[$0.key]?.keepsFiles == true }
-        let isWaiting = !doubted.isEmpty || attempts.values.contains { $0.values.contains { $0.next > now } }
+        let isWaiting = !suspects.isEmpty || attempts.values.contains { $0.values.contains { $0.next > now } }
         lastIdleInputs = commands.isEmpty && !isWaiting ? (state.datasets, state.nodes) : nil
         return commands
     }
@@ -99,7 +99,7 @@ struct ReplicaController: LeaderController {
     }
 
     /// Backs off before asking the node again: 15 s at first, doubling up to an hour.
-    private mutating func noteAttempt(of node: NodeID, for id: DatasetVersionID, now: Timestamp) {
+    private mutating func recordAttempt(of node: NodeID, for id: DatasetVersionID, now: Timestamp) {
         let count = attempts[id]?[node]?.count ?? 0
         let pause = Backoff(first: .seconds(15), maximum: .seconds(3600)).delay(attempt: count + 1)
         attempts[id, default: [:]][node] = Attempt(count: count + 1, next: now + pause)

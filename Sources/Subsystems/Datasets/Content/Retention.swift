@@ -34,13 +34,14 @@ extension ContentStore.Entry {
     /// A version that is missing from the state is never purged just because another version was withdrawn.
     func retention(in table: DatasetTable, on node: NodeID, needed: Set<DatasetVersionID> = []) -> Retention {
         let retention = Retention(of: digest, purgeCount: purgeCount, in: table[name], on: node, needed: needed)
-        guard retention == .purge || retention == .unknown, !isDraft, let note else { return retention }
-        return table[name]?.knows(note) == true ? retention : .unknown
+        guard retention == .purge || retention == .unknown, !isDraft, let versionMetadata else { return retention }
+        return table[name]?.hasVersionRecord(versionMetadata) == true ? retention : .unknown
     }
 
     /// Whether the entry holds a version that is missing from the cluster state.
     func isUnknownVersion(in table: DatasetTable, on node: NodeID) -> Bool {
-        retention(in: table, on: node) == .unknown && !isDraft && note.flatMap { table[name]?.knows($0) } != true
+        retention(in: table, on: node) == .unknown && !isDraft
+            && versionMetadata.flatMap { table[name]?.hasVersionRecord($0) } != true
     }
 }
 

@@ -69,8 +69,11 @@ struct TransferHandler: Sendable {
         case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "the leader does not know this transfer; upgrade it")
         }
         var reply = WireDatasetOpenReply()
-        reply.node = try await first(of: nodes.preferring { !request.failedNodes.contains($0.rawValue) }, order)
-            .rawValue
+        reply.node = try await sendToFirstAvailable(
+            of: nodes.preferring { !request.failedNodes.contains($0.rawValue) },
+            order
+        )
+        .rawValue
         reply.version = WireDatasetTransferReply(name, version)
         if let source = version?.content.origin.wire { reply.source = source }
         return reply
@@ -116,7 +119,7 @@ struct TransferHandler: Sendable {
     }
 
     /// Sends the order to up to four nodes in turn, and returns the first that succeeds.
-    private func first(of nodes: [NodeID], _ order: WireDatasetOrder) async throws -> NodeID {
+    private func sendToFirstAvailable(of nodes: [NodeID], _ order: WireDatasetOrder) async throws -> NodeID {
         var reason = "no eligible node is active; see `godwit dataset show \(order.name)`"
         for node in nodes.prefix(4) {
             do {
@@ -128,7 +131,7 @@ struct TransferHandler: Sendable {
     }
 
     private func send(_ order: WireDatasetOrder, to node: NodeID) async throws -> WireDatasetTransferReply {
-        if node == service.node { return try await service.carryOut(order) }
+        if node == service.node { return try await service.perform(order) }
         return try await service.link.call(.datasetOrder, order, on: node)
     }
 
@@ -164,7 +167,7 @@ struct TransferHandler: Sendable {
     }
 
     /// Gives the access key of a version's S3 bucket to a node that runs a job that reads the version.
-    func login(_ request: WireDatasetReadRequest, _ call: RPCCall) async throws -> WireDatasetPiece {
+    func bucketCredentials(_ request: WireDatasetReadRequest, _ call: RPCCall) async throws -> WireDatasetPiece {
         let caller = try call.request.callingNode()
         let state = await replica.state
         guard let version = state.datasets[request.id], state.job(request.job, reads: version, on: caller) else {

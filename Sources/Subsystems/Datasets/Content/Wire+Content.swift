@@ -18,7 +18,7 @@ extension DatasetContent.Origin {
         let text = source.place
         if text.isEmpty {
             self = .stored
-        } else if let place = S3Location(text: text), SecretUse.isName(source.login) {
+        } else if let place = S3Location(text: text), SecretUse.isValidName(source.login) {
             self = .storage(place: place, login: source.login)
         } else if text == absolute(text, from: "/"), text.utf8.count <= 1024, !text.utf8.contains(0) {
             self = .folder(path: text)

@@ -41,7 +41,7 @@ actor WritePipeline {
     }
 
     /// The bytes written so far.
-    nonisolated var received: Int64 { writer.received }
+    nonisolated var received: Int64 { writer.receivedBytes }
 
     func add(_ piece: Data) async throws {
         batch.append(piece)

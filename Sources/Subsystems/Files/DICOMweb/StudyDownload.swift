@@ -29,7 +29,7 @@ struct StudyDownload: Sendable {
                         body.archive = try StudyArchive(contentType: head.headers["content-type"] ?? "")
                     }
                     try writer.append(body.archive?.convert(bytes) ?? [])
-                    progress.note(writer.size, of: nil)
+                    progress.update(writer.size, of: nil)
                 } catch { body.failure = error }
                 return body.failure == nil
             }

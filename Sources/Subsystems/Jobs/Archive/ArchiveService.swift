@@ -104,7 +104,7 @@ package actor ArchiveService: Service {
         return true
     }
 
-    func answer(_ request: WireArchiveFetchRequest) async throws -> WireArchiveFetchReply {
+    func handleFetch(_ request: WireArchiveFetchRequest) async throws -> WireArchiveFetchReply {
         let archive = await replica.archive()
         let requestedNumbers = RangeSet(request.first..<max(request.first, request.beyond))
         var reply = WireArchiveFetchReply()

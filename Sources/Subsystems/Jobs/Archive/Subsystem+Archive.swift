@@ -11,7 +11,7 @@ extension Subsystem {
     package static func archive(_ service: ArchiveService, limits: StateLimits) -> Subsystem {
         Subsystem(
             "archive",
-            routes: [Route(.archiveFetch) { request, _ in try await service.answer(request) }],
+            routes: [Route(.archiveFetch) { request, _ in try await service.handleFetch(request) }],
             controllers: [ArchiveController(limits: limits)],
             services: [service]
         )
@@ -24,8 +24,8 @@ extension Method<WireArchiveFetchRequest, WireArchiveFetchReply> {
     /// Any node may call it, because all nodes have seen these jobs in the log.
     static let archiveFetch = Self(
         .archiveFetch,
-        place: .here,
-        right: .node,
+        routing: .local,
+        permission: .node,
         on: .anyJob,
         lane: .copies,
         lineage: .field(\.lineage)

@@ -4,7 +4,7 @@ import ClusterState
 /// Sizes the blocks (batches of leased tasks) of each array from a moving average of its task durations on this node.
 struct BlockSizes {
     /// How long a block should take.
-    static let target = Duration.seconds(2)
+    static let targetDuration = Duration.seconds(2)
     /// A task must start within this time of being leased, which bounds how long other jobs wait for the capacity.
     static let lifetime = Duration.seconds(3)
     private static let retention = Duration.seconds(60)
@@ -22,9 +22,9 @@ struct BlockSizes {
     /// How many additional tasks to lease together with the array's next task.
     ///
     /// The count stays below the number of measured tasks, so that a few quick tasks cannot cause a large lease.
-    func followerCount(for array: JobID) -> Int {
+    func extraTaskCount(for array: JobID) -> Int {
         guard let average = averages[array] else { return 0 }
-        let tasksPerBlock = Int((Self.target.inSeconds / average.seconds).rounded())
+        let tasksPerBlock = Int((Self.targetDuration.inSeconds / average.seconds).rounded())
         return max(0, min(tasksPerBlock - 1, average.count - 2, TaskBlock.followerLimit))
     }
 }

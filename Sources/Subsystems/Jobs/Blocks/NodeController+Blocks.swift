@@ -7,7 +7,7 @@ extension NodeController {
     func leaseCommands(after record: JobRecord, _ state: ClusterState) -> [Command] {
         guard record.fitsBlock, record.resumption == nil, let array = record.parent,
             !record.usesAddressLease || state.has(.addressLeases),
-            case let count = blockSizes.followerCount(for: array), count > 0
+            case let count = blockSizes.extraTaskCount(for: array), count > 0
         else { return [] }
         let command = Command.flow(.leaseTasks(after: record.id, count: count, node: node, time: now()))
         return state.versionRefusal(to: command) == nil ? [command] : []
@@ -15,7 +15,7 @@ extension NodeController {
 
     /// Whether a task that waits in a block may still start without a new decision of the scheduler.
     func mayStart(leased record: JobRecord, _ state: ClusterState) -> Bool {
-        guard let lease = record.lease, mayBegin, !isStopping, !record.isOnHold else { return false }
+        guard let lease = record.lease, mayStartContainers, !isStopping, !record.isOnHold else { return false }
         if record.gpus(on: node)?.isUsable(on: state.node(node)) == false { return false }
         return (.zero...BlockSizes.lifetime).contains(now() - lease.leased)
             && state.count(of: .blockHolder(lease.first)) > 0 && state.node(node)?.acceptsAssignments == true
@@ -32,7 +32,7 @@ extension NodeController {
         let ids = returnableTasks.map(\.id)
         for id in ids { runner(for: id).operation = .init(kind: .report) }
         Task(name: "tasks.return") {
-            await applied(write)
+            await waitUntilApplied(write)
             for id in ids { runners[id]?.operation = nil }
             await reconcile(ids)
         }
@@ -48,7 +48,7 @@ extension NodeController {
 
     /// Waits until a batch of reports is durable and visible to every later reconcile pass.
     @discardableResult
-    func applied(_ write: TaskReporter.Write) async -> Bool {
+    func waitUntilApplied(_ write: TaskReporter.Write) async -> Bool {
         guard await write.value else { return false }
         _ = await newestState
         return true

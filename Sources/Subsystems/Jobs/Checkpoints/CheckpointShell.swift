@@ -13,7 +13,7 @@ actor CheckpointShell {
     private var core: CheckpointOperation
     private let subject: CheckpointSubject
     private let host: any CheckpointHost
-    private let images: any CheckpointStore
+    private let checkpointStore: any CheckpointStore
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
     private let events = OperationEvents<CheckpointEvent>()
@@ -24,8 +24,8 @@ actor CheckpointShell {
     private var earlyDump: EarlyDump<Void>?
     private var folders: CheckpointFolders?
     private var hasLayer = false
-    private var taken: Timestamp?
-    private var ledger: Duration = .zero
+    private var takenAt: Timestamp?
+    private var cpuTimeAtFreeze: Duration = .zero
     private var currentTask: Task<Void, Never>?
     private var outcome: CheckpointOutcome?
 
@@ -51,17 +51,17 @@ actor CheckpointShell {
         of subject: CheckpointSubject,
         limits: CheckpointTimeouts,
         host: any CheckpointHost,
-        images: any CheckpointStore,
+        checkpointStore: any CheckpointStore,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
         onFreeze: @escaping @Sendable (Bool) async -> Void,
         onGrowing: @escaping @Sendable () -> Void = {},
         onRecord: @escaping @Sendable (CheckpointRecord) async -> Void
     ) {
-        core = CheckpointOperation(request, limits: limits, now: .now)
+        core = CheckpointOperation(request, timeouts: limits, now: .now)
         self.subject = subject
         self.host = host
-        self.images = images
+        self.checkpointStore = checkpointStore
         self.logger = logger
         self.now = now
         self.onFreeze = onFreeze
@@ -92,17 +92,19 @@ actor CheckpointShell {
     /// Passes an event, or else a timer tick, to the core and runs its effects; returns true when it has finished.
     private func advance(_ event: CheckpointEvent?) async -> Bool {
         if let event { core.receive(event, now: .now) } else { core.tick(now: .now) }
-        for effect in core.drainEffects() { await carryOut(effect) }
+        for effect in core.drainEffects() { await perform(effect) }
         return outcome != nil
     }
 
-    private func carryOut(_ effect: CheckpointEffect) async {
+    private func perform(_ effect: CheckpointEffect) async {
         let key = subject.key
         switch effect {
         case .prepare:
             begin(.requested, then: .prepared) { [self] in
                 // Check the store first, so that the job is not frozen in vain.
-                if let diskProblem = await images.mountProblem() { throw CopyProblem.unavailable(reason: diskProblem) }
+                if let diskProblem = await checkpointStore.mountProblem() {
+                    throw CopyProblem.unavailable(reason: diskProblem)
+                }
                 await keep(try await host.prepareCheckpoint(key, specification: subject.specification))
             }
         case .freeze:
@@ -141,7 +143,12 @@ actor CheckpointShell {
                 await onFreeze(false)
             }
         case .compress(let frozen, let elapsed):
-            let moment = CheckpointMoment(taken: taken ?? now(), ledger: ledger, frozen: frozen, elapsed: elapsed)
+            let moment = CheckpointTimes(
+                takenAt: takenAt ?? now(),
+                cpuTime: cpuTimeAtFreeze,
+                freezeDuration: frozen,
+                elapsed: elapsed
+            )
             compress(moment)
         case .record(let stored): await onRecord(stored)
         case .stop where subject.specification.type.isCoscheduled:
@@ -160,12 +167,12 @@ actor CheckpointShell {
         }
     }
 
-    private func compress(_ moment: CheckpointMoment) {
+    private func compress(_ moment: CheckpointTimes) {
         let request = core.request
         currentTask = Task(name: "checkpoint.compressing") { [self] in
             do {
                 guard let folders else { throw CancellationError() }
-                let stored = try await images.store(
+                let stored = try await checkpointStore.store(
                     request,
                     folders: folders,
                     hasLayer: hasLayer,
@@ -199,8 +206,8 @@ actor CheckpointShell {
     private func keep(hasLayer captured: Bool) { hasLayer = captured }
 
     private func didFreeze() async {
-        taken = now()
-        ledger = subject.earlierCPUTime + (host.sample(subject.key)?.cpuTime ?? .zero)
+        takenAt = now()
+        cpuTimeAtFreeze = subject.earlierCPUTime + (host.sample(subject.key)?.cpuTime ?? .zero)
         await onFreeze(true)
     }
 

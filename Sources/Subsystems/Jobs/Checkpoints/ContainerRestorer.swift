@@ -16,13 +16,13 @@ import Telemetry
 @NodeActor struct ContainerRestorer: RunnerComponent {
     let runner: JobRunner
 
-    private var images: any CheckpointStore { runner.images }
+    private var checkpointStore: any CheckpointStore { runner.checkpointStore }
     private var copies: any CopySource { runner.copies }
 
     /// Starts the operation that restores a checkpoint as a new incarnation.
     func restore(_ record: JobRecord, _ key: ContainerKey, from generation: CheckpointGeneration) {
         let began = ContinuousClock.now
-        runner.operate(.restore) { [self] in
+        runner.runOperation(.restore) { [self] in
             await controller.allocateCPUs()
             let plan = await runner.plan(record, key)
             guard let entry = record.checkpoint(generation) else {
@@ -30,7 +30,7 @@ import Telemetry
             }
             let candidate = CheckpointRecord(entry, of: key.job)
             var backoff = settings.restoreRetry
-            var copyTriesLeft = Self.copyTries
+            var copyTriesLeft = Self.copyAttemptLimit
             var isReported = false
             while true {
                 let (outcome, awaited, blocker, code) = await restoreOnce(candidate, plan, of: record)
@@ -39,7 +39,7 @@ import Telemetry
                     return await restartFromBeginning(key, insteadOf: generation, because: reason)
                 case .failed(let reason, _) where code == .mountUnavailable || code == .mountMissing:
                     if await runner.driver(ofContainer: key).declineStart(key, code, because: reason) { return }
-                    return await restoreFailed(key, generation, Self.sentence(reason), outside: .restoreBlocked)
+                    return await restoreFailed(key, generation, Self.asSentence(reason), outside: .restoreBlocked)
                 case .startOver(let skippedCheckpoints)
                 where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: copyTriesLeft):
                     copyTriesLeft -= 1
@@ -63,7 +63,7 @@ import Telemetry
                         return await restoreFailed(key, generation, skippedCheckpoints.last?.reason ?? reason)
                     }
                     if await newestState.retriesBlockedRestores {
-                        return await restoreFailed(key, generation, Self.sentence(reason), outside: code)
+                        return await restoreFailed(key, generation, Self.asSentence(reason), outside: code)
                     }
                     // During an upgrade the state cannot record a waiting restore, so this node retries by itself.
                     if !isReported { await reportPostponement(key, generation, code, reason) }
@@ -88,7 +88,7 @@ import Telemetry
     }
 
     /// How many other copies of a checkpoint are tried when the local copy is damaged.
-    private static let copyTries = 3
+    private static let copyAttemptLimit = 3
 
     /// A service instance below this size is restored without post-copy (loading memory on demand after it resumes).
     ///
@@ -115,12 +115,13 @@ import Telemetry
                 (error as? MountFault)?.code ?? .restoreBlocked
             )
         }
-        do { try await copies.obtain(candidate.job, candidate.generation) } catch let problem as RestoreProblem {
+        do { try await copies.fetchIfMissing(candidate.job, candidate.generation) } catch let problem as RestoreProblem
+        {
             if case .unavailable(let reason) = problem {
                 return (.failed(reason: reason, skippedCheckpoints: []), nil, nil, .checkpointUnavailable)
             }
             if await isLostEverywhere(candidate) {
-                await noteDamage(candidate.generation, problem.reason)
+                await recordDamage(candidate.generation, problem.reason)
             }
             let skipped = RestoreOutcome.SkippedCheckpoint(generation: candidate.generation, reason: problem.reason)
             return (.failed(reason: problem.reason, skippedCheckpoints: [skipped]), nil, nil, .checkpointUnavailable)
@@ -144,19 +145,19 @@ import Telemetry
         ) {
             // There is only one candidate, because the replicated state chooses the fallback generation.
             RestoreShell(
-                RestoreRequest(job: plan.key.job, candidates: [candidate], startsOver: false),
+                RestoreRequest(job: plan.key.job, candidates: [candidate], fallsBackToRestart: false),
                 plan: plan,
                 limits: settings.restoreLimits,
                 host: host,
-                images: images,
+                checkpointStore: checkpointStore,
                 logger: logger,
                 postCopyBlocker: plan.specification.type.servesRequests
                     && candidate.rawBytes < Self.instancePostCopyMinimum
                     ? "page faults would delay its first request" : nil,
-                onDamage: { generation, reason in await self.noteDamage(generation, reason) }
+                onDamage: { generation, reason in await self.recordDamage(generation, reason) }
             )
         }
-        return (outcome, await shell?.awaitedMemory, await shell?.postCopyBlocker, .restoreBlocked)
+        return (outcome, await shell?.postCopyMemory, await shell?.postCopyBlocker, .restoreBlocked)
     }
 
     /// Rolls back the job's mounted files; returns the outcome of the restore if it may not proceed.
@@ -167,7 +168,13 @@ import Telemetry
         on host: any CheckpointHost
     ) async -> (RestoreOutcome, Reason.Code)? {
         guard let entry = record.checkpoint(generation),
-            let recovery = FileRecovery(plan, of: record, host: self.host, images: images, in: runner.hookContext)
+            let recovery = FileRecovery(
+                plan,
+                of: record,
+                host: self.host,
+                checkpointStore: checkpointStore,
+                in: runner.hookContext
+            )
         else {
             return nil
         }
@@ -179,9 +186,9 @@ import Telemetry
             }
         } catch RestoreProblem.damaged(let reason) {
             await bestEffort("mark a checkpoint as damaged", of: job) {
-                try await images.markDamaged(job: job, generation: generation, reason: reason)
+                try await checkpointStore.markDamaged(job: job, generation: generation, reason: reason)
             }
-            await noteDamage(generation, reason)
+            await recordDamage(generation, reason)
             return (
                 .failed(reason: reason, skippedCheckpoints: [.init(generation: generation, reason: reason)]),
                 .restoreBlocked
@@ -197,7 +204,8 @@ import Telemetry
     /// Whether this node is the checkpoint's only holder, and its store is readable but lacks the checkpoint.
     private func isLostEverywhere(_ checkpoint: CheckpointRecord) async -> Bool {
         let entry = await newestState.job(checkpoint.job)?.checkpoint(checkpoint.generation)
-        guard entry?.holders == [node], await images.mountProblem() == nil, let stored = try? await images.catalog()
+        guard entry?.holders == [node], await checkpointStore.mountProblem() == nil,
+            let stored = try? await checkpointStore.catalog()
         else {
             return false
         }
@@ -205,7 +213,7 @@ import Telemetry
     }
 
     /// Writes into the catalog that a generation is damaged, or only that this node's copy of it is.
-    private func noteDamage(_ generation: CheckpointGeneration, _ reason: String) async {
+    private func recordDamage(_ generation: CheckpointGeneration, _ reason: String) async {
         if await copies.reportDamagedCopy(job, generation, reason: reason) {
             runner.hasDamagedCopy = true
             return
@@ -225,7 +233,7 @@ import Telemetry
         _ reason: String
     ) async {
         logger.warning("restore.postponed", metadata: ["container": "\(key)", "reason": "\(reason)"])
-        await note(.restoreDelayed(generation, code, reason))
+        await recordEvent(.restoreDelayed(generation, code, reason))
     }
 
     /// Sleeps until the next attempt, or until the job is stopped.
@@ -236,7 +244,7 @@ import Telemetry
     }
 
     /// Capitalises a reason and ends it with a full stop.
-    private static func sentence(_ reason: String) -> String {
+    private static func asSentence(_ reason: String) -> String {
         let hasFullStop = reason.last.map { ".?!".contains($0) } ?? true
         return "\(reason.prefix(1).uppercased())\(reason.dropFirst())\(hasFullStop ? "" : ".")"
     }
@@ -307,7 +315,7 @@ import Telemetry
         switch result?.end {
         case .complete:
             let duration = result?.duration ?? .zero
-            metrics.memoryArrival.record(duration: duration)
+            metrics.postCopyDuration.record(duration: duration)
             logger.info(
                 "restore.memory.arrived",
                 metadata: ["container": "\(key)", "bytes": "\(awaited)", "duration": "\(duration.text)"]
@@ -315,18 +323,22 @@ import Telemetry
             runner.postCopy = nil
             // CRIU also reports completion for a container that has ended meanwhile.
             guard runner.container?.key != key || runner.container?.exit == nil else { break }
-            await note(.memoryArrived(awaited, after: duration))
+            await recordEvent(.postCopyCompleted(awaited, after: duration))
         case .failed(let problem):
             logger.warning(
                 "restore.memory.lost",
                 metadata: ["container": "\(key)", "reason": "\(problem.reason)"]
             )
-            await note(.memoryLost(from: "checkpoint \(checkpoint.generation)", problem.reason))
+            await recordEvent(.postCopyFailed(from: "checkpoint \(checkpoint.generation)", problem.reason))
             if case .damaged(let reason) = problem {
                 await bestEffort("mark a checkpoint as damaged", of: job) {
-                    try await images.markDamaged(job: key.job, generation: checkpoint.generation, reason: reason)
+                    try await checkpointStore.markDamaged(
+                        job: key.job,
+                        generation: checkpoint.generation,
+                        reason: reason
+                    )
                 }
-                await noteDamage(checkpoint.generation, reason)
+                await recordDamage(checkpoint.generation, reason)
             }
             runner.postCopy = nil
         case .containerEnded, nil:
@@ -350,7 +362,7 @@ import Telemetry
                 "awaited": "\(awaited ?? .zero)", "obstacle": "\(blocker ?? "")",
             ]
         )
-        await note(.resumed(after: duration, awaited: awaited, blocker: blocker))
+        await recordEvent(.resumed(after: duration, postCopyMemory: awaited, blocker: blocker))
     }
 
     // MARK: Clones
@@ -365,14 +377,18 @@ import Telemetry
         let failure: String
         do {
             try await runner.checkMounts(of: record)
-            try await copies.obtain(source, entry.generation)
+            try await copies.fetchIfMissing(source, entry.generation)
             let (outcome, _) = await controller.restores.run(for: runner, limit: settings.concurrentRestoreLimit) {
                 RestoreShell(
-                    RestoreRequest(job: source, candidates: [CheckpointRecord(entry, of: source)], startsOver: false),
+                    RestoreRequest(
+                        job: source,
+                        candidates: [CheckpointRecord(entry, of: source)],
+                        fallsBackToRestart: false
+                    ),
                     plan: plan,
                     limits: settings.restoreLimits,
                     host: host,
-                    images: images,
+                    checkpointStore: checkpointStore,
                     logger: logger,
                     // With post-copy, the running clone would depend on another job's checkpoint, which may be deleted.
                     postCopyBlocker: "it is a clone",
@@ -381,13 +397,13 @@ import Telemetry
             }
             switch outcome {
             case .running:
-                await note(.cloned(from: source, generation: entry.generation))
+                await recordEvent(.cloned(from: source, generation: entry.generation))
                 return true
             case .failed(let reason, _): failure = reason
             case .startOver(let skippedCheckpoints): failure = skippedCheckpoints.last?.reason ?? "the restore failed"
             }
         } catch { failure = (error as? RestoreProblem)?.reason ?? "\(error)" }
-        await note(.cloneFailed(failure))
+        await recordEvent(.cloneFailed(failure))
         return false
     }
 }

@@ -6,7 +6,7 @@ final class EarlyDump<Value: Sendable>: Sendable {
     private let ready: AsyncStream<Void>
     private let proceed: AsyncStream<Void>.Continuation
 
-    /// `body` runs the dump, and calls `whenReady` where it must pause.
+    /// `body` runs the dump, and calls `beforeFreeze` where it must pause.
     init(_ body: @escaping @Sendable (_ whenReady: @escaping DumpPause) async throws -> Value) {
         let ready = AsyncStream<Void>.makeStream()
         let proceed = AsyncStream<Void>.makeStream()

@@ -7,7 +7,7 @@ extension JobRecord {
     ///
     /// It is nil before the first start, and for a job that never recovers from checkpoints. `memory` is the
     /// container's current usage.
-    package func costInterval(memory: ByteCount?, now: Timestamp) -> CostInterval? {
+    package func costInterval(memory: ByteCount?, now: Timestamp) -> AdaptiveCheckpointInterval? {
         guard specification.checkpoint.interval == nil, specification.checkpoint.recovery == .restore,
             !specification.resources.checkpointsGPUs, let firstStart = firstStarted
         else { return nil }
@@ -15,12 +15,12 @@ extension JobRecord {
         // The incarnation counts the job's containers. The first start, each retry and each iteration add one, so the
         // remaining incarnations were caused by a lost container or a restore.
         let losses = Int(incarnation.rawValue) - 1 - retriesUsed - completedIterations
-        return CostInterval(
+        return AdaptiveCheckpointInterval(
             frozen: newestCheckpoint?.frozen,
             total: newestCheckpoint?.total,
             memory: memory,
             running: now - firstStart,
-            losses: losses
+            failureCount: losses
         )
     }
 }

@@ -15,7 +15,7 @@ actor RestoreShell {
     private let job: JobID
     private let plan: ContainerPlan
     private let host: any CheckpointHost
-    private let images: any CheckpointStore
+    private let checkpointStore: any CheckpointStore
     private let logger: Logger
     private let events = OperationEvents<RestoreEvent>()
     private let onDamage: @Sendable (CheckpointGeneration, String) async -> Void
@@ -33,7 +33,7 @@ actor RestoreShell {
         plan: ContainerPlan,
         limits: RestoreLimits,
         host: any CheckpointHost,
-        images: any CheckpointStore,
+        checkpointStore: any CheckpointStore,
         logger: Logger,
         postCopyBlocker: String? = nil,
         onDamage: @escaping @Sendable (CheckpointGeneration, String) async -> Void
@@ -41,7 +41,7 @@ actor RestoreShell {
         core = RestoreOperation(request, limits: limits, now: .now)
         self.plan = plan
         self.host = host
-        self.images = images
+        self.checkpointStore = checkpointStore
         self.logger = logger
         self.onDamage = onDamage
         let jobBlocker = plan.specification.postCopyBlocker(
@@ -57,7 +57,7 @@ actor RestoreShell {
     nonisolated func abort(_ reason: String) { events.send(.cancelled(reason: reason)) }
 
     /// The memory that was left to post-copy; nil if all of it was restored first.
-    var awaitedMemory: ByteCount? { extracted.pages?.byteCount }
+    var postCopyMemory: ByteCount? { extracted.pages?.byteCount }
 
     /// Runs the restore to its end.
     func run() async -> RestoreOutcome {
@@ -67,20 +67,29 @@ actor RestoreShell {
 
     private func advance(_ event: RestoreEvent?) async -> Bool {
         if let event { core.receive(event, now: .now) } else { core.tick(now: .now) }
-        for effect in core.drainEffects() { await carryOut(effect) }
+        for effect in core.drainEffects() { await perform(effect) }
         return outcome != nil
     }
 
-    private func carryOut(_ effect: RestoreEffect) async {
+    private func perform(_ effect: RestoreEffect) async {
         switch effect {
         case .verify(let generation):
-            begin(.verifying, then: .verified) { [self] in try await images.check(job: job, generation: generation) }
+            begin(.verifying, then: .verified) { [self] in
+                try await checkpointStore.check(job: job, generation: generation)
+            }
         case .extract(let generation):
             let lazily = postCopyBlocker == nil
             begin(.extracting, then: .extracted) { [self] in
                 let newFolders = try await host.makeRestoreFolders(plan.key)
                 await keep(newFolders)
-                await keep(try await images.extract(job: job, generation: generation, into: newFolders, lazily: lazily))
+                await keep(
+                    try await checkpointStore.extract(
+                        job: job,
+                        generation: generation,
+                        into: newFolders,
+                        lazily: lazily
+                    )
+                )
             }
         case .restore:
             begin(.restoring, then: .restored) { [self] in
@@ -99,7 +108,7 @@ actor RestoreShell {
             }
         case .markDamaged(let generation, let reason):
             await bestEffort("mark a checkpoint as damaged", of: job) {
-                try await images.markDamaged(job: job, generation: generation, reason: reason)
+                try await checkpointStore.markDamaged(job: job, generation: generation, reason: reason)
             }
             await onDamage(generation, reason)
         case .cleanUp:

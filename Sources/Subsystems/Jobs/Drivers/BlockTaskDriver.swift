@@ -40,7 +40,7 @@ struct BlockRun {
         let inherited = previous?.blockRun
         runner.blockRun = BlockRun(key: key, block: block, allocation: inherited?.allocation, image: inherited?.image)
         runner.blockRun?.address = record.leasedAddress
-        runner.operate(.start) { [self] in
+        runner.runOperation(.start) { [self] in
             let began = ContinuousClock.now
             if runner.blockRun?.allocation == nil { await controller.allocateCPUsForStart() }
             var plan = await runner.plan(record, key)
@@ -72,7 +72,7 @@ struct BlockRun {
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation, started: moment))
         runner.watch(key, allocation: allocation, cpuLimit: plan.cpuLimit, memoryLimit: plan.memoryLimit)
         for hook in controller.hooks { await hook.running(key, of: record, since: moment, in: runner.hookContext) }
-        await controller.applied(write)
+        await controller.waitUntilApplied(write)
     }
 
     func reportFailedStart(_ key: ContainerKey, _ exit: ContainerExit) async {
@@ -83,7 +83,7 @@ struct BlockRun {
         // The task's start is not committed yet.
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation))
         controller.taskReporter.flushSoon()
-        await controller.applied(write)
+        await controller.waitUntilApplied(write)
         return await ContainerDriver(runner: runner).declineStart(key, code, because: reason)
     }
 
@@ -102,10 +102,10 @@ struct BlockRun {
     private func reportEnd(_ key: ContainerKey, _ end: TaskRun.End) async -> Bool {
         let state = await newestState
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation, end: end))
-        if startNext(after: key, end.exit, state) { return await controller.applied(write) }
+        if startNext(after: key, end.exit, state) { return await controller.waitUntilApplied(write) }
         controller.returnLeasedTasks(state)
         controller.taskReporter.flushSoon()
-        guard await controller.applied(write) else { return false }
+        guard await controller.waitUntilApplied(write) else { return false }
         controller.returnLeasedTasks(await newestState)
         return true
     }

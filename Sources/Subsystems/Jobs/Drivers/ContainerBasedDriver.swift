@@ -66,7 +66,7 @@ extension ContainerBasedDriver {
             await runner.cleanUp(key)
         } catch let fault as MountFault {
             await startFailed(key, nodeFault: fault.code, "\(fault)")
-        } catch is StepFiles.Lost {
+        } catch is StepFiles.FilesLost {
             await startFailed(key, .lost)
         } catch is StartFenced {
             await startFailed(key, .fenced)
@@ -88,12 +88,12 @@ extension ContainerBasedDriver {
     /// Handles a start that failed because of this node, which costs no retry and lets another node take the job.
     private func startFailed(_ key: ContainerKey, nodeFault code: Reason.Code, _ reason: String) async {
         if await declineStart(key, code, because: reason) { return await runner.cleanUp(key) }
-        await note(.notStarted(on: node, code, reason))
+        await recordEvent(.notStarted(on: node, code, reason))
         await startFailed(key, .lost)
     }
 
     private func startFailed(_ key: ContainerKey, _ exit: ContainerExit) async {
-        logger.warning("job.start.failed", metadata: ["job": "\(key.job)", "reason": "\(exit.sentence)"])
+        logger.warning("job.start.failed", metadata: ["job": "\(key.job)", "reason": "\(exit.message)"])
         await reportFailedStart(key, exit)
         await runner.cleanUp(key)
     }

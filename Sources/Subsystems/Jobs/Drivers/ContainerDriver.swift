@@ -11,7 +11,7 @@ import Waiting
     func start(_ record: JobRecord, _ key: ContainerKey) {
         runner.beginTimingTask(record)
         runner.blockRun = nil
-        runner.operate(.start) { [self] in
+        runner.runOperation(.start) { [self] in
             let began = ContinuousClock.now
             await controller.allocateCPUsForStart()
             var plan = await runner.plan(record, key)

@@ -14,13 +14,13 @@ import Waiting
     let runner: JobRunner
 
     func start(_ record: JobRecord, _ key: ContainerKey) {
-        runner.operate(.mirror) { [self] in
+        runner.runOperation(.mirror) { [self] in
             guard let mirroring = host.mirroring else {
                 let exit = ContainerExit.notStarted(reason: "node \(node) has no batch system")
                 return await finish(key, MirrorCore.Journal(end: .init(exit: exit, time: now())))
             }
-            mirroring.followed.withLock { _ = $0.insert(key) }
-            defer { mirroring.followed.withLock { _ = $0.remove(key) } }
+            mirroring.polledKeys.withLock { _ = $0.insert(key) }
+            defer { mirroring.polledKeys.withLock { _ = $0.remove(key) } }
             guard let journal = await openJournal(of: record, key, mirroring) else {
                 // The next pass tries again.
                 try? await Task.sleep(for: settings.stopRetry)
@@ -28,14 +28,14 @@ import Waiting
             }
             var shell = MirrorShell(key: key, mirroring: mirroring, now: now) { [controller] in
                 await controller.intent(for: key)
-            } problem: { [self] in
+            } onProblem: { [self] in
                 logger.warning("mirror.failed", metadata: ["job": "\(key)", "error": "\($0)"])
-                await note(
+                await recordEvent(
                     JobEvent(.warned, "Node \(node) cannot submit or follow its batch job, and keeps trying: \($0)")
                 )
             }
             shell.timeLimit = record.specification.scheduling.timeLimit
-            shell.progress = { [self] in await reportProgress($0, of: key) }
+            shell.onProgress = { [self] in await reportProgress($0, of: key) }
             await finish(key, await shell.run(from: journal))
         }
     }
@@ -151,17 +151,17 @@ extension NodeController {
     }
 
     /// Cancels the external batch jobs whose Godwit jobs ended while this agent was down, and deletes their folders.
-    func endStrayMirrors() async {
+    func cancelOrphanedMirrors() async {
         guard let mirroring = host.mirroring else { return }
         let keys = await onThread { mirroring.keys() }
         do { try await waitUntil(every: .milliseconds(200)) { keys.isEmpty || fence.mayRun } } catch { return }
-        for key in keys where await mirroredJob(key) == nil && !mirroring.followed.withLock({ $0.contains(key) }) {
+        for key in keys where await mirroredJob(key) == nil && !mirroring.polledKeys.withLock({ $0.contains(key) }) {
             logger.warning("mirror.stray", metadata: ["job": "\(key)"])
             Task(name: "mirror.stray") {
                 let journal = await onThread { try? mirroring.folder(of: key).journal() }
                 let shell = MirrorShell(key: key, mirroring: mirroring, now: now) {
                     .cancel
-                } problem: { [logger] in
+                } onProblem: { [logger] in
                     logger.warning("mirror.failed", metadata: ["job": "\(key)", "error": "\($0)"])
                 }
                 _ = await shell.run(from: journal ?? MirrorCore.Journal(attempts: 1))

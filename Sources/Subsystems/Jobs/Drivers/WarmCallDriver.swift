@@ -18,7 +18,7 @@ import class Containers.WritePermit
     }
 
     func start(_ record: JobRecord, _ key: ContainerKey) {
-        runner.operate(.start) { [self] in
+        runner.runOperation(.start) { [self] in
             let began = now()
             let limit = record.specification.scheduling.timeLimit ?? Self.defaultTimeLimit
             let host = host as? any CallHost

@@ -8,7 +8,7 @@ struct GPULimitHook: JobHook {
 
     func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
         guard let share = record.specification.resources.gpuShare, let host,
-            let device = context.heldGPUs.first, device.record.enforcement == .driver
+            let device = context.allocatedGPUs.first, device.record.enforcement == .driver
         else { return }
         do {
             try await host.setGPULimit(share, on: device.sample.uuid, of: key)
@@ -16,7 +16,7 @@ struct GPULimitHook: JobHook {
         } catch {
             // Do not warn if the call failed only because the container has already exited.
             guard context.isRunning else { return }
-            Task(name: "job.note") { await context.note(.gpuLimitNotApplied("\(error)")) }
+            Task(name: "job.note") { await context.recordEvent(.gpuLimitNotApplied("\(error)")) }
         }
     }
 }

@@ -22,7 +22,7 @@ package final class GPUMonitor: Sendable {
         /// The devices whose MPS daemon answered, and when that was.
         var mps: (devices: Set<String>, time: ContinuousClock.Instant)?
         /// The devices for which the driver reports no memory usage per process.
-        var unmeasured: Set<String> = []
+        var unmeasuredDevices: Set<String> = []
     }
 
     let inventory: GPUInventory
@@ -62,8 +62,8 @@ package final class GPUMonitor: Sendable {
             if let failure { return state.health.record(failure: failure) }
             state.health.record(samples, errors: errors, at: WallClock.now(), recoveryTime: configuration.recoveryTime)
             for sample in samples where !sample.processes.isEmpty {
-                state.unmeasured.remove(sample.uuid)
-                if sample.processes.allSatisfy({ $0.memory == nil }) { state.unmeasured.insert(sample.uuid) }
+                state.unmeasuredDevices.remove(sample.uuid)
+                if sample.processes.allSatisfy({ $0.memory == nil }) { state.unmeasuredDevices.insert(sample.uuid) }
             }
         }
         await probeMPS()
@@ -107,7 +107,7 @@ package final class GPUMonitor: Sendable {
             device.enforcement = .mps
         } else if sample.slice != nil {
             device.enforcement = .hardware
-        } else if sample.memoryTotal > .zero, !state.unmeasured.contains(sample.uuid) {
+        } else if sample.memoryTotal > .zero, !state.unmeasuredDevices.contains(sample.uuid) {
             device.enforcement = .watch
         }
         return device

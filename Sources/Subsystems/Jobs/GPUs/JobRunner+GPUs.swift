@@ -15,13 +15,13 @@ struct GPUStatus {
     var isIdleReported = false
     var hasDriverLimit = false
     /// The exit to report after the container was killed for exceeding its GPU memory.
-    var excess: ContainerExit?
+    var memoryLimitExit: ContainerExit?
 }
 
 extension JobRunner {
     private var gpuHost: (any GPUHost)? { host as? any GPUHost }
 
-    var heldGPUs: [GPUMonitor.Device] {
+    var allocatedGPUs: [GPUMonitor.Device] {
         guard let indexes = claim?.devices, !indexes.isEmpty else { return [] }
         return gpuHost?.gpus.devices.filter { indexes.contains($0.sample.index) } ?? []
     }
@@ -32,7 +32,7 @@ extension JobRunner {
         let processes = Set(gpuHost.processes(of: job))
         let share = record.specification.resources.gpuShare
         container?.gpus.uses = []
-        for device in heldGPUs where device.sample.problem == nil {
+        for device in allocatedGPUs where device.sample.problem == nil {
             let use = GPUUse(of: processes, on: device.sample, isShared: share != nil)
             var wire = wire(use, on: device, share: share)
             if let idle = idleTime(use, on: device.sample.index, atLeast: gpuHost.gpus.configuration.idleTime) {
@@ -41,14 +41,14 @@ extension JobRunner {
                 // notified by email.
                 if container?.gpus.isIdleReported == false, state.mayUse(.idleGPUNotices) {
                     container?.gpus.isIdleReported = true
-                    Task(name: "job.note") { await note(.gpuIdle(device.sample.index, on: node, for: idle)) }
+                    Task(name: "job.note") { await recordEvent(.gpuIdle(device.sample.index, on: node, for: idle)) }
                 }
             }
             container?.gpus.uses.append(wire)
             // Killing the container is a necessary fallback, since the driver's limit is set only after the start, and
             // MPS limits each process separately.
             if let share, use.memory > share, operation == nil {
-                container?.gpus.excess = .outOfGPUMemory(used: use.memory, limit: share)
+                container?.gpus.memoryLimitExit = .outOfGPUMemory(used: use.memory, limit: share)
                 stop(key, grace: .zero)
             }
         }
@@ -73,7 +73,7 @@ extension JobRunner {
     ///
     /// An unknown load counts as use.
     private func idleTime(_ use: GPUUse, on index: Int, atLeast limit: Duration) -> Duration? {
-        let moment = controller.steady()
+        let moment = controller.monotonicNow()
         let since = use.utilization == 0 ? container?.gpus.idleSince[index] ?? moment : nil
         container?.gpus.idleSince[index] = since
         guard let since, limit > .zero, moment - since >= limit else { return nil }
@@ -99,7 +99,8 @@ extension JobRunner {
     ///
     /// The GPU work of an MPS client is ended before its processes are killed.
     func stopContainer(_ key: ContainerKey, grace: Duration) async throws {
-        guard let gpuHost, let device = heldGPUs.first?.sample, let daemon = gpuHost.gpus.mpsDaemon(of: device) else {
+        guard let gpuHost, let device = allocatedGPUs.first?.sample, let daemon = gpuHost.gpus.mpsDaemon(of: device)
+        else {
             return try await host.stop(key, grace: grace)
         }
         let termination = Task(name: "mps.terminate") {
@@ -114,12 +115,12 @@ extension JobRunner {
 
     /// The exit to report instead if a GPU caused the failure; nil otherwise.
     func gpuCause(of exit: ContainerExit) async -> ContainerExit? {
-        guard !exit.isSuccess, !exit.isInterruption, !heldGPUs.isEmpty else { return nil }
-        if let excess = container?.gpus.excess { return excess }
+        guard !exit.isSuccess, !exit.isInterruption, !allocatedGPUs.isEmpty else { return nil }
+        if let excess = container?.gpus.memoryLimitExit { return excess }
         guard let phase = await newestState.job(job)?.state, phase != .stopping, phase != .migrating else { return nil }
         // Read the GPUs now, because the program may have hit a fault since the last periodic reading.
         await gpuHost?.gpus.refresh()
-        guard let failed = heldGPUs.first(where: { $0.record.fault != nil && $0.record.fault?.keepsJobs != true })
+        guard let failed = allocatedGPUs.first(where: { $0.record.fault != nil && $0.record.fault?.keepsJobs != true })
         else { return nil }
         // Wait until the cluster state has the fault, or the job could be placed on the same device again.
         _ = try? await waitUntil(within: .seconds(10), every: .milliseconds(100)) {

@@ -20,7 +20,7 @@ struct DatabaseHook: JobHook {
         if walModeByPath.values.contains(true) {
             await context.warnAboutFiles(text)
         } else {
-            await context.note(JobEvent(.warned, String(text.prefix(1000))))
+            await context.recordEvent(JobEvent(.warned, String(text.prefix(1000))))
         }
     }
 }

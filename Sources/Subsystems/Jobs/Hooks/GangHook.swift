@@ -20,7 +20,7 @@ struct GangHook: JobHook {
             throw RPCFailure(.conflict, "node \(context.node) does not know the addresses of all members")
         }
         let job = plan.specification
-        plan.member = state.containerMember(record)
+        plan.gangMember = state.containerMember(record)
         plan.specification.container.hostname = GangLaunch.hostname(of: member.number)
         plan.specification.environment.add(
             defaults: GangLaunch.variables(of: member.number, in: job, port: listeners[0].port)

@@ -18,8 +18,8 @@ struct HealthHook: JobHook {
         if instance.isNotAlive, context.isRunning, !context.hasOperation, record.task == .run(key.incarnation) {
             return context.stop(key, grace: record.specification.stopGrace)
         }
-        guard context.container?.isChecked == false, context.mayCheck(key, record) else { return }
-        context.container?.isChecked = true
+        guard context.container?.hasStartedHealthChecks == false, context.mayCheck(key, record) else { return }
+        context.container?.hasStartedHealthChecks = true
         if let command = settings.workspace?.busyCommand {
             Task(name: "workspace.busy") {
                 await pollBusyCommand(command, idleTime: settings.sleep.after, of: key, in: context)
@@ -27,7 +27,8 @@ struct HealthHook: JobHook {
         }
         let wasReady = instance.readySince != nil
         for (check, purpose) in [
-            (settings.readiness ?? HealthCheck(.tcp), CheckProgress.Purpose.readiness), (settings.liveness, .liveness),
+            (settings.readiness ?? HealthCheck(.tcp), HealthCheckTracker.Purpose.readiness),
+            (settings.liveness, .liveness),
         ] {
             guard let check = check?.addressed(to: settings.routes) else { continue }
             Task(name: "health.check") {
@@ -35,7 +36,7 @@ struct HealthHook: JobHook {
                 if purpose == .readiness, settings.usesImageHealthCheck {
                     imageCheck = await host?.imageHealthCheck(of: key.job, from: record.specification.image)
                 }
-                let progress = CheckProgress(imageCheck ?? check, for: purpose, hasPassed: wasReady)
+                let progress = HealthCheckTracker(imageCheck ?? check, for: purpose, hasPassed: wasReady)
                 let port = check.port ?? settings.port
                 await runChecks(progress, isFromImage: imageCheck != nil, port: port, of: key, in: context)
             }
@@ -43,7 +44,7 @@ struct HealthHook: JobHook {
     }
 
     private func runChecks(
-        _ initialProgress: CheckProgress,
+        _ initialProgress: HealthCheckTracker,
         isFromImage: Bool,
         port: Int?,
         of key: ContainerKey,
@@ -63,7 +64,7 @@ struct HealthHook: JobHook {
                 outcome = await result(of: HealthCheck(.tcp), port: port, explains: explains, key, context)
             }
             if let (failure, record) = outcome {
-                progress.take(failure, age: age)
+                progress.recordResult(failure, age: age)
                 // Compared with the record, not with the last report, so that a refused report is repeated.
                 let isReady = record.instance?.readySince != nil
                 switch (progress.purpose, progress.verdict) {
@@ -77,7 +78,7 @@ struct HealthHook: JobHook {
                 default: break
                 }
             }
-            try? await Task.sleep(for: progress.pause(age: .now - began))
+            try? await Task.sleep(for: progress.nextDelay(age: .now - began))
         }
     }
 
@@ -135,7 +136,7 @@ extension HookContext {
         guard let container, container.key == key, container.exit == nil, !hasOperation, let record else {
             return false
         }
-        return !container.isFrozen && !container.isPaused && container.leaseExpired == nil && record.state == .running
+        return !container.isFrozen && !container.isPaused && container.leaseExpiredAt == nil && record.state == .running
             && record.node == node && record.incarnation == key.incarnation && record.instance?.retirement == nil
             && record.instance?.isNotAlive == false && record.memoryShortage == nil
     }

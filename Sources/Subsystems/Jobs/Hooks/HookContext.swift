@@ -32,7 +32,7 @@ import class Containers.WritePermit
     var isRunning: Bool { runner.isRunning }
     /// Whether a start, checkpoint, migration or other operation is in progress.
     var hasOperation: Bool { runner.operation != nil }
-    var heldGPUs: [GPUMonitor.Device] { runner.heldGPUs }
+    var allocatedGPUs: [GPUMonitor.Device] { runner.allocatedGPUs }
 
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan { await runner.plan(record, key) }
     func stop(_ key: ContainerKey, grace: Duration) { runner.stop(key, grace: grace) }
@@ -50,7 +50,7 @@ import class Containers.WritePermit
 
     @discardableResult
     func report(_ commands: [Command]) async -> [Outcome] { await runner.report(commands) }
-    func note(_ event: JobEvent) async { await runner.note(event) }
+    func recordEvent(_ event: JobEvent) async { await runner.recordEvent(event) }
     func warnAboutFiles(_ text: String) async { await runner.warnAboutFiles(text) }
-    func noteFileRollback(_ sentence: String) async { await runner.noteFileRollback(sentence) }
+    func recordFileRollback(_ sentence: String) async { await runner.recordFileRollback(sentence) }
 }

@@ -63,7 +63,7 @@ extension NodeController {
     /// anything is downloaded. `GangHook`, which waits for the other members of a multi-node job, comes last.
     func makeStandardHooks() -> [any JobHook] {
         [
-            EnvironmentHook(decrypt: unsealed),
+            EnvironmentHook(decrypt: decryptedSpecification),
             AgentAddressHook(),
             NamesHook(),
             VolumeHook(watchQuota: { [weak self] id in self?.watchQuota(of: id) }),
@@ -76,13 +76,13 @@ extension NodeController {
             OutputHook(host: host),
             StepHook(host: host as? SystemContainerHost),
             CallHook(host: host as? any CallHost),
-            MemoryKillHook(),
+            OOMKillHook(),
             MemoryShortageHook(host: host as? any MemoryGrowthHost),
-            LateEndHook(describeExternalLoad: { [weak self] job in self?.qos.outsideText(job) ?? "" }),
+            MissedDeadlineHook(describeExternalLoad: { [weak self] job in self?.qos.externalLoadText(job) ?? "" }),
             DatabaseHook(host: host),
             HealthHook(host: host as? any InstanceHost),
             ProgressHook(host: host as? any ProgressHost),
-            MountedFilesHook(host: host, images: images),
+            MountedFilesHook(host: host, checkpointStore: checkpointStore),
             GangHook(gangSecret: gangSecret),
         ]
     }

@@ -29,7 +29,7 @@ struct OutputHook: JobHook {
         // only the first member writes the version.
         if isDataset, !exit.isSuccess || record.state == .stopping || record.member?.number ?? 0 > 0 { return [] }
         let output = record.specification.files.output
-        let place = record.outputPlace + (record.specification.outputFolder == nil ? "" : " of node \(node)")
+        let place = record.outputLocation + (record.specification.outputFolder == nil ? "" : " of node \(node)")
         let permit = context.writePermit(for: key)
         let storeTask = Task(name: "job.output") {
             await permit.run { await host.storeOutput(of: key, for: record, under: state.securityContext(of: record)) }
@@ -44,7 +44,7 @@ struct OutputHook: JobHook {
         if record.specification.allowedSites != nil || record.specification.datasets != nil {
             report = report.redactingPaths
         }
-        func note(_ event: JobEvent) -> Command { .note(event, of: key.job, at: now()) }
+        func note(_ event: JobEvent) -> Command { .recordEvent(event, of: key.job, at: now()) }
         var commands = [Command]()
         var warnings = [String]()
         if let reason = report.failure {
@@ -62,7 +62,7 @@ struct OutputHook: JobHook {
             commands.append(note(.outputStored(in: place)))
         }
         // In most gangs only the first member writes results.
-        let missing = record.member?.number ?? 0 == 0 ? report.missing : []
+        let missing = record.member?.number ?? 0 == 0 ? report.missingPaths : []
         let missingRequired = missing.filter { output?.requiredPaths?.contains($0) == true }
         let missingOptional = missing.filter { !missingRequired.contains($0) }
         if !missingRequired.isEmpty {
@@ -101,7 +101,7 @@ extension JobRecord {
     }
 
     /// The destination of the job's output, for messages.
-    var outputPlace: String {
+    var outputLocation: String {
         specification.files.output?.destination.appending(outputSubfolders.joined(separator: "/")).description
             ?? "its destinations"
     }

@@ -19,7 +19,7 @@ struct EnvironmentHook: JobHook {
             let port = record.address == nil ? nil : GangLaunch.standardPort
             environment.add(defaults: GangLaunch.variables(of: member.number, in: record.specification, port: port))
         }
-        try plan.specification.start(with: environment + record.identityVariables)
+        try plan.specification.applyEnvironment(with: environment + record.identityVariables)
     }
 }
 
@@ -55,7 +55,7 @@ struct FilesHook: JobHook {
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard plan.specification.hasFiles || plan.specification.usesDatasets else { return }
-        let supplies = try await host.supplies(for: plan)
+        let supplies = try await host.fetchInputs(for: plan)
         plan.files = supplies.files
         plan.specification.environment = supplies.environment
     }

@@ -32,7 +32,7 @@ struct TimeLimitHook: JobHook {
         let migrationTime = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.downtime } ?? began
         if let grace = warning?.grace, end - grace < max(began, migrationTime) { warning = nil }
         setAlarm(
-            ContainerAlarm(end: end, warning: warning, overtime: record.specification.overtime),
+            ContainerAlarm(end: end, warning: warning, overtime: record.specification.timeLimitGrace),
             of: status.key,
             in: context
         )

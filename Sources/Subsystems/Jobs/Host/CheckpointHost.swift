@@ -11,7 +11,7 @@ package protocol CheckpointHost: ContainerHost {
     func thaw(_ key: ContainerKey) async throws
     /// Writes the container's CRIU images, and leaves it frozen.
     ///
-    /// The container must be frozen when `whenReady` returns. Cancelling the task kills CRIU.
+    /// The container must be frozen when `beforeFreeze` returns. Cancelling the task kills CRIU.
     func dump(
         _ key: ContainerKey,
         into folders: CheckpointFolders,

@@ -46,7 +46,7 @@ package struct ContainerPlan: Sendable {
     /// Whether the address belongs to an `AddressLease`, and so outlasts this task.
     var isAddressLeased = false
     /// Whether a restored container's incoming frames stay buffered until ``NetworkHost/unlockNetwork(_:)``.
-    var staysLocked = false
+    var keepsNetworkLocked = false
     /// Whether the container is frozen when the node's lease expires; see `LeaseFile`.
     var isFenced: Bool
     /// The job's Unix user and the node paths that it may use; nil if the job is not bound to a Unix user.
@@ -70,7 +70,7 @@ package struct ContainerPlan: Sendable {
     /// The file systems below the job's mounts; if nil, the host finds them.
     var submounts: Submounts?
     /// The gang settings; nil unless the job is a member of a multi-node job.
-    var member: ContainerMember?
+    var gangMember: ContainerMember?
     /// Further lines for `/etc/hosts`.
     var hosts = ""
     /// Whether a container with the node's programs gets entries for its user in `/etc/passwd` and `/etc/group`.
@@ -112,12 +112,12 @@ struct MemoryLimitRefused: Error, CustomStringConvertible {
 }
 
 /// The files of a container that starts, and its environment with the job's secrets.
-package typealias JobSupplies = (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
+package typealias ContainerInputs = (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
 
 /// The result of storing a container's output.
 package struct OutputReport: Sendable {
     /// The entries of `output.paths` that selected nothing.
-    var missing: [String] = []
+    var missingPaths: [String] = []
     /// Other deviations from what the job asked for, one sentence each.
     var warnings: [String] = []
     /// The files that `stageOut` has stored.
@@ -148,7 +148,7 @@ package struct FoundContainer: Sendable, Equatable {
     /// The number of an interrupted migration whose destination may already have resumed the job.
     ///
     /// If it is set, the container was left frozen.
-    var heldMigration: UInt64?
+    var interruptedMigration: UInt64?
     /// False if the job's program has certainly not run in this container.
     var mayHaveRun: Bool
 
@@ -157,14 +157,14 @@ package struct FoundContainer: Sendable, Equatable {
         state: State,
         endedAt: Timestamp? = nil,
         devices: [Int] = [],
-        heldMigration: UInt64? = nil,
+        interruptedMigration: UInt64? = nil,
         mayHaveRun: Bool = true
     ) {
         self.key = key
         self.state = state
         self.endedAt = endedAt
         self.devices = devices
-        self.heldMigration = heldMigration
+        self.interruptedMigration = interruptedMigration
         self.mayHaveRun = mayHaveRun
     }
 }
@@ -186,11 +186,11 @@ package protocol ContainerHost: Sendable {
     /// Removes partly created containers, and lists all other containers left by earlier runs of the agent.
     func adopt() async throws -> [FoundContainer]
     /// The first of these image or mount paths that is missing; nil if all exist or the check times out.
-    func missing(of paths: [String]) async -> String?
+    func firstMissingPath(of paths: [String]) async -> String?
     /// Fetches and unpacks the job's image; nil on a host that runs images as they are.
     func image(for plan: ContainerPlan) async throws -> PreparedImage?
     /// Fetches the job's input files and secrets, and checks that its output can be stored.
-    func supplies(for plan: ContainerPlan) async throws -> JobSupplies
+    func fetchInputs(for plan: ContainerPlan) async throws -> ContainerInputs
     /// Creates and starts a container; a failure leaves nothing behind.
     ///
     /// Throws ``StartFenced`` if the node has no lease.
@@ -212,7 +212,7 @@ package protocol ContainerHost: Sendable {
     /// Removes an ended container and its files, except for the job's logs.
     func remove(_ key: ContainerKey) async throws
     /// Deletes the logs of a job that the cluster no longer records.
-    func forget(_ job: JobID) async throws
+    func deleteJobData(_ job: JobID) async throws
     /// Jobs that keep an image in the cache.
     func jobsWithImages() -> [JobID]
     /// Unpins the images of jobs that have ended, and shrinks the cache to its limit.

@@ -7,7 +7,7 @@ package protocol JobSupplier: Sendable {
     /// The credentials and rules for fetching the job's image.
     func imageAccess(of job: JobID) async -> ImageAccess
     /// The input files of a new container, and `environment` with the job's secrets added.
-    func supplies(
+    func fetchInputs(
         of job: JobID,
         environment: [JobSpecification.EnvironmentVariable]
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])

@@ -20,19 +20,19 @@ package protocol MigrationHost: CheckpointHost {
         into folders: CheckpointFolders,
         specification: JobSpecification,
         whenReady: @escaping DumpPause
-    ) async throws -> any HeldMemory
+    ) async throws -> any FrozenPageSource
     /// Whether a dump was made without the memory.
     func lacksMemory(_ folders: CheckpointFolders) -> Bool
     /// Marks a dump from which the destination may already have resumed the job.
     ///
     /// If the agent restarts, it keeps such a dump and leaves the container frozen.
-    func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws
+    func markRetained(_ folders: CheckpointFolders, migration: UInt64) throws
     /// The folders of a container's marked dump; nil if there is none.
-    func heldFolders(_ key: ContainerKey) -> CheckpointFolders?
+    func retainedFolders(_ key: ContainerKey) -> CheckpointFolders?
     /// The containers whose dumps were marked by `markRetained` and contain file locks.
     ///
     /// Such a dump outlives its container, which is killed to release the locks.
-    func heldDumpsWithLocks() -> [ContainerKey]
+    func retainedDumpsWithLocks() -> [ContainerKey]
     /// Whether a container holds file locks in a mount, so that it must end before the destination resumes the job.
     func holdsLocks(_ key: ContainerKey) -> Bool
     /// Throws if a migration would harm the container's open files; returns ``holdsLocks(_:)``.
@@ -57,7 +57,7 @@ package protocol MigrationHost: CheckpointHost {
 }
 
 /// The memory of a frozen source container, which the destination of a migration reads page by page.
-package protocol HeldMemory: PageSource {
+package protocol FrozenPageSource: PageSource {
     /// Detaches after the destination has received all pages; the container must not run again.
     func complete() async throws
     /// Detaches and leaves the container frozen and unchanged, so that it can be thawed.

@@ -1,6 +1,6 @@
 package import JobModel
 
-package import struct Containers.HeldFrames
+package import struct Containers.BufferedFrames
 
 /// A host that can give containers their own IP address.
 ///
@@ -13,11 +13,11 @@ package protocol NetworkHost: ContainerHost {
     /// Buffers incoming frames until ``unlockNetwork(_:)`` or a thaw; the container keeps running.
     func lockNetwork(_ key: ContainerKey) async throws
     /// Stops serving the container's address on this node, and returns the buffered frames.
-    func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames
+    func handOverNetwork(_ key: ContainerKey) async throws -> BufferedFrames
     /// Drops the container's outgoing frames, so that its peers do not see its connections close.
-    func cutNetwork(_ key: ContainerKey) async throws
+    func dropOutgoingFrames(_ key: ContainerKey) async throws
     /// Delivers frames that another node has buffered.
-    func inject(_ held: HeldFrames, into key: ContainerKey) async throws
+    func inject(_ held: BufferedFrames, into key: ContainerKey) async throws
     /// Announces to the bridges that the container's address is now on this node.
     func announce(_ key: ContainerKey) async throws
     /// Delivers the frames that were buffered here, and stops buffering.

@@ -7,7 +7,7 @@ import Placement
 struct MemoryController: LeaderController {
     let name = "memory.grow"
     let period = Duration.seconds(1)
-    let pause = Duration.milliseconds(100)
+    let cooldown = Duration.milliseconds(100)
 
     func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool {
         state.count(of: .shortOfMemory) > 0 && jobs.contains { state.job($0)?.memoryShortage != nil }

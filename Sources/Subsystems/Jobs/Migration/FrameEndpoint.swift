@@ -1,5 +1,5 @@
 import JobModel
-import struct Containers.HeldFrames
+import struct Containers.BufferedFrames
 import ControlMessages
 import FoundationEssentials
 import SwiftProtobuf
@@ -12,13 +12,13 @@ import Transport
 /// container gets them if the migration is aborted.
 final class FrameEndpoint: Sendable {
     /// Stops serving a container's address on this node, and returns the buffered frames.
-    typealias HandOver = @Sendable () async throws -> HeldFrames
+    typealias HandOver = @Sendable () async throws -> BufferedFrames
 
     private enum Offer {
         /// The job has not been handed over yet.
         case pending
         case open(to: NodeID, HandOver)
-        case handedOver(to: NodeID, Task<HeldFrames, any Error>)
+        case handedOver(to: NodeID, Task<BufferedFrames, any Error>)
     }
 
     private let offers = Mutex<[MigrationEndpoint.Key: Offer]>([:])
@@ -45,30 +45,31 @@ final class FrameEndpoint: Sendable {
     }
 
     /// Stops serving an offered address, even if the destination has not asked for the frames.
-    func leave(_ key: MigrationEndpoint.Key) { _ = handOver(key, to: nil) }
+    func releaseAddress(_ key: MigrationEndpoint.Key) { _ = handOver(key, to: nil) }
 
     /// Ends the offer, and returns the frames that were already taken from the buffer.
-    func withdraw(_ key: MigrationEndpoint.Key) async -> HeldFrames {
+    func withdraw(_ key: MigrationEndpoint.Key) async -> BufferedFrames {
         let offer = offers.withLock { $0.removeValue(forKey: key) }
         waiters.wake(key)
-        guard case .handedOver(_, let frames) = offer else { return HeldFrames() }
-        return (try? await frames.value) ?? HeldFrames()
+        guard case .handedOver(_, let frames) = offer else { return BufferedFrames() }
+        return (try? await frames.value) ?? BufferedFrames()
     }
 
     /// Sends the buffered frames in parts.
     ///
     /// - Throws: `RPCFailure`; `notFound` if they were not offered to that node.
-    func send(_ request: MigrationRequest, to node: NodeID, _ sink: (HeldFrames) async throws -> Void) async throws {
+    func send(_ request: MigrationRequest, to node: NodeID, _ sink: (BufferedFrames) async throws -> Void) async throws
+    {
         let key = MigrationEndpoint.Key(job: request.job, number: request.number)
         try await waiters.wait(for: key) { isPending(key) }
         guard let frames = handOver(key, to: node) else {
             throw RPCFailure(.notFound, "this node has no buffered frames for job \(request.job) and node \(node)")
         }
-        let bufferedFrames: HeldFrames
+        let bufferedFrames: BufferedFrames
         do { bufferedFrames = try await frames.value } catch {
             throw RPCFailure(.unavailable, "the network of job \(request.job) cannot be handed over: \(error)")
         }
-        var part = HeldFrames()
+        var part = BufferedFrames()
         var size = 0
         part.droppedCount = bufferedFrames.droppedCount
         for frame in bufferedFrames.frames {
@@ -76,13 +77,13 @@ final class FrameEndpoint: Sendable {
             size += frame.count
             guard size >= Self.partSize else { continue }
             try await sink(part)
-            part = HeldFrames()
+            part = BufferedFrames()
             size = 0
         }
         if !part.isEmpty { try await sink(part) }
     }
 
-    private func handOver(_ key: MigrationEndpoint.Key, to node: NodeID?) -> Task<HeldFrames, any Error>? {
+    private func handOver(_ key: MigrationEndpoint.Key, to node: NodeID?) -> Task<BufferedFrames, any Error>? {
         offers.withLock { offers in
             switch offers[key] {
             case .open(let destination, let handOver) where node == nil || node == destination:
@@ -100,7 +101,7 @@ final class FrameEndpoint: Sendable {
     }
 }
 
-extension HeldFrames {
+extension BufferedFrames {
     var wire: WireMigrationFramesReply {
         .with { reply in
             reply.frames = frames.map { Data($0) }

@@ -17,7 +17,7 @@ import Telemetry
         let number = migration.number
         guard let host = host.migration, record.address == nil || host.network != nil else {
             let missing: UnsupportedHostFeature = self.host.migration == nil ? .migration : .network
-            return runner.operate(.migrate) { [self] in await decline(number, "\(missing)") }
+            return runner.runOperation(.migrate) { [self] in await decline(number, "\(missing)") }
         }
         if runner.claim == nil,
             let blocker = controller.claimResources(
@@ -27,12 +27,12 @@ import Telemetry
                 gpus: record.gpus(on: node)
             )
         {
-            return runner.operate(.migrate) { [self] in await decline(number, blocker) }
+            return runner.runOperation(.migrate) { [self] in await decline(number, blocker) }
         }
-        runner.operate(.migrate) { [self] in
+        runner.runOperation(.migrate) { [self] in
             let prepareTask = Task(name: "migration.prepare") {
                 let facts = try await factsOfSource(migration, host)
-                runner.width = facts.usableVCPUs
+                runner.usableVCPUs = facts.usableVCPUs
                 // Ignore a missing folder here, because `prepareDestination` reports it.
                 do { try await runner.checkMounts(of: record) } catch let fault as MountFault
                     where fault.code == .mountMissing && fault.state == .missing
@@ -49,7 +49,7 @@ import Telemetry
             await runner.onAbort { _ in prepareTask.cancel() }
             await runner.observeRecord { record in if record?.migration?.number != number { prepareTask.cancel() } }
             let timer = Task(name: "migration.prepare.limit") {
-                try? await Task.sleep(for: Migration.preparationLimit)
+                try? await Task.sleep(for: Migration.preparationTimeout)
                 if !Task.isCancelled { prepareTask.cancel() }
             }
             defer { timer.cancel() }
@@ -104,21 +104,21 @@ import Telemetry
         // A host that cannot migrate has already declined.
         guard let host = host.migration else { return }
         let key = ContainerKey(job: job, incarnation: migration.next ?? record.nextIncarnation)
-        runner.operate(.migrate) { [self] in
+        runner.runOperation(.migrate) { [self] in
             var plan = await runner.plan(record, key)
-            plan.staysLocked = plan.network != nil
+            plan.keepsNetworkLocked = plan.network != nil
             let finalPlan = plan
             let shell = MigrationDestinationShell(
                 MigrationDestinationOperation(
                     isHandedOver: migration.isHandedOver,
-                    isLazy: migration.handover?.isLazy ?? false,
+                    usesPostCopy: migration.handover?.isLazy ?? false,
                     hasAddress: finalPlan.network != nil,
                     now: .now
                 ),
                 plan: finalPlan,
                 migration: number,
                 from: migration.source,
-                ownDump: migration.isRollback ? ContainerKey(job: job, incarnation: migration.incarnation) : nil,
+                localDump: migration.isRollback ? ContainerKey(job: job, incarnation: migration.incarnation) : nil,
                 proposals: proposals(of: finalPlan, migration: number),
                 host: host,
                 link: controller.link,
@@ -160,14 +160,14 @@ import Telemetry
     private func proposals(of plan: ContainerPlan, migration number: UInt64) -> MigrationDestinationShell.Proposals {
         let key = plan.key
         return MigrationDestinationShell.Proposals(
-            announce: { [self] in
+            reportRunning: { [self] in
                 let started = Command.job(.started(job: key.job, incarnation: key.incarnation, time: now()))
                 if await report([started]).first?.acceptance != nil { return true }
                 // An earlier proposal may have been applied although its reply was lost.
                 let record = await newestState.job(key.job)
                 return record?.incarnation == key.incarnation && record?.state == .running
             },
-            conclude: { [self] sent in
+            reportComplete: { [self] sent in
                 await report([.migration(.migrationDrained(job: key.job, number: number, sent: sent, time: now()))])
             },
             reportFailure: { [self] reason, hasRun in
@@ -227,7 +227,7 @@ import Telemetry
         switch result?.end {
         case .complete:
             let duration = result?.duration ?? .zero
-            metrics.memoryArrival.record(duration: duration)
+            metrics.postCopyDuration.record(duration: duration)
             logger.info(
                 "migration.memory.arrived",
                 metadata: [
@@ -235,7 +235,7 @@ import Telemetry
                     "duration": "\(duration.text)",
                 ]
             )
-            runner.migrated = (sent + memory.sentBytes, result?.pageWait ?? .zero)
+            runner.migrationStatistics = (sent + memory.sentBytes, result?.pageWait ?? .zero)
             runner.postCopy = nil
             await controller.reconcile([key.job])
         case .failed(let problem):
@@ -243,7 +243,7 @@ import Telemetry
                 "migration.memory.lost",
                 metadata: ["container": "\(key)", "from": "\(source)", "reason": "\(problem.reason)"]
             )
-            await note(.memoryLost(from: "node \(source)", problem.reason))
+            await recordEvent(.postCopyFailed(from: "node \(source)", problem.reason))
         // The container's exit is about to be reported. `postCopy` stays set, so the migration does not count as
         // complete.
         case .containerEnded, nil: break

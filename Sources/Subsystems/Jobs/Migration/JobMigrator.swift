@@ -14,7 +14,7 @@ import JobModel
     private var incoming: IncomingMigration { IncomingMigration(runner: runner) }
 
     /// Starts the step that the migration requires of this node; false if the job must be reconciled as usual instead.
-    func carryOut(_ task: MigrationTask, _ record: JobRecord, _ migration: Migration) -> Bool {
+    func perform(_ task: MigrationTask, _ record: JobRecord, _ migration: Migration) -> Bool {
         let containerStatus = runner.container
         switch task {
         case .prepare, .await:
@@ -22,7 +22,7 @@ import JobModel
             if let containerStatus {
                 if containerStatus.exit == nil { runner.stop(containerStatus.key, grace: .zero) }
             } else if task == .prepare {
-                if controller.mayBegin { incoming.prepare(record, migration) }
+                if controller.mayStartContainers { incoming.prepare(record, migration) }
             } else {
                 incoming.receive(record, migration)
             }
@@ -39,7 +39,7 @@ import JobModel
             return true
         case .hold(let incarnation):
             if let containerStatus, containerStatus.key.incarnation == incarnation, containerStatus.exit == nil {
-                outgoing.hold(containerStatus.key, migration: migration.number, record)
+                outgoing.resumeInterrupted(containerStatus.key, migration: migration.number, record)
             }
             return true
         case .receive(let incarnation):
@@ -49,7 +49,7 @@ import JobModel
                 } else if containerStatus.exit == nil {
                     // A previous agent restored the container, but did not report it.
                     let started = Command.job(.started(job: record.id, incarnation: incarnation, time: now()))
-                    runner.operate(.report) { [self] in await report([started]) }
+                    runner.runOperation(.report) { [self] in await report([started]) }
                 }
             } else if fence.mayRun {
                 incoming.receive(record, migration)
@@ -60,9 +60,9 @@ import JobModel
             else { return false }
             // During the post-copy the job is reconciled like any other.
             guard runner.postCopy == nil else { return false }
-            let postCopyTotals = runner.migrated.take()
+            let postCopyTotals = runner.migrationStatistics.take()
             let sent = postCopyTotals?.sent ?? migration.handover?.bytes ?? .zero
-            runner.operate(.report) { [self] in
+            runner.runOperation(.report) { [self] in
                 let wait = await newestState.mayUse(.lockMigration) ? postCopyTotals?.pageWait : nil
                 await report([
                     .migration(

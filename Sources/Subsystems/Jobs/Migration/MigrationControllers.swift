@@ -10,7 +10,7 @@ struct DrainController: LeaderController {
     let name = "node.drain"
     let period = Duration.seconds(1)
     /// The minimum time between passes, because jobs change often and few changes allow another migration.
-    let pause = Duration.milliseconds(100)
+    let cooldown = Duration.milliseconds(100)
 
     func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { state.hasCheckpoints(ofAny: jobs) }
 

@@ -1,7 +1,7 @@
 import Checkpointing
 import JobModel
 import LinuxSystem
-import struct Containers.HeldFrames
+import struct Containers.BufferedFrames
 import Copies
 import ImageStore
 import Logging
@@ -15,9 +15,9 @@ actor MigrationDestinationShell {
     /// The destination's proposals to the replicated log; each is retried until its outcome is known.
     struct Proposals: Sendable {
         /// Reports that the container runs; false if the state refuses the start.
-        var announce: @Sendable () async -> Bool
+        var reportRunning: @Sendable () async -> Bool
         /// Reports that the transfer is complete, and its size.
-        var conclude: @Sendable (ByteCount) async -> Void
+        var reportComplete: @Sendable (ByteCount) async -> Void
         /// Reports a failure; if the container has run even briefly, the source must not resume it.
         var reportFailure: @Sendable (_ reason: String, _ hasRun: Bool) async -> Void
     }
@@ -27,7 +27,7 @@ actor MigrationDestinationShell {
     private let number: UInt64
     private let source: NodeID
     /// The local container whose dump is restored when a failed migration is rolled back to this node.
-    private let ownDump: ContainerKey?
+    private let localDump: ContainerKey?
     private let proposals: Proposals
     private let host: any MigrationHost
     private let link: any MigrationLink
@@ -42,7 +42,7 @@ actor MigrationDestinationShell {
     private var preCopy: PreCopiedPages?
     /// The number of regions received, from which an interrupted fetch resumes.
     private var receivedRegionCount = 0
-    private var sent: ByteCount = .zero
+    private var transferredBytes: ByteCount = .zero
     private var lastProgress: ContinuousClock.Instant?
     private static let progressPeriod: Duration = .milliseconds(500)
     /// The memory that post-copy fetches after the container has resumed.
@@ -61,7 +61,7 @@ actor MigrationDestinationShell {
         plan: ContainerPlan,
         migration number: UInt64,
         from source: NodeID,
-        ownDump: ContainerKey?,
+        localDump: ContainerKey?,
         proposals: Proposals,
         host: any MigrationHost,
         link: any MigrationLink,
@@ -71,7 +71,7 @@ actor MigrationDestinationShell {
         onRunning: @escaping @Sendable (RemoteMemory?, _ sent: ByteCount) async -> Void
     ) {
         self.core = core
-        self.ownDump = ownDump
+        self.localDump = localDump
         self.plan = plan
         self.number = number
         self.source = source
@@ -87,7 +87,7 @@ actor MigrationDestinationShell {
     /// Lets the dump refer to memory pages that were copied before the freeze (pre-copy); call it before ``run()``.
     func use(_ pages: PreCopiedPages?) {
         preCopy = pages
-        sent = .bytes(Int64(pages?.sentBytes ?? 0))
+        transferredBytes = .bytes(Int64(pages?.sentBytes ?? 0))
     }
 
     /// Passes an external event to the core.
@@ -106,11 +106,11 @@ actor MigrationDestinationShell {
         while true {
             let effects = core.drainEffects()
             if effects.isEmpty { return outcome != nil }
-            for effect in effects { await carryOut(effect) }
+            for effect in effects { await perform(effect) }
         }
     }
 
-    private func carryOut(_ effect: MigrationDestinationEffect) async {
+    private func perform(_ effect: MigrationDestinationEffect) async {
         logger.debug("migration.destination", metadata: ["container": "\(plan.key)", "does": "\(effect)"])
         switch effect {
         case .fetch: fetch()
@@ -119,7 +119,7 @@ actor MigrationDestinationShell {
             await currentTask?.value
         case .restore:
             begin(.restoring, then: .restored) { [self] in try await restore() }
-        case .fetchPackets where ownDump != nil: events.send(.packetsFetched)
+        case .fetchPackets where localDump != nil: events.send(.packetsFetched)
         case .fetchPackets:
             begin(.connecting, then: .packetsFetched) { [self] in
                 let request = MigrationRequest(job: plan.key.job, number: number)
@@ -143,11 +143,11 @@ actor MigrationDestinationShell {
                 logger.warning("migration.quota.failed", metadata: ["container": "\(plan.key)", "error": "\(error)"])
             }
         case .announce:
-            propose { await $0.announce() ? .accepted : .refused }
+            propose { await $0.reportRunning() ? .accepted : .refused }
         case .conclude:
-            let sent = sent
+            let sent = transferredBytes
             propose {
-                await $0.conclude(sent)
+                await $0.reportComplete(sent)
                 return .accepted
             }
         case .reportFailure(let reason):
@@ -160,14 +160,14 @@ actor MigrationDestinationShell {
             currentTask?.cancel()
             begin(.cleaningUp, then: .cleanedUp) { [self] in
                 // After a failed restore there may be no container to disconnect.
-                try? await host.network?.cutNetwork(plan.key)
+                try? await host.network?.dropOutgoingFrames(plan.key)
                 try await host.remove(plan.key)
                 await removeFiles()
             }
         case .stop:
             begin(.stopping, then: .stopped) { [self] in
                 await bestEffort("disconnect a container", of: plan.key) {
-                    try await host.network?.cutNetwork(plan.key)
+                    try await host.network?.dropOutgoingFrames(plan.key)
                 }
                 try await host.stop(plan.key, grace: .zero)
             }
@@ -189,7 +189,7 @@ actor MigrationDestinationShell {
             throw error
         }
         hasRun = true
-        await onRunning(memory, sent)
+        await onRunning(memory, transferredBytes)
     }
 
     /// Prepares to fetch the pages that the dump omits, according to its page maps.
@@ -210,8 +210,8 @@ actor MigrationDestinationShell {
     }
 
     private func fetch() {
-        if let ownDump {
-            folders = host.heldFolders(ownDump)
+        if let localDump {
+            folders = host.retainedFolders(localDump)
             guard let folders,
                 let dump = try? DumpReader(
                     imagesFolder: folders.images,
@@ -262,7 +262,8 @@ actor MigrationDestinationShell {
         if !part.pieces.isEmpty {
             guard let writer else { throw ImageStoreError(.damaged, "The source sent data before its list of files.") }
             try await writer.write(part.pieces, preCopy: preCopy)
-            sent = sent + ByteCount(rawValue: Int64(part.pieces.reduce(0) { $0 + $1.stored.count }))
+            transferredBytes =
+                transferredBytes + ByteCount(rawValue: Int64(part.pieces.reduce(0) { $0 + $1.stored.count }))
         }
         receivedRegionCount = max(receivedRegionCount, part.next)
         // Progress events are throttled, so that they cannot push other events out of the buffer.

@@ -1,7 +1,7 @@
 import Checkpointing
 package import JobModel
 import ClusterState
-package import struct Containers.HeldFrames
+package import struct Containers.BufferedFrames
 package import struct Containers.PinnedImage
 package import ImageStore
 import LinuxSystem
@@ -23,7 +23,7 @@ package protocol MigrationLink: Sendable {
     func fetchFrames(
         _ request: MigrationRequest,
         from node: NodeID,
-        receiving receive: @escaping @Sendable (HeldFrames) async throws -> Void
+        receiving receive: @escaping @Sendable (BufferedFrames) async throws -> Void
     ) async throws
 
     /// Fetches pages of a job that was dumped without them.
@@ -31,7 +31,7 @@ package protocol MigrationLink: Sendable {
 }
 
 /// The link of an agent without peers, which refuses every request.
-package struct NoMigrations: MigrationLink {
+package struct NoMigrationLink: MigrationLink {
     package func fetchMigration(
         _ request: MigrationRequest,
         from node: NodeID,
@@ -43,7 +43,7 @@ package struct NoMigrations: MigrationLink {
     package func fetchFrames(
         _ request: MigrationRequest,
         from node: NodeID,
-        receiving receive: @escaping @Sendable (HeldFrames) async throws -> Void
+        receiving receive: @escaping @Sendable (BufferedFrames) async throws -> Void
     ) async throws {
         throw RPCFailure(.unimplemented, "this agent accepts no migrations")
     }
@@ -107,7 +107,7 @@ package final class MigrationEndpoint: Sendable {
             /// The dump is not complete yet.
             case pending
             /// The dump is being served; after a lazy dump, so is the container's memory.
-            case open(DumpReader, memory: (any HeldMemory)?)
+            case open(DumpReader, memory: (any FrozenPageSource)?)
             /// The dump was withdrawn.
             case withdrawn
         }
@@ -130,8 +130,8 @@ package final class MigrationEndpoint: Sendable {
     private let migrations = Mutex<[JobID: Outgoing]>([:])
     /// The requests that wait for the state to show a migration, or for its dump.
     private let waiters: KeyedWaiters<Key>
-    private let knownWithin: Duration
-    private let rate: Mutex<ByteRate>
+    private let stateLagTimeout: Duration
+    private let rate: Mutex<ByteRateLimiter>
     private let processes: @Sendable (JobID) -> [Int32]
     private let facts: @Sendable (JobID) -> MigrationFacts
 
@@ -145,13 +145,13 @@ package final class MigrationEndpoint: Sendable {
     package init(
         bytesPerSecond: Int64,
         dumpTimeout: Duration = .seconds(30),
-        knownWithin: Duration = .seconds(5),
+        stateLagTimeout: Duration = .seconds(5),
         facts: @escaping @Sendable (JobID) -> MigrationFacts,
         processes: @escaping @Sendable (JobID) -> [Int32] = { _ in [] }
     ) {
         waiters = KeyedWaiters(timeout: dumpTimeout)
-        self.knownWithin = knownWithin
-        rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
+        self.stateLagTimeout = stateLagTimeout
+        rate = Mutex(ByteRateLimiter(bytesPerSecond: bytesPerSecond))
         self.facts = facts
         self.processes = processes
     }
@@ -190,8 +190,12 @@ package final class MigrationEndpoint: Sendable {
     /// Starts serving a dump, and the memory that it omits.
     ///
     /// The destination restores when the stream ends. `whenSent` runs just before, and can make the stream fail.
-    func offer(_ dump: DumpReader, memory: (any HeldMemory)?, _ key: Key, whenSent: (@Sendable () async -> Bool)? = nil)
-    {
+    func offer(
+        _ dump: DumpReader,
+        memory: (any FrozenPageSource)?,
+        _ key: Key,
+        whenSent: (@Sendable () async -> Bool)? = nil
+    ) {
         migrations.withLock { migrations in
             let number = migrations[key.job]?.number ?? 0
             guard number <= key.number else { return }
@@ -220,7 +224,7 @@ package final class MigrationEndpoint: Sendable {
     /// - Throws: `RPCFailure`; `notFound` for an unknown migration, `unavailable` if the dump is not ready in time.
     func send(_ request: MigrationRequest, to node: NodeID, _ sink: (MigrationPart) async throws -> Void) async throws {
         let key = Key(job: request.job, number: request.number)
-        try await waiters.wait(for: key, within: knownWithin) { mayBecomeKnown(key) }
+        try await waiters.wait(for: key, within: stateLagTimeout) { mayBecomeKnown(key) }
         try check(key, node)
         if request.preCopyLimit > 0 { return try await sendPreCopy(key, byteLimit: request.preCopyLimit, sink) }
         if request.isInquiry {
@@ -270,7 +274,7 @@ package final class MigrationEndpoint: Sendable {
 
     private func throttle(after pieces: [DumpPiece]) async throws {
         let count = pieces.reduce(0) { $0 + $1.stored.count }
-        let pause = rate.withLock { $0.pause(after: count, now: .now) }
+        let pause = rate.withLock { $0.delay(after: count, now: .now) }
         if pause > .zero { try await Task.sleep(for: pause) }
     }
 
@@ -299,7 +303,7 @@ package final class MigrationEndpoint: Sendable {
             throw RPCFailure(.notFound, "the memory of job \(request.job) cannot be read: \(error)")
         }
         let count = pieces.reduce(0) { $0 + $1.stored.count }
-        let pause = rate.withLock { $0.pause(after: count, now: .now) }
+        let pause = rate.withLock { $0.delay(after: count, now: .now) }
         if pause > .zero, !request.isUrgent { try await Task.sleep(for: pause) }
         return pieces
     }
@@ -345,7 +349,7 @@ package final class MigrationEndpoint: Sendable {
     }
 }
 
-extension HeldMemory {
+extension FrozenPageSource {
     /// Appends a whole run of pages.
     fileprivate func read(_ run: PageRun, of process: UInt64, into output: inout [UInt8]) throws {
         var address = run.address

@@ -102,13 +102,13 @@ extension MigrationPart {
             usableVCPUs: wire.widthVcpus > 0 ? VCPUCount(wire.widthVcpus) : nil
         )
         files = try wire.files.map { file in
-            guard file.mode <= 0o7777 else { throw Self.unreadable }
+            guard file.mode <= 0o7777 else { throw Self.malformedReply }
             let kind: ImageFile.Kind =
                 switch file.kind {
                 case .image: .image
                 case .folder: .folder
                 case .layer: .layer
-                case .UNRECOGNIZED: throw Self.unreadable
+                case .UNRECOGNIZED: throw Self.malformedReply
                 }
             return DumpFile(name: file.name, kind: kind, mode: UInt16(file.mode), size: file.size)
         }
@@ -116,7 +116,7 @@ extension MigrationPart {
         next = Int(wire.next)
     }
 
-    fileprivate static var unreadable: RPCFailure {
+    fileprivate static var malformedReply: RPCFailure {
         RPCFailure(.internal, "the other agent sent malformed migration data: upgrade the older agent")
     }
 }
@@ -139,7 +139,7 @@ extension DumpPiece {
     /// Decodes a piece; throws `RPCFailure` if it is malformed.
     fileprivate init(_ wire: WireMigrationRegion) throws {
         guard let encoding = ImageRegion.Encoding(rawValue: UInt8(clamping: wire.encoding)), encoding != .zero else {
-            throw MigrationPart.unreadable
+            throw MigrationPart.malformedReply
         }
         self.init(
             file: Int(wire.file),

@@ -10,10 +10,10 @@ extension Method<WireMigrationFetchRequest, WireMigrationFetchReply> {
     /// Fetches the dump of a job that migrates to the caller.
     static let migrationFetch = Self(
         .migrationFetch,
-        place: .here,
-        right: .node,
-        on: .heldJob,
-        flow: .replies,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
+        streaming: .serverStream,
         lane: .migrations,
         lineage: .field(\.lineage)
     )
@@ -23,10 +23,10 @@ extension Method<WireMigrationFramesRequest, WireMigrationFramesReply> {
     /// Fetches the network frames that the source has buffered for a job that was handed over.
     static let migrationFrames = Self(
         .migrationFrames,
-        place: .here,
-        right: .node,
-        on: .heldJob,
-        flow: .replies,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
+        streaming: .serverStream,
         lane: .migrations,
         lineage: .field(\.lineage)
     )
@@ -38,9 +38,9 @@ extension Method<WireMigrationPagesRequest, WireMigrationPagesReply> {
     /// The timeout is long because the bandwidth limit can delay a reply. The connection itself detects a dead peer.
     static let migrationPages = Self(
         .migrationPages,
-        place: .here,
-        right: .node,
-        on: .heldJob,
+        routing: .local,
+        permission: .node,
+        on: .assignedJob,
         lane: .migrations,
         lineage: .field(\.lineage),
         timeout: { _ in .seconds(120) }
@@ -66,14 +66,14 @@ package struct PeerMigrationLink: MigrationLink {
     package func fetchFrames(
         _ request: MigrationRequest,
         from node: NodeID,
-        receiving receive: @escaping @Sendable (HeldFrames) async throws -> Void
+        receiving receive: @escaping @Sendable (BufferedFrames) async throws -> Void
     ) async throws {
         let wire = WireMigrationFramesRequest.with {
             $0.job = request.job.rawValue
             $0.number = request.number
         }
         try await peers.stream(.migrationFrames, wire, from: node, connectingWithin: .seconds(1)) {
-            try await receive(HeldFrames($0))
+            try await receive(BufferedFrames($0))
         }
     }
 

@@ -1,7 +1,7 @@
 import Checkpointing
 import JobModel
 import ClusterState
-import struct Containers.HeldFrames
+import struct Containers.BufferedFrames
 import Copies
 import ImageStore
 import Logging
@@ -50,18 +50,18 @@ actor MigrationSourceShell {
     private let onFreeze: @Sendable (Bool) async -> Void
     private let events = OperationEvents<Event>()
 
-    private var earlyDump: EarlyDump<(any HeldMemory)?>?
+    private var earlyDump: EarlyDump<(any FrozenPageSource)?>?
     private var folders: CheckpointFolders?
     private var dump: DumpReader?
     /// The memory that a lazy dump has left in the container.
-    private var memory: (any HeldMemory)?
-    private var frozen: Timestamp?
-    private var consumed: Duration?
+    private var memory: (any FrozenPageSource)?
+    private var frozenAt: Timestamp?
+    private var consumedCPUTime: Duration?
     private var currentTask: Task<Void, Never>?
     private var lockRelease: Task<Bool, Never>?
     private var outcome: MigrationSourceOutcome?
     /// The frames that were taken for the destination; the container gets them back after an abort.
-    private var handedOverFrames = HeldFrames()
+    private var handedOverFrames = BufferedFrames()
 
     /// `onFreeze` is called after each freeze and thaw.
     init(
@@ -98,7 +98,7 @@ actor MigrationSourceShell {
     nonisolated func stateChanged(_ verdict: MigrationVerdict) { events.send(.state(verdict)) }
 
     /// Tells the core that the destination's container runs.
-    nonisolated func destinationRuns() { events.send(.core(.destinationRuns)) }
+    nonisolated func destinationStarted() { events.send(.core(.destinationRuns)) }
 
     /// Whether an agent exit would now leave the container frozen, or lose memory that the destination needs.
     var blocksAgentExit: Bool {
@@ -132,27 +132,27 @@ actor MigrationSourceShell {
         while true {
             let effects = core.drainEffects()
             if effects.isEmpty { return outcome != nil }
-            for effect in effects { await carryOut(effect) }
+            for effect in effects { await perform(effect) }
         }
     }
 
     private func deliver(_ verdict: MigrationVerdict, known reason: String) {
         switch verdict {
         case .handedOver: core.receive(.handedOver, now: .now)
-        case .isOurs: core.receive(.isOurs(reason: reason), now: .now)
+        case .isOurs: core.receive(.ownershipRetained(reason: reason), now: .now)
         case .released: core.receive(.released, now: .now)
         case .undecided: break
         }
     }
 
-    private func carryOut(_ effect: MigrationSourceEffect) async {
+    private func perform(_ effect: MigrationSourceEffect) async {
         let key = subject.key
         logger.debug("migration.source", metadata: ["container": "\(key)", "does": "\(effect)"])
         switch effect {
         case .prepare:
             begin(.preparing, then: .prepared) { [self] in
                 _ = try await host.requireMigratableFiles(of: key, hasOlderNodes: subject.hasOlderNodes)
-                let isLazy = await core.request.isLazy
+                let isLazy = await core.request.usesPostCopy
                 await keep(
                     try await host.prepareMigration(key, specification: subject.specification, isLazy: isLazy)
                 )
@@ -181,9 +181,9 @@ actor MigrationSourceShell {
             }
         case .mark:
             let number = core.request.number
-            begin(.capturingLayer, then: .marked) { [self] in
+            begin(.capturingLayer, then: .markerWritten) { [self] in
                 guard let folders = await folders else { throw CancellationError() }
-                try host.markHeld(folders, migration: number)
+                try host.markRetained(folders, migration: number)
             }
         case .serve: serve()
         case .stopServing:
@@ -192,10 +192,10 @@ actor MigrationSourceShell {
         case .offerNetwork:
             if let destination = subject.destination {
                 endpoint.frames.offer(endpointKey, to: destination) { [host] in
-                    try await host.network?.handOverNetwork(key) ?? HeldFrames()
+                    try await host.network?.handOverNetwork(key) ?? BufferedFrames()
                 }
             }
-        case .leaveNetwork: endpoint.frames.leave(endpointKey)
+        case .leaveNetwork: endpoint.frames.releaseAddress(endpointKey)
         case .takeNetworkBack:
             do {
                 try await host.network?.announce(key)
@@ -203,11 +203,11 @@ actor MigrationSourceShell {
             } catch { warn("migration.network.failed", error) }
         case .handOver(let downtime):
             let handover = Migration.Handover(
-                frozen: frozen ?? now(),
+                frozen: frozenAt ?? now(),
                 downtime: downtime,
                 bytes: (dump?.bytes ?? .zero) + (memory?.byteCount ?? .zero),
-                isLazy: core.request.isLazy,
-                consumed: consumed
+                isLazy: core.request.usesPostCopy,
+                consumed: consumedCPUTime
             )
             propose("it was refused") { await $0.handOver(handover) }
         case .resolveOwner: propose("the agent was restarted") { await $0.resolveOwner() }
@@ -216,7 +216,7 @@ actor MigrationSourceShell {
             currentTask = Task(name: "migration.give-up") { [events, currentTask] in
                 await currentTask?.value
                 await proposals.abort(reason)
-                events.send(.core(.isOurs(reason: reason)))
+                events.send(.core(.ownershipRetained(reason: reason)))
             }
         case .restoreQuota:
             do { try host.setCPULimit(subject.cpuLimit, of: key) } catch { warn("migration.quota.failed", error) }
@@ -239,17 +239,17 @@ actor MigrationSourceShell {
             dump = nil
             if await proposals.keepDump() { break }
             // After an agent restart, `folders` is set only once the dump was served.
-            if let folders = folders ?? host.heldFolders(key) { await host.removeFolders(folders) }
+            if let folders = folders ?? host.retainedFolders(key) { await host.removeFolders(folders) }
         case .warn(let text): logger.warning("migration.warning", metadata: ["job": "\(key.job)", "text": "\(text)"])
         case .finished(let end): outcome = end
         }
     }
 
-    private func beginDump() -> EarlyDump<(any HeldMemory)?> {
+    private func beginDump() -> EarlyDump<(any FrozenPageSource)?> {
         let key = subject.key
         let job = subject.specification
-        let isLazy = core.request.isLazy
-        let newDump = EarlyDump { [host, folders] whenReady -> (any HeldMemory)? in
+        let isLazy = core.request.usesPostCopy
+        let newDump = EarlyDump { [host, folders] whenReady -> (any FrozenPageSource)? in
             guard let folders else { throw CancellationError() }
             if isLazy { return try await host.dumpLazily(key, into: folders, specification: job, whenReady: whenReady) }
             try await host.dump(key, into: folders, specification: job, whenReady: whenReady)
@@ -261,7 +261,7 @@ actor MigrationSourceShell {
 
     /// Offers the dump to the destination; after an agent restart it is reopened first.
     private func serve() {
-        if dump == nil, let held = host.heldFolders(subject.key) {
+        if dump == nil, let held = host.retainedFolders(subject.key) {
             folders = held
             // The agent's restart has ended its access to the memory that the dump omits, so requests must fail at
             // once.
@@ -269,7 +269,7 @@ actor MigrationSourceShell {
             do { try open() } catch { warn("migration.dump.unreadable", error) }
         }
         guard let dump else { return }
-        guard host.heldDumpsWithLocks().contains(subject.key) else {
+        guard host.retainedDumpsWithLocks().contains(subject.key) else {
             return endpoint.offer(dump, memory: memory, endpointKey)
         }
         // Locks can be released only after the hand-over, which is followed by another `serve`.
@@ -298,7 +298,7 @@ actor MigrationSourceShell {
             await currentTask?.value
             switch await body(proposals) {
             case .handedOver: events.send(.core(.handedOver))
-            case .isOurs: events.send(.core(.isOurs(reason: reason)))
+            case .isOurs: events.send(.core(.ownershipRetained(reason: reason)))
             case .released: events.send(.core(.released))
             // The agent is stopping. After its restart, it finds out which node owns the job.
             case .undecided: break
@@ -333,16 +333,16 @@ actor MigrationSourceShell {
     }
 
     private func keep(_ newFolders: CheckpointFolders) { folders = newFolders }
-    private func keep(_ held: any HeldMemory) { memory = held }
+    private func keep(_ held: any FrozenPageSource) { memory = held }
 
-    private func takeMemory() -> (any HeldMemory)? {
+    private func takeMemory() -> (any FrozenPageSource)? {
         defer { memory = nil }
         return memory
     }
 
     private func didFreeze() async {
-        frozen = now()
-        consumed = host.sample(subject.key)?.cpuTime
+        frozenAt = now()
+        consumedCPUTime = host.sample(subject.key)?.cpuTime
         await onFreeze(true)
     }
 

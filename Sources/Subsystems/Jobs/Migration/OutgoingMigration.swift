@@ -18,28 +18,28 @@ import ResourceSamples
                 declinedBy: nil,
                 time: now()
             )
-            return runner.operate(.migrate) { [self] in await report([.migration(abort)]) }
+            return runner.runOperation(.migrate) { [self] in await report([.migration(abort)]) }
         }
         if runner.suspendGPUs(record, key, for: migration) { return }
         // Take a fresh sample, because the previous sample is too low for a container that has just arrived by
         // post-copy.
-        let memory = host.sample(key)?.memory ?? runner.container?.recent.last?.memory ?? .zero
+        let memory = host.sample(key)?.memory ?? runner.container?.recentSamples.last?.memory ?? .zero
         let endpointKey = MigrationEndpoint.Key(job: key.job, number: migration.number)
         let request = MigrationSourceRequest(
             job: key.job,
             number: migration.number,
             incarnation: key.incarnation,
-            isLazy: MigrationFacts.isLazy(memory, blocker: host.postCopyBlocker)
+            usesPostCopy: MigrationFacts.isLazy(memory, blocker: host.postCopyBlocker)
                 && controller.endpoint.supportsPostCopy(endpointKey) && !host.holdsLocks(key),
             hasAddress: record.address != nil,
             expectedBytes: memory
         )
-        let core = MigrationSourceOperation(request, limits: settings.checkpointLimits, now: .now)
+        let core = MigrationSourceOperation(request, timeouts: settings.checkpointLimits, now: .now)
         run(core, key, record, to: migration.destination, host)
     }
 
     /// Continues the migration of a frozen container that a previous agent may have handed over.
-    func hold(_ key: ContainerKey, migration number: UInt64, _ record: JobRecord?) {
+    func resumeInterrupted(_ key: ContainerKey, migration number: UInt64, _ record: JobRecord?) {
         // Only a host that supports migration can have handed a container over.
         guard let host = host.migration else { return }
         runner.container?.isFrozen = true
@@ -49,7 +49,7 @@ import ResourceSamples
             incarnation: key.incarnation,
             hasAddress: record?.address != nil
         )
-        let core = MigrationSourceOperation(resuming: request, limits: settings.checkpointLimits, now: .now)
+        let core = MigrationSourceOperation(resuming: request, timeouts: settings.checkpointLimits, now: .now)
         run(core, key, record, to: record?.migration.flatMap { $0.number == number ? $0.destination : nil }, host)
     }
 
@@ -63,7 +63,7 @@ import ResourceSamples
         let cpuLimit = record?.cpuLimit
         let number = core.request.number
         let placeholderJob = JobSpecification(name: "forgotten", kind: .batch, image: .rootFolder(path: "/"))
-        runner.operate(.migrate) { [self] in
+        runner.runOperation(.migrate) { [self] in
             let shell = MigrationSourceShell(
                 core,
                 of: .init(
@@ -105,7 +105,7 @@ import ResourceSamples
             // The leader, a user or the destination has aborted the migration.
             if verdict == .isOurs || verdict == .released { shell.abort("the migration was aborted") }
             if let migration = record?.migration, migration.number == number, migration.phase == .running {
-                shell.destinationRuns()
+                shell.destinationStarted()
             }
         }
         if runner.container?.exit != nil { shell.containerEnded() }
@@ -165,7 +165,7 @@ import ResourceSamples
 
     /// Kills the frozen container of a job whose dump has been sent; false when the destination must not restore it.
     private func releaseLocks(of key: ContainerKey, migration number: UInt64, _ host: any MigrationHost) async -> Bool {
-        guard let folders = host.heldFolders(key) else { return false }
+        guard let folders = host.retainedFolders(key) else { return false }
         if await newestState.job(job)?.migration?.releasesLocks != true {
             do {
                 await warn(aboutLockFiles: try await host.requireReleasableLocks(of: key, folders))
@@ -205,7 +205,7 @@ import ResourceSamples
     func dropUnneededDump(_ record: JobRecord?) {
         guard let key = runner.keptDump, record?.migration?.incarnation != key.incarnation else { return }
         runner.keptDump = nil
-        guard let host = host.migration, let folders = host.heldFolders(key) else { return }
+        guard let host = host.migration, let folders = host.retainedFolders(key) else { return }
         Task(name: "migration.dump.remove") { await host.removeFolders(folders) }
     }
 }

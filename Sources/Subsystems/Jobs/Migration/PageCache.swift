@@ -72,7 +72,7 @@ struct PageCache: Sendable {
     }
 
     /// Returns the fetch to start for a cache miss, or nil if the caller should wait for a fetch that is in flight.
-    mutating func demand(_ pages: Range<Int>, of batch: Int, isFault: Bool) -> Fetch? {
+    mutating func fetchForMiss(_ pages: Range<Int>, of batch: Int, isFault: Bool) -> Fetch? {
         guard exactFetch == nil else { return nil }
         if let inFlight = batches[batch].inFlight, inFlight.pages.contains(pages.lowerBound) {
             // A page fault gets its own urgent request, since the bandwidth limit may delay the one in flight.

@@ -145,7 +145,7 @@ final class RemoteMemory: PageSource {
                     throw RestoreProblem.unavailable(reason: "the memory was closed")
                 }
                 if !isFault { state.readPositions[process] = location.batch }
-                if found == 0, let fetch = state.cache?.demand(pages, of: location.batch, isFault: isFault) {
+                if found == 0, let fetch = state.cache?.fetchForMiss(pages, of: location.batch, isFault: isFault) {
                     start(fetch, &state)
                 }
                 return found

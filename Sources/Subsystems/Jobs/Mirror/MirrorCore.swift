@@ -115,7 +115,7 @@ struct MirrorCore: Sendable {
         if hasExited, let exit = markers.exit, job.exitCode.map({ $0 == exit.code }) ?? true,
             job.state == .completed || exit.code != 0
         {
-            conclude(exit)
+            recordExit(exit)
         } else {
             let code = job.exitCode.flatMap { $0 == 0 ? nil : Int32(clamping: $0) } ?? (job.state == .completed ? 0 : 1)
             let signal = job.signal.map { ContainerExit.signalled(number: Int32(clamping: $0), isOutOfMemory: false) }
@@ -133,7 +133,7 @@ struct MirrorCore: Sendable {
             journal.progress = progress
         }
         if let exit = markers.exit {
-            conclude(exit)
+            recordExit(exit)
         } else if journal.progress != nil {
             if intent == .cancel || hasBeenEnded(for: Self.fileDelay, at: time) { end(.lost, at: time) }
         } else if journal.attempts == 0 || time - lastAttempt >= Self.submissionDelay {
@@ -180,7 +180,7 @@ struct MirrorCore: Sendable {
         return time - since >= duration
     }
 
-    private mutating func conclude(_ exit: (code: Int32, time: Timestamp)) {
+    private mutating func recordExit(_ exit: (code: Int32, time: Timestamp)) {
         journal.progress?.status.state = (exit.code == 0 ? BatchJob.State.completed : .failed).rawValue
         end(.exited(code: exit.code), at: exit.time)
     }

@@ -11,7 +11,7 @@ struct MirrorFolder: Sendable {
     let path: String
 
     /// The script's working directory.
-    var work: String { "\(path)/work" }
+    var workingDirectory: String { "\(path)/work" }
     /// The script that is submitted; see ``MirrorScript``.
     var wrapper: String { "\(path)/wrapper" }
     /// The file for the batch system's own messages about the job.
@@ -59,26 +59,28 @@ struct MirrorFolder: Sendable {
     /// Recreates the folder, with the job's input files and script.
     func prepare(_ plan: ContainerPlan) throws {
         try FileSystem.removeAll(path)
-        try FileSystem.createFolder(work, mode: 0o700)
+        try FileSystem.createFolder(workingDirectory, mode: 0o700)
         for file in plan.files {
             do { try put(file) } catch let error as SystemError {
                 // The input file of a function call may have a sensitive name (a patient's, say), so the message omits
                 // it.
                 let name =
                     file.target.hasPrefix(FunctionCall.inputFolder) ? "an input" : String(file.target.dropFirst())
-                throw MirrorScript.Problem(description: "\(name) cannot be put into \(work): \(error.reason)")
+                throw MirrorScript.Problem(
+                    description: "\(name) cannot be put into \(workingDirectory): \(error.reason)"
+                )
             }
         }
         let job = plan.specification
         let script = "\(path)/script"
-        try FileSystem.move(work + JobSpecification.batchScriptPath, to: script)
+        try FileSystem.move(workingDirectory + JobSpecification.batchScriptPath, to: script)
         guard let status = FileSystem.status(script), status.kind == .file,
             status.size.rawValue <= MirrorScript.byteLimit
         else { throw MirrorScript.Problem(description: "its `batchScript` must be a file of at most 4 MiB") }
         try FileSystem.setMode(script, 0o700)
         let variables = job.environment.map { variable in
             let isPath = job.function != nil && ["INPUT_FILE_PATH", "TMP_OUTPUT_DIR"].contains(variable.name)
-            return isPath ? .init(name: variable.name, value: work + variable.value) : variable
+            return isPath ? .init(name: variable.name, value: workingDirectory + variable.value) : variable
         }
         let environment = try MirrorScript.environment(variables, arguments: job.arguments)
         try FileSystem.writeAtomically(environment, to: "\(path)/environment", mode: 0o600)
@@ -92,10 +94,10 @@ struct MirrorFolder: Sendable {
     }
 
     private func put(_ file: ContainerFile) throws {
-        let target = work + file.target
+        let target = workingDirectory + file.target
         // Remove links in the path, with which an unpacked archive could redirect a later file.
         var ancestor = FileSystem.parent(of: target)
-        while ancestor.utf8.count > work.utf8.count {
+        while ancestor.utf8.count > workingDirectory.utf8.count {
             if FileSystem.linkTarget(ancestor) != nil { try FileSystem.removeAll(ancestor) }
             ancestor = FileSystem.parent(of: ancestor)
         }
@@ -119,19 +121,22 @@ struct MirrorFolder: Sendable {
     /// files.
     func copyOut(_ paths: [String], withholding secrets: [String], to target: String) throws -> OutputPlan {
         let unstoredFolder = "\(path).unstored"
-        if FileSystem.exists(unstoredFolder) { try FileSystem.move(unstoredFolder, to: work) }
+        if FileSystem.exists(unstoredFolder) { try FileSystem.move(unstoredFolder, to: workingDirectory) }
         do {
-            for secret in secrets { try FileSystem.removeAll(work + secret) }
-            let plan = try OutputPlan(paths: paths, layer: work) { FileSystem.exists(work + $0) ? $0 : nil }
+            for secret in secrets { try FileSystem.removeAll(workingDirectory + secret) }
+            let plan = try OutputPlan(paths: paths, layer: workingDirectory) {
+                FileSystem.exists(workingDirectory + $0) ? $0 : nil
+            }
             for item in plan.items {
                 try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))
                 // Resolve symbolic links, because jobs often link to results on a scratch file system.
-                let resolvedPath = (try? HeldFile(work + item.source))?.realPath ?? work + item.source
+                let resolvedPath =
+                    (try? PathDescriptor(workingDirectory + item.source))?.realPath ?? workingDirectory + item.source
                 try Self.copy(resolvedPath, to: "\(target)/\(item.name)")
             }
             return plan
         } catch let error as SystemError {
-            bestEffort("set a mirrored job's files aside") { try FileSystem.move(work, to: unstoredFolder) }
+            bestEffort("set a mirrored job's files aside") { try FileSystem.move(workingDirectory, to: unstoredFolder) }
             let reason = "It cannot be copied from the job's folder: \(error.reason)."
             throw ContainerError(.settingInvalid, reason, remedy: "Its files stay in \(unstoredFolder).")
         }

@@ -12,9 +12,9 @@ import Waiting
     let intent: @NodeActor () async -> MirrorCore.Intent
     var timeLimit: Duration?
     /// Called with the batch job's status after a submission and after each query.
-    var progress: @NodeActor (MirrorCore.Progress) async -> Void = { _ in }
+    var onProgress: @NodeActor (MirrorCore.Progress) async -> Void = { _ in }
     /// Called for a transient failure, and not again until a query has succeeded.
-    let problem: @NodeActor (String) async -> Void
+    let onProblem: @NodeActor (String) async -> Void
 
     /// The interval for copying the log and checking whether the job should still run.
     private static let period = Duration.seconds(1)
@@ -33,27 +33,27 @@ import Waiting
             var failures: [String] = []
             if currentIntent != lastIntent {
                 lastIntent = currentIntent
-                failures = await carryOut(core.receive(currentIntent, now: now()), in: &core)
+                failures = await perform(core.receive(currentIntent, now: now()), in: &core)
             } else {
                 do {
                     let listing = try await mirroring.queue.listing()
-                    if listing.began != lastListing {
+                    if listing.startedAt != lastListing {
                         let markers = try await tryOnThread { [folder] in try folder.markers() }
-                        lastListing = listing.began
+                        lastListing = listing.startedAt
                         let effects = core.receive(
                             listing.jobs[token] ?? [],
-                            listed: listing.began,
+                            listed: listing.startedAt,
                             markers,
                             await intent()
                         )
-                        failures = await carryOut(effects, in: &core)
+                        failures = await perform(effects, in: &core)
                         isFailureReported = isFailureReported && !failures.isEmpty
                     }
                 } catch { failures = ["\(error)"] }
             }
             if let failure = failures.first, !isFailureReported {
                 isFailureReported = true
-                await problem(failure)
+                await onProblem(failure)
             }
             // Best effort: only the attempt count must be durable, and `submit` has stored it. The rest can mostly be
             // queried again.
@@ -62,7 +62,7 @@ import Waiting
             }
             guard core.journal.end == nil else { break }
             if core.journal.progress?.started != nil { await copyLog(isLast: false) }
-            if let currentProgress = core.journal.progress { await progress(currentProgress) }
+            if let currentProgress = core.journal.progress { await onProgress(currentProgress) }
             try? await Task.sleep(for: min(Self.period, max(.milliseconds(10), mirroring.queue.timeUntilNextQuery)))
         }
         await copyLog(isLast: true)
@@ -70,7 +70,7 @@ import Waiting
     }
 
     /// Runs the effects, and returns their transient failures.
-    private func carryOut(_ effects: [MirrorCore.Effect], in core: inout MirrorCore) async -> [String] {
+    private func perform(_ effects: [MirrorCore.Effect], in core: inout MirrorCore) async -> [String] {
         var failures: [String] = []
         for effect in effects {
             switch effect {
@@ -88,7 +88,7 @@ import Waiting
     }
 
     private func submit(after journal: MirrorCore.Journal) async -> Result<String, BatchError> {
-        var request = BatchRequest(token: token, script: folder.wrapper, folder: folder.work)
+        var request = BatchRequest(token: token, script: folder.wrapper, folder: folder.workingDirectory)
         request.output = folder.systemLog
         request.options = timeLimit.map { ["--time=\(Int(($0.inSeconds / 60).rounded(.up)))"] } ?? []
         do {

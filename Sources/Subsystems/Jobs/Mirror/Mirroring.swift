@@ -15,7 +15,7 @@ package final class Mirroring: Sendable {
     /// One submission or cancellation at a time, so that an array does not flood the batch system.
     let commandLock = AsyncMutex(limit: .max)
     /// The incarnations whose batch jobs this agent is currently polling.
-    let followed = Mutex<Set<ContainerKey>>([])
+    let polledKeys = Mutex<Set<ContainerKey>>([])
     private let root: String
     private let configuration: AgentConfiguration
 

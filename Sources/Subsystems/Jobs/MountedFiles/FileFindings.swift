@@ -3,18 +3,18 @@ import JobModel
 
 /// The file changes that cannot be rolled back before a job resumes, and the action that they require.
 struct FileFindings {
-    typealias Action = JobSpecification.CheckpointRules.OnConflict
+    typealias Action = JobSpecification.CheckpointRules.ConflictPolicy
 
     private static let listedPathLimit = 12
 
     /// The job's own changes that cannot be undone.
     var conflicts: [String] = []
     /// Changes that another program may have made.
-    var doubts: [String] = []
+    var possibleConflicts: [String] = []
     /// Why a file could not be written.
     var failure: String?
 
-    var isEmpty: Bool { conflicts.isEmpty && doubts.isEmpty }
+    var isEmpty: Bool { conflicts.isEmpty && possibleConflicts.isEmpty }
 
     /// The action under the job's `onConflict` rule; nil if there are no findings.
     func action(_ rule: Action?, for origin: Resumption.Origin) -> Action? {
@@ -37,7 +37,7 @@ struct FileFindings {
             ? "files may have changed since \(point), and Godwit cannot tell whether the job alone changed them"
             : "its changes to files since \(point) cannot be undone\(failure.map { " (\($0))" } ?? "")"
         var named: Set<String> = []
-        return "\(summary): \(Self.list((conflicts + doubts).filter { named.insert($0).inserted }))."
+        return "\(summary): \(Self.list((conflicts + possibleConflicts).filter { named.insert($0).inserted }))."
     }
 
     /// Names the first paths, and the folders that hold the rest.

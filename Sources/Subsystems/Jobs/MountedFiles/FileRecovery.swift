@@ -18,7 +18,7 @@ import LinuxSystem
 
     private let context: HookContext
     private let host: any FileRollbackHost
-    private let images: any CheckpointStore
+    private let checkpointStore: any CheckpointStore
     private let plan: ContainerPlan
     private let record: JobRecord
 
@@ -27,13 +27,13 @@ import LinuxSystem
         _ plan: ContainerPlan,
         of record: JobRecord,
         host: any ContainerHost,
-        images: any CheckpointStore,
+        checkpointStore: any CheckpointStore,
         in context: HookContext
     ) {
         guard plan.specification.comparesFiles, let host = host.fileRollback else { return nil }
         self.context = context
         self.host = host
-        self.images = images
+        self.checkpointStore = checkpointStore
         self.plan = plan
         self.record = record
     }
@@ -92,7 +92,7 @@ import LinuxSystem
     ) async throws -> (mounts: [TrackedMount], isStopped: Bool) {
         let folders = try await checkpoints.makeRestoreFolders(plan.key)
         do {
-            try await images.extract(job: record.id, generation: entry.generation, into: folders, lazily: true)
+            try await checkpointStore.extract(job: record.id, generation: entry.generation, into: folders, lazily: true)
                 .pages?.close()
             let mounts = try await host.writableMounts(of: plan, images: folders.images)
             let isStopped = host.wasStopped(record.id, at: entry.segment, images: folders.images)
@@ -115,7 +115,7 @@ import LinuxSystem
             incarnation: plan.key.incarnation.rawValue,
             unusedIncarnation: record.lastIncarnation?.rawValue
         )
-        let neighbours = await context.newestState.neighbours(of: record, since: time)
+        let neighbours = await context.newestState.otherWriters(of: record, since: time)
         let members = await context.newestState.otherMembers(of: record)
         return try await tryOnThread {
             try mounts.map { try MountRollback($0, to: point, otherWriters: neighbours, members: members) }
@@ -123,13 +123,13 @@ import LinuxSystem
     }
 
     private static func findings(of rollbacks: [MountRollback]) -> FileFindings {
-        FileFindings(conflicts: rollbacks.flatMap(\.conflicts), doubts: rollbacks.flatMap(\.uncertainPaths))
+        FileFindings(conflicts: rollbacks.flatMap(\.conflicts), possibleConflicts: rollbacks.flatMap(\.uncertainPaths))
     }
 
     private func rollBack(_ rollbacks: [MountRollback], to point: String, _ findings: inout FileFindings) async throws {
         // With conflicts, change nothing. If the job has deleted an input, a partial rollback could also delete the
         // result that was computed from that input.
-        guard findings.conflicts.isEmpty else { return findings.doubts += rollbacks.flatMap(\.changes) }
+        guard findings.conflicts.isEmpty else { return findings.possibleConflicts += rollbacks.flatMap(\.changes) }
         for rollback in rollbacks {
             let currentRecord = await context.newestState.job(record.id)
             guard currentRecord?.incarnation == plan.key.incarnation, currentRecord?.state != .stopping else {
@@ -151,11 +151,11 @@ import LinuxSystem
                 "What changed after \(point) is kept for a week on node \(context.node), in \($0)."
             },
         ].compactMap(\.self)
-        if !sentences.isEmpty { await context.noteFileRollback(sentences.joined(separator: " ")) }
-        if !result.renumbered.isEmpty {
+        if !sentences.isEmpty { await context.recordFileRollback(sentences.joined(separator: " ")) }
+        if !result.pathsWithNewInode.isEmpty {
             await context.warnAboutFiles(
                 "Open files that were deleted after \(point) came back as copies, which a program may refuse to change "
-                    + "or delete: \(FileFindings.list(result.renumbered))."
+                    + "or delete: \(FileFindings.list(result.pathsWithNewInode))."
             )
         }
         guard let folder = result.backupInMount else { return }

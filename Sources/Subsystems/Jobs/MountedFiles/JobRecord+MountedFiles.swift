@@ -48,7 +48,7 @@ extension JobRecord {
 
 extension ClusterState {
     /// The maximum number of other jobs whose file journals a restore reads.
-    private static let neighbourLimit = 64
+    private static let otherWriterLimit = 64
 
     /// The record that counts a job's retries: the gang's record for a gang member, otherwise the job's own.
     func attemptOwner(of record: JobRecord) -> JobRecord {
@@ -57,19 +57,19 @@ extension ClusterState {
 
     /// The IDs of the other members of a job's gang, or none if the gang is too large to read all their journals.
     func otherMembers(of record: JobRecord) -> [String] {
-        guard record.gangID != nil, record.specification.memberCount <= Self.neighbourLimit else { return [] }
+        guard record.gangID != nil, record.specification.memberCount <= Self.otherWriterLimit else { return [] }
         return attemptOwner(of: record).memberIDs.filter { $0 != record.id }.map(\.rawValue)
     }
 
     /// The other jobs that could have written to this job's mounts or volumes since `time`.
-    func neighbours(of record: JobRecord, since time: Timestamp) -> OtherWriters {
+    func otherWriters(of record: JobRecord, since time: Timestamp) -> OtherWriters {
         // The siblings of an array task or function call may already be archived, so they cannot be listed.
         if attemptOwner(of: record).arrayID != nil || record.role.returnsResult { return .unknown }
         let others = jobs(in: .all).filter { other in
             other.id != record.id && other.id != record.parent && attemptOwner(of: other).firstStarted != nil
                 && other.ended ?? time >= time && record.sharesFiles(with: other)
         }
-        return others.count > Self.neighbourLimit ? .unknown : .jobs(others.map(\.id.rawValue))
+        return others.count > Self.otherWriterLimit ? .unknown : .jobs(others.map(\.id.rawValue))
     }
 }
 

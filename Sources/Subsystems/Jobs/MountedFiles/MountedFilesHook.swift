@@ -12,10 +12,11 @@ import ResourceSamples
 /// job ran out of memory.
 struct MountedFilesHook: JobHook {
     let host: any ContainerHost
-    let images: any CheckpointStore
+    let checkpointStore: any CheckpointStore
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
-        try await FileRecovery(plan, of: record, host: host, images: images, in: context)?.prepareStart()
+        try await FileRecovery(plan, of: record, host: host, checkpointStore: checkpointStore, in: context)?
+            .prepareStart()
     }
 
     func exited(

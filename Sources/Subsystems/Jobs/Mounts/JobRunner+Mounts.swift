@@ -13,13 +13,13 @@ extension JobRunner {
 extension NodeController {
     /// Starts the periodic check of the mounts in the background, if it is due.
     func recheckMounts(among records: [JobRecord], _ state: ClusterState) {
-        guard let due = nextMountCheck, due <= steady() else { return }
+        guard let due = nextMountCheck, due <= monotonicNow() else { return }
         let running = records.filter { runners[$0.id]?.isIdle == false && $0.specification.touchesNodePaths }
         guard !running.isEmpty || settings.mounts.hasFaults else { return }
         nextMountCheck = nil
         Task(name: "mounts.review") {
-            try? await settings.mounts.review(running: running, on: node, state)
-            nextMountCheck = steady() + MountMonitor.period
+            try? await settings.mounts.recheck(running: running, on: node, state)
+            nextMountCheck = monotonicNow() + MountMonitor.period
         }
     }
 }

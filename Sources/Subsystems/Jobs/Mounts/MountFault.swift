@@ -89,8 +89,13 @@ extension ClusterState {
             return RequiredPath(key: .path(path), path: path, absence: isRequired ? .ambiguous : .harmless, name: path)
         }
         if specification.runsOnNodeFiles, let context = securityContext(of: job) {
-            paths += context.openFolders(beside: specification.mounts).map {
-                RequiredPath(key: .openFolders(of: job.submitter), path: $0.source, absence: .harmless, name: $0.source)
+            paths += context.implicitMounts(inAdditionTo: specification.mounts).map {
+                RequiredPath(
+                    key: .automaticMounts(of: job.submitter),
+                    path: $0.source,
+                    absence: .harmless,
+                    name: $0.source
+                )
             }
         }
         if let directory = specification.workingDirectoryOnNode,
@@ -118,7 +123,7 @@ extension ClusterState {
         if case .automountFailed = fault.state {
             // A script gets all folders that are open to its user, but has not asked for them.
             guard let job = job(fault.job), !job.state.isFinal else { return false }
-            return fault.need.key != .openFolders(of: job.submitter)
+            return fault.need.key != .automaticMounts(of: job.submitter)
         }
         guard fault.state == .missing else { return fault.state != .present }
         switch fault.need.absence {
@@ -145,7 +150,7 @@ extension NodeRecord {
         let specification = job.specification
         return acceptsAssignments && admits(job) && memory >= job.memoryLimit ?? .zero
             && deviceCount >= specification.resources.gpus
-            && UnschedulableReason.constraint(of: specification, on: self) == nil
+            && UnschedulableReason.violatedConstraint(of: specification, on: self) == nil
             && !UnschedulableReason.isRefused(specification, by: self)
             && job.mounts(among: MountKey.unavailable(by: labels)).isEmpty
     }

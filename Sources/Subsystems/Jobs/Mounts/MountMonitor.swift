@@ -36,13 +36,13 @@ package final class MountMonitor: Sendable {
             let owner = job.arrayID ?? job.id
             let fault = MountFault(need: requiredPath, state: try await probe(requiredPath.path), job: owner)
             guard state.isNodeFault(node, for: fault) else { continue }
-            remember(fault)
+            recordFault(fault)
             throw fault
         }
     }
 
     /// Forgets resolved faults, and checks the mounts of running jobs for hangs.
-    func review(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState) async throws {
+    func recheck(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState) async throws {
         for fault in faults.withLock({ $0 }) {
             var current = fault
             current.state = try await probe(fault.need.path)
@@ -58,14 +58,14 @@ package final class MountMonitor: Sendable {
                     try await probe(requiredPath.path)
                 }
                 if case .unresponsive = pathState {
-                    remember(MountFault(need: requiredPath, state: pathState, job: job.id))
+                    recordFault(MountFault(need: requiredPath, state: pathState, job: job.id))
                 }
             }
         }
     }
 
     /// Reports a fault until a later check finds it resolved.
-    func remember(_ fault: MountFault) {
+    func recordFault(_ fault: MountFault) {
         faults.withLock { faults in
             faults.removeAll { $0.key == fault.key }
             // Evict a user's missing path first, so that such paths cannot displace a hung or unmounted file system.

@@ -31,7 +31,7 @@ package final class PathProbe: Sendable {
 
     private struct Lookup {
         /// The resolved prefix of the path that is being checked.
-        var place = "/"
+        var resolvedPrefix = "/"
         /// The mount that contains that prefix, set when the lookup times out.
         var hungMount: MountEntry?
     }
@@ -108,7 +108,7 @@ package final class PathProbe: Sendable {
             guard name != "." else { continue }
             let place = name == ".." ? FileSystem.parent(of: resolved) : NodePath("\(resolved)/\(name)").text
             if hungPaths.contains(place) { return .unresponsive(place: place) }
-            lookups.withLock { $0[id]?.place = place }
+            lookups.withLock { $0[id]?.resolvedPrefix = place }
             if let target = linkTarget(place) {
                 components = target.split(separator: "/")[...] + components
                 if target.hasPrefix("/") { resolved = "/" }
@@ -168,7 +168,7 @@ package final class PathProbe: Sendable {
         let mounts = (try? Machine.mounts()) ?? []
         return lookups.withLock { lookups in
             guard var lookup = lookups[id] else { return nil }
-            lookup.hungMount = Self.mount(of: lookup.place, in: mounts)
+            lookup.hungMount = Self.mount(of: lookup.resolvedPrefix, in: mounts)
             lookups[id] = lookup
             return Self.reportedPath(of: lookup)
         }
@@ -178,7 +178,9 @@ package final class PathProbe: Sendable {
     private func findHungPaths() -> [String] {
         let overdue = lookups.withLock { $0.values.filter { $0.hungMount != nil } }
         guard !overdue.isEmpty, let mounts = try? Machine.mounts() else { return [] }
-        return overdue.filter { Self.mount(of: $0.place, in: mounts)?.id == $0.hungMount?.id }.map(Self.reportedPath)
+        return overdue.filter { Self.mount(of: $0.resolvedPrefix, in: mounts)?.id == $0.hungMount?.id }.map(
+            Self.reportedPath
+        )
     }
 
     /// The path to report as hung, normally the mount point.
@@ -187,7 +189,7 @@ package final class PathProbe: Sendable {
     /// healthy.
     private static func reportedPath(of lookup: Lookup) -> String {
         guard let mount = lookup.hungMount, mount.mountPoint != "/", mount.fileSystem != "autofs" else {
-            return lookup.place
+            return lookup.resolvedPrefix
         }
         return mount.mountPoint
     }

@@ -44,14 +44,14 @@ struct SubmountHook: JobHook {
             // The node's label has no space for a key for each job of a long queue.
             let userKey: MountKey =
                 record.specification.mounts.contains { $0.source == hung.source }
-                ? .submounts(of: hung.source, for: record.submitter) : .openFolders(of: record.submitter)
+                ? .submounts(of: hung.source, for: record.submitter) : .automaticMounts(of: record.submitter)
             let key = monitor.isHalfFull ? userKey : MountKey.mentions(of: record.mountFaultOwner)
             let fault = MountFault(
                 need: RequiredPath(key: key, path: hung.path, absence: .harmless, name: hung.path),
                 state: .unresponsive(place: hung.path),
                 job: record.arrayID ?? record.id
             )
-            monitor.remember(fault)
+            monitor.recordFault(fault)
             throw fault
         }
         let job = plan.specification
@@ -67,11 +67,11 @@ struct SubmountHook: JobHook {
         plan.submounts = findings.submounts
         if !findings.unresponsive.isEmpty {
             let text = "It cannot enter a file system that was not mounted or did not answer at its start: "
-            await context.note(JobEvent(.warned, text + Self.list(findings.unresponsive)))
+            await context.recordEvent(JobEvent(.warned, text + Self.list(findings.unresponsive)))
         }
         // A note for each task of an array would cost a write to the replicated log.
         if !findings.automounters.isEmpty, record.arrayID == nil {
-            await context.note(JobEvent(.warned, Self.automounterNote + Self.list(findings.automounters)))
+            await context.recordEvent(JobEvent(.warned, Self.automounterNote + Self.list(findings.automounters)))
         }
         await warn(Self.unreachableWarning, findings.unreachable, in: context)
         await warn(Self.failedAutomountWarning, findings.failedAutomounts, in: context)

@@ -161,7 +161,7 @@ package struct KeptOutputs: Sendable {
     /// for its transfer. Output that does not fit stays on the other node, and the rest is still moved.
     ///
     /// - Returns: why the first output was left behind; nil if all were moved.
-    package func takeAll(
+    package func transferAll(
         from node: NodeID,
         through link: any PeerLink,
         check: (WireKeptOutput) async throws -> (@Sendable () async throws -> Void)?
@@ -177,7 +177,7 @@ package struct KeptOutputs: Sendable {
         {
             for kept in outputs {
                 let requireSpace = try await check(kept)
-                do { try await take(kept, from: node, through: link, requireSpace: requireSpace) } catch {
+                do { try await transfer(kept, from: node, through: link, requireSpace: requireSpace) } catch {
                     var refusal: String? = (error as? ContainerError)?.reason
                     if let failure = error as? RPCFailure, failure.reason.code == .dataResidency {
                         refusal =
@@ -195,7 +195,7 @@ package struct KeptOutputs: Sendable {
     /// Moves a kept output to this node; the other node deletes its copy only when the new one is on disk.
     ///
     /// `requireSpace` is called before each piece, and throws a `ContainerError` to end the transfer.
-    package func take(
+    package func transfer(
         _ kept: WireKeptOutput,
         from node: NodeID,
         through link: any PeerLink,
@@ -209,7 +209,7 @@ package struct KeptOutputs: Sendable {
                 try await link.stream(.keptRead, order, from: node) { piece in
                     try FolderTransfer.requireSpace(in: staging)
                     try await requireSpace?()
-                    try receiver.take(piece)
+                    try receiver.write(piece)
                 }
                 try await tryOnThread {
                     try receiver.writer.withLock { try $0.finish() }
@@ -229,7 +229,7 @@ package struct KeptOutputs: Sendable {
 
         init(root: String) { writer = Mutex(TreeWriter(root: root)) }
 
-        func take(_ piece: WireKeptOutputPiece) throws {
+        func write(_ piece: WireKeptOutputPiece) throws {
             let kinds: [WireKeptOutputPiece.Kind: FileSystem.Status.Kind] = [
                 .file: .file, .folder: .folder, .link: .symbolicLink,
             ]

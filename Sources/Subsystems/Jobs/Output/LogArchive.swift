@@ -34,7 +34,7 @@ struct LogArchive: Sendable {
     func remove(_ job: JobID) throws { try FileSystem.removeAll("\(folder)/\(job)") }
 
     /// Whether a container's log is complete, with no file lost to rotation.
-    static func isWhole(_ logs: String) -> Bool {
+    static func isComplete(_ logs: String) -> Bool {
         (try? FileSystem.list(logs))?.first.map { Int($0.prefix(while: \.isNumber)) == 1 } ?? true
     }
 
@@ -73,7 +73,7 @@ struct LogArchive: Sendable {
                     cursor = (incarnation, position)
                     if lines.isEmpty { break }
                     isIdle = false
-                    let selectedLines = lines.filter(query.wants).map { $0.wire(of: incarnation) }
+                    let selectedLines = lines.filter(query.includes).map { $0.wire(of: incarnation) }
                     if !selectedLines.isEmpty { try await emit(selectedLines) }
                 }
                 // If the container was removed meanwhile, the next round reads the rest from the archive.
@@ -111,7 +111,7 @@ struct LogArchive: Sendable {
             let factor = query.includesOutput && query.includesErrors ? 1 : 8
             let (lines, position) = try LogReader(folder: folder) { false }.tail(max(1, remainingCount) * factor)
             if end == nil { end = (incarnation, position) }
-            let selectedLines = lines.filter(query.wants).suffix(wholeLines: remainingCount, isPartial: \.isPartial)
+            let selectedLines = lines.filter(query.includes).suffix(wholeLines: remainingCount, isPartial: \.isPartial)
             batches.append(selectedLines.map { $0.wire(of: incarnation) })
             remainingCount -= selectedLines.count { !$0.isPartial } + (selectedLines.last?.isPartial ?? false ? 1 : 0)
             if remainingCount <= 0 { break }
@@ -126,7 +126,7 @@ struct LogArchive: Sendable {
 }
 
 extension LogQuery {
-    func wants(_ line: LogLine) -> Bool { line.stream == .standardError ? includesErrors : includesOutput }
+    func includes(_ line: LogLine) -> Bool { line.stream == .standardError ? includesErrors : includesOutput }
 }
 
 extension LogLine {

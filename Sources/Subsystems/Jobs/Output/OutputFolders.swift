@@ -45,7 +45,7 @@ package struct OutputFolders: Sendable {
     package func removeLeftovers() { transfer.removeLeftovers() }
 
     /// Stores the log files that `fetch` passes to its callback; existing logs are not replaced.
-    package func keep(
+    package func receiveLogs(
         from machine: NodeID,
         _ fetch: (@escaping @Sendable (WireOutputFetchReply) throws -> Void) async throws -> Void
     ) async throws {
@@ -75,5 +75,5 @@ package struct OutputFolders: Sendable {
     }
 
     /// The job output that is kept here because it could not be written to its destination.
-    package var kept: KeptOutputs { KeptOutputs(stateFolder: stateFolder) }
+    package var keptOutputs: KeptOutputs { KeptOutputs(stateFolder: stateFolder) }
 }

@@ -12,8 +12,8 @@ struct ProgressHook: JobHook {
 
     private static let period = Duration.seconds(1)
     /// The delay after a slow poll lasts this many times as long as the poll did, up to `maximumDelay`.
-    private static let pauseFactor = 50
-    private static let longestPause = Duration.seconds(10)
+    private static let delayFactor = 50
+    private static let maximumDelay = Duration.seconds(10)
     /// The minimum run time before a warning that no progress was found, for a running job and for an ended job.
     private static let warningDelay = (running: Duration.seconds(300), ended: Duration.seconds(10))
 
@@ -35,7 +35,7 @@ struct ProgressHook: JobHook {
             context.container?.hasProgressWarning == false, let record = await context.newestState.job(key.job),
             let warning = noProgressWarning(of: record, beyond: Self.warningDelay.ended, in: context)
         else { return [] }
-        return [.note(warning, of: key.job, at: context.now())]
+        return [.recordEvent(warning, of: key.job, at: context.now())]
     }
 
     private func follow(
@@ -53,7 +53,7 @@ struct ProgressHook: JobHook {
                 return (next, elapsed)
             }
             await publish(reader, of: key, in: context)
-            try? await Task.sleep(for: min(max(Self.period, duration * Self.pauseFactor), Self.longestPause))
+            try? await Task.sleep(for: min(max(Self.period, duration * Self.delayFactor), Self.maximumDelay))
         }
     }
 
@@ -67,7 +67,7 @@ struct ProgressHook: JobHook {
             ?? noProgressWarning(of: record, beyond: Self.warningDelay.running, in: context)
         guard let warning, context.container?.hasProgressWarning == false else { return }
         context.container?.hasProgressWarning = true
-        await context.note(warning)
+        await context.recordEvent(warning)
     }
 
     private func noProgressWarning(of record: JobRecord, beyond limit: Duration, in context: HookContext) -> JobEvent? {

@@ -64,7 +64,7 @@ struct ProgressReader: Sendable {
         var found: Double?
         if !bytes.isEmpty {
             activeStreams.insert(stream)
-            found = scanners[stream]?.take(bytes)
+            found = scanners[stream]?.scan(bytes)
         } else if activeStreams.remove(stream) != nil {
             found = scanners[stream]?.unfinishedFraction
         }
@@ -77,7 +77,7 @@ struct ProgressReader: Sendable {
         // Only the tail of a long file is read, so drop its first line, which may be incomplete.
         let text = bytes.count < Self.fileTailBytes ? bytes : Array(bytes.drop { !ProgressScanner.endsLine($0) })
         var scanner = ProgressScanner(format)
-        let finished = scanner.take(text)
+        let finished = scanner.scan(text)
         if let found = scanner.unfinishedFraction ?? finished { fraction = found }
     }
 }

@@ -8,7 +8,7 @@ import struct Containers.ContainerAlarm
 struct ContainerStatus {
     var key: ContainerKey
     /// The samples of the last five seconds, oldest first.
-    var recent: [CgroupSample] = []
+    var recentSamples: [CgroupSample] = []
     var allocation: VCPUCount
     var cpuLimit: VCPUCount?
     var memoryLimit: ByteCount?
@@ -38,7 +38,7 @@ struct ContainerStatus {
     var alarm: ContainerAlarm?
     var isAlarmUnknown = false
     /// When the container was frozen because the node's lease expired.
-    var leaseExpired: Timestamp?
+    var leaseExpiredAt: Timestamp?
     /// Whether the container is being stopped with a final checkpoint because the machine is shutting down.
     var isStoppedForShutdown = false
     /// Why the last allocation or limit could not be written to the cgroup.
@@ -53,7 +53,7 @@ struct ContainerStatus {
     /// The task that reports an OOM kill or a failed limit, and reverts a refused limit.
     var pendingReport: Task<Void, Never>?
     /// Whether the container's health checks have started.
-    var isChecked = false
+    var hasStartedHealthChecks = false
     /// The last result of the `busy` command, with which an interactive work space reports that it is in use.
     var isBusy: Bool?
     var writtenVolumes: [VolumeID] = []
@@ -63,28 +63,31 @@ struct ContainerStatus {
     var usageSnapshot: UsageSnapshot?
     var gpus = GPUStatus()
     var exit: ContainerExit?
-    var watch: Task<Void, Never>?
+    var exitWatcher: Task<Void, Never>?
     /// Stops writing the container's output to its destination; the output then stays on this node.
     var abandonOutput: (@Sendable () -> Void)?
 
     /// The vCPUs used between the last two samples.
     var usage: VCPUCount? {
-        recent.count < 2 ? nil : recent[recent.count - 1].usage(since: recent[recent.count - 2])
+        recentSamples.count < 2
+            ? nil : recentSamples[recentSamples.count - 1].usage(since: recentSamples[recentSamples.count - 2])
     }
 
-    mutating func take(_ sample: CgroupSample) {
-        watchedSeconds += max(0, recent.last.map { (sample.time - $0.time).inSeconds } ?? 0)
-        peak.addMemory(of: sample, after: recent.last)
-        if recent.count >= 6 { recent.removeFirst() }
-        recent.append(sample)
+    mutating func addSample(_ sample: CgroupSample) {
+        watchedSeconds += max(0, recentSamples.last.map { (sample.time - $0.time).inSeconds } ?? 0)
+        peak.addMemory(of: sample, after: recentSamples.last)
+        if recentSamples.count >= 6 { recentSamples.removeFirst() }
+        recentSamples.append(sample)
     }
 
     /// The recent fraction of time in which a thread waited for CPU; nil if that is not known.
-    var cpuPressure: Double? { recent.last?.cpuPressure.map { $0.some.tenSeconds / 100 } ?? runQueueMeter.pressure }
+    var cpuPressure: Double? {
+        recentSamples.last?.cpuPressure.map { $0.some.tenSeconds / 100 } ?? runQueueMeter.pressure
+    }
 
     /// Estimates the CPU pressure if the kernel does not report it.
     mutating func estimatePressure(spare: Double, runnableThreads: () -> Int?) {
-        guard let usage, recent.last?.cpuPressure == nil else { return }
+        guard let usage, recentSamples.last?.cpuPressure == nil else { return }
         runQueueMeter.add(usage: usage, allocation: allocation, spare: spare, runnableThreads: runnableThreads)
     }
 
@@ -93,11 +96,15 @@ struct ContainerStatus {
         guard let usage else { return }
         let available = max(allocation, VCPUCount(usage.rawValue + spare))
         let limit = min(available, cpuLimit ?? available)
-        peak.addCPU(of: recent[recent.count - 1], after: recent[recent.count - 2], available: limit)
-        guard !isFrozen, !isPaused, leaseExpired == nil else { return }
+        peak.addCPU(
+            of: recentSamples[recentSamples.count - 1],
+            after: recentSamples[recentSamples.count - 2],
+            available: limit
+        )
+        guard !isFrozen, !isPaused, leaseExpiredAt == nil else { return }
         idleMeter.add(
-            recent[recent.count - 1],
-            after: recent[recent.count - 2],
+            recentSamples[recentSamples.count - 1],
+            after: recentSamples[recentSamples.count - 2],
             available: limit,
             pressure: cpuPressure
         )
@@ -106,8 +113,11 @@ struct ContainerStatus {
 
     /// Adds the CPU time that was available between the last two samples; `idle` is the node's unused vCPUs.
     mutating func countAvailable(idle: Double) {
-        guard recent.count >= 2 else { return }
-        let period = max(0, (recent[recent.count - 1].time - recent[recent.count - 2].time).inSeconds)
+        guard recentSamples.count >= 2 else { return }
+        let period = max(
+            0,
+            (recentSamples[recentSamples.count - 1].time - recentSamples[recentSamples.count - 2].time).inSeconds
+        )
         availableSeconds += max(allocation.rawValue, (usage?.rawValue ?? 0) + idle) * period
     }
 }

@@ -16,9 +16,9 @@ extension JobRunner {
             // Use the time at which the container really ended, not the time of the adoption, to judge the job's
             // deadline.
             let moment = found.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
-            guard record.specification.files.hasOutput else { return await ended(key, exit, at: moment) }
+            guard record.specification.files.hasOutput else { return await handleExit(key, exit, at: moment) }
             // Storing output may take hours, and the agent serves no requests until the adoption has returned.
-            operate(.report) { [self] in await ended(key, exit, at: moment) }
+            runOperation(.report) { [self] in await handleExit(key, exit, at: moment) }
         case .running:
             // Pass no memory limit, so that it is written again: the previous agent's write may have been refused.
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)
@@ -39,7 +39,7 @@ extension JobRunner {
     }
 
     /// Reports a container as lost if the job record expects it but it does not exist on the host.
-    func reportGone(_ record: JobRecord, stored: [CheckpointRecord]) async {
+    func reportMissingContainer(_ record: JobRecord, stored: [CheckpointRecord]) async {
         guard !record.specification.execution.isExternallyManaged else { return }
         switch record.state {
         case .running, .checkpointing, .stopping:

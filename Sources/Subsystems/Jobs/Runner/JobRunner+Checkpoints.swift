@@ -19,7 +19,7 @@ extension JobRunner {
         // During a post-copy restore some pages are still missing, so CRIU cannot dump the job. The job is reconciled
         // again when the post-copy ends.
         guard postCopy == nil else { return }
-        operate(.checkpoint) { [self] in
+        runOperation(.checkpoint) { [self] in
             await report([
                 .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
             ])
@@ -30,7 +30,7 @@ extension JobRunner {
             guard let currentRecord = await newestState.job(key.job), currentRecord.state == .checkpointing,
                 currentRecord.incarnation == key.incarnation, let open = currentRecord.openCheckpoint
             else { return }
-            await take(open, of: currentRecord, key)
+            await takeCheckpoint(open, of: currentRecord, key)
         }
     }
 
@@ -39,7 +39,7 @@ extension JobRunner {
     /// This happens when the `beginCheckpoint` command was applied late, after the operation had ended. A user's
     /// checkpoint request stays pending and is carried out next.
     func closeOrphanedCheckpoint(_ open: OpenCheckpoint) {
-        operate(.report) { [self] in
+        runOperation(.report) { [self] in
             await checkpointFailed(open.generation, "its node did not learn that it had begun", isInterrupted: true)
         }
     }
@@ -66,14 +66,14 @@ extension JobRunner {
         guard settings.intervalByCost, record.specification.checkpoint.interval == nil else {
             return record.nextCheckpointDue(now: moment)
         }
-        let memory = container?.recent.last?.memory
+        let memory = container?.recentSamples.last?.memory
         return record.nextCheckpointDue(
             now: moment,
             defaultInterval: record.costInterval(memory: memory, now: moment)?.interval
         )
     }
 
-    func take(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
+    func takeCheckpoint(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
         guard let host = host.checkpoints else {
             return await checkpointFailed(
                 open.generation,
@@ -94,7 +94,7 @@ extension JobRunner {
             incarnation: key.incarnation,
             generation: open.generation,
             stopsContainer: open.stops || stopsForShutdown,
-            expectedBytes: gpus.memory + (container?.recent.last?.memory ?? .zero)
+            expectedBytes: gpus.memory + (container?.recentSamples.last?.memory ?? .zero)
         )
         let shell = CheckpointShell(
             request,
@@ -107,7 +107,7 @@ extension JobRunner {
             ),
             limits: settings.checkpointLimits,
             host: host,
-            images: images,
+            checkpointStore: checkpointStore,
             logger: logger,
             now: now,
             onFreeze: { [self] isFrozen in await setFrozen(key, isFrozen, cpuLimit: record.cpuLimit) },

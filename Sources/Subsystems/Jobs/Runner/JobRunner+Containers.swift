@@ -43,7 +43,7 @@ extension JobRunner {
         {
             plan.trackedAttempt = await newestState.attemptOwner(of: record).attemptName
         }
-        if record.specification.type.isCoscheduled { plan.member = await newestState.containerMember(record) }
+        if record.specification.type.isCoscheduled { plan.gangMember = await newestState.containerMember(record) }
         // A user's services reach each other by short names such as `db`, as under Compose and Kubernetes.
         if record.specification.type.servesRequests || plan.isolation != nil { plan.nameOwner = record.submitter }
         return plan
@@ -70,15 +70,15 @@ extension JobRunner {
     func watch(_ key: ContainerKey, allocation: VCPUCount, cpuLimit: VCPUCount?, memoryLimit: ByteCount?) {
         var status = ContainerStatus(key: key, allocation: allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
         if let sample = host.sample(key) {
-            status.take(sample)
+            status.addSample(sample)
             // The previous agent has reported the earlier OOM kills.
             status.reportedOOMKills = sample.memoryKills
         }
         status.lastOOMReport = now()
         if host.gpuCheckpoints?.hasSuspendedGPUs(key) == true { status.suspendedGPUs = SuspendedGPUs() }
-        status.watch = Task(name: "job.exit") {
+        status.exitWatcher = Task(name: "job.exit") {
             let exit = await host.exit(of: key)
-            if !Task.isCancelled { await ended(key, exit) }
+            if !Task.isCancelled { await handleExit(key, exit) }
         }
         container = status
     }
@@ -86,7 +86,7 @@ extension JobRunner {
     /// Handles a container's exit: determines its cause, runs the exit hooks, and lets the driver report it.
     ///
     /// `time` is the time of the exit, or nil for now.
-    func ended(_ key: ContainerKey, _ exit: ContainerExit, at time: Timestamp? = nil) async {
+    func handleExit(_ key: ContainerKey, _ exit: ContainerExit, at time: Timestamp? = nil) async {
         guard let status = container, status.key == key, status.exit == nil else { return }
         let exit = status.isStoppedForShutdown && exit == .killed ? .shutdown : exit
         container?.exit = exit
@@ -95,18 +95,18 @@ extension JobRunner {
         operation?.containerEnded?()
         let last = host.sample(key)
         var peak = status.peak
-        if let last { peak.addMemory(of: last, after: status.recent.last) }
+        if let last { peak.addMemory(of: last, after: status.recentSamples.last) }
         let cause = await exitCause(exit, last)
         let available = container.flatMap { status in
             status.watchedSeconds > 0 ? VCPUCount(status.availableSeconds / status.watchedSeconds) : nil
         }
-        logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.sentence)"])
+        logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.message)"])
         let moment = time ?? now()
         if let (array, began) = taskStart.take() { controller.blockSizes.add(moment - began, of: array, at: moment) }
         // Add a last sample to the history. After a migration the incarnation differs, and the job's CPU time ledger
         // already includes this container.
         if let last, let record = await newestState.job(job), record.incarnation == key.incarnation {
-            runtimeStatus?.consumed = record.ledger.endedContainersTime + last.cpuTime
+            runtimeStatus?.consumedCPUTime = record.ledger.endedContainersTime + last.cpuTime
         }
         recordSample(at: moment)
         // Wait for the report of the start, or a very short job would have no start time.
@@ -142,8 +142,8 @@ extension JobRunner {
 
     /// Stops a container; the task that watches it reports the exit.
     func stop(_ key: ContainerKey, grace: Duration) {
-        let watch = container?.watch
-        operate(.stop) { [self] in
+        let watch = container?.exitWatcher
+        runOperation(.stop) { [self] in
             do {
                 try await stopContainer(key, grace: grace)
                 await watch?.value
@@ -157,7 +157,7 @@ extension JobRunner {
 
     /// Reports that a container which should exist does not.
     func reportLost(_ key: ContainerKey) {
-        operate(.report) { [self] in
+        runOperation(.report) { [self] in
             await report([
                 .job(.exited(job: key.job, incarnation: key.incarnation, exit: .lost, consumed: nil, time: now()))
             ])
@@ -169,6 +169,6 @@ extension JobRunner {
     /// The shim normally does this, but it may have died, be from an older release, or be blocked on disk I/O.
     func killIfOverdue() {
         guard let container, container.exit == nil, operation == nil, let alarm = container.alarm else { return }
-        if now() >= alarm.kill { stop(container.key, grace: .zero) }
+        if now() >= alarm.killTime { stop(container.key, grace: .zero) }
     }
 }

@@ -20,7 +20,7 @@ extension JobRunner {
         }
         let exit = await applyingFailOnOOM(applyingOOMKills(exit, last, container), last)
         guard exit == .killed, let last, last.isMachineOutOfMemory,
-            filledNode(last, before: container?.recent.last),
+            exhaustedNodeMemory(last, before: container?.recentSamples.last),
             let record = await newestState.job(job), record.openCheckpoint?.stops != true
         else { return exit }
         if record.memoryLimit != nil {
@@ -68,18 +68,18 @@ extension JobRunner {
     /// Whether the container held at least half of the node's memory when it was killed.
     ///
     /// The peak counts only if it rose since the previous sample, because an old peak may have been page cache.
-    private func filledNode(_ last: CgroupSample, before: CgroupSample?) -> Bool {
+    private func exhaustedNodeMemory(_ last: CgroupSample, before: CgroupSample?) -> Bool {
         guard let peak = last.memoryPeak else { return true }
         let highest = before.map { peak > ($0.memoryPeak ?? .zero) ? peak : $0.memory } ?? peak
         return highest.rawValue >= settings.memory.rawValue / 2
     }
 
     /// Reports OOM kills in a container that is still running, because its surviving processes may hang as a result.
-    func reportMemoryKills(_ state: ClusterState) {
-        guard let status = container, status.exit == nil, status.recent.count > 1 else { return }
+    func reportOOMKills(_ state: ClusterState) {
+        guard let status = container, status.exit == nil, status.recentSamples.count > 1 else { return }
         // Use the previous sample. A kill in the newest sample may be about to end the container, and then the exit
         // reports it.
-        let sample = status.recent[status.recent.count - 2]
+        let sample = status.recentSamples[status.recentSamples.count - 2]
         guard sample.memoryKills > 0, let warning = hookContext.memoryWarning(state.job(job), sample) else { return }
         container?.pendingReport = Task(name: "job.note") {
             await status.pendingReport?.value
@@ -95,7 +95,7 @@ extension ContainerExit {
     fileprivate static let killedShellCode = 128 + SIGKILL
 
     /// Describes the exit for users.
-    package var sentence: String {
+    package var message: String {
         switch self {
         case .exited(let code): "exit code \(code)"
         case .signalled(let number, let isOutOfMemory):

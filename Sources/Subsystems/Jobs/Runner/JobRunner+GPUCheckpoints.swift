@@ -7,7 +7,7 @@ import Logging
 struct SuspendedGPUs {
     /// The migration for which the GPUs were suspended.
     var migration: UInt64?
-    var resuming: Task<Void, Never>?
+    var resumeTask: Task<Void, Never>?
     /// The number of attempts to resume that failed in the driver.
     var failures = 0
     /// When the GPUs became temporarily unavailable.
@@ -25,7 +25,7 @@ extension JobRunner {
         guard record.specification.resources.checkpointsGPUs, let gpus = host.gpuCheckpoints else {
             return (.zero, nil)
         }
-        await container?.suspendedGPUs?.resuming?.value
+        await container?.suspendedGPUs?.resumeTask?.value
         // A shutdown also checkpoints paused jobs, which must be unpaused before their GPUs can be suspended.
         if container?.isPaused == true {
             await bestEffort("unpause a container", of: key) {
@@ -63,7 +63,7 @@ extension JobRunner {
         guard record.specification.resources.checkpointsGPUs, host.gpuCheckpoints != nil,
             container?.suspendedGPUs?.migration != number
         else { return false }
-        operate(.migrate) { [self] in
+        runOperation(.migrate) { [self] in
             operation?.blocksAgentExit = { true }
             guard let reason = await suspendGPUs(record, key).failure else {
                 container?.suspendedGPUs?.migration = number
@@ -90,12 +90,12 @@ extension JobRunner {
         guard shouldResume(record) else { return false }
         if let migration = record.migration {
             // A container frozen by lease expiry is not thawed during a migration, so the migration must end first.
-            if status.leaseExpired != nil || (migration.number == gpus.migration && record.request == nil) {
+            if status.leaseExpiredAt != nil || (migration.number == gpus.migration && record.request == nil) {
                 return false
             }
         }
         let resuming = beginResumingGPUs()
-        operate(.resumeGPUs) { await resuming?.value }
+        runOperation(.resumeGPUs) { await resuming?.value }
         operation?.containerEnded = { resuming?.cancel() }
         operation?.recordChanged = { if !shouldResume($0) { resuming?.cancel() } }
         return true
@@ -108,12 +108,12 @@ extension JobRunner {
             return nil
         }
         let resuming: Task<Void, Never> =
-            gpus.resuming
+            gpus.resumeTask
             ?? Task(name: "gpu.resume") {
                 await resumeGPUs(status.key)
-                if container?.key == status.key { container?.suspendedGPUs?.resuming = nil }
+                if container?.key == status.key { container?.suspendedGPUs?.resumeTask = nil }
             }
-        container?.suspendedGPUs?.resuming = resuming
+        container?.suspendedGPUs?.resumeTask = resuming
         container?.suspendedGPUs?.migration = nil
         return resuming
     }
@@ -148,7 +148,7 @@ extension JobRunner {
             if !wait.isFrozen, let since = gpus.waitingSince {
                 isLost = since.duration(to: .now) > Self.gpuWaitLimit
             } else if !wait.isFrozen {
-                Task(name: "job.note") { await note(.gpuResumeDelayed("\(wait)", atMost: Self.gpuWaitLimit)) }
+                Task(name: "job.note") { await recordEvent(.gpuResumeDelayed("\(wait)", atMost: Self.gpuWaitLimit)) }
             }
         } else {
             logger.warning("gpu.resume.failed", metadata: ["container": "\(key)", "error": "\(error)"])
@@ -156,7 +156,7 @@ extension JobRunner {
             isLost = gpus.failures + 1 >= Self.gpuResumeAttempts
         }
         if isLost {
-            await note(.gpuStateLost("\(error)"))
+            await recordEvent(.gpuStateLost("\(error)"))
             // A kill counts as a loss, so the job's recovery rule applies.
             await bestEffort("kill a container that lost its GPU state", of: key) {
                 try await host.stop(key, grace: .zero)

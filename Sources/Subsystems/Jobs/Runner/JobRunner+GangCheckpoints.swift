@@ -17,9 +17,9 @@ extension JobRunner {
     /// It does not wait for one of the node's checkpoint slots, because that would stall all other members.
     func checkpointMember(_ record: JobRecord, _ key: ContainerKey) {
         guard let open = record.openCheckpoint, record.checkpoint(open.generation) == nil, isRunning else { return }
-        operate(.checkpoint) { [self] in
+        runOperation(.checkpoint) { [self] in
             if await lockWithGang(open.generation, key), await waitForMemory(open.generation, key) {
-                await take(open, of: record, key)
+                await takeCheckpoint(open, of: record, key)
                 if open.stops, await isStoppedWithGang(open.generation) { return }
             }
             await resume(key, cpuLimit: record.cpuLimit)
@@ -29,7 +29,7 @@ extension JobRunner {
     /// Asks the whole gang to stop with a checkpoint, unless this member is migrating.
     func stopGangForShutdown(_ record: JobRecord) {
         guard record.migration == nil else { return }
-        operate(.report) { [self] in await report([.checkpoint(.stopForShutdown(job: job, time: now()))]) }
+        runOperation(.report) { [self] in await report([.checkpoint(.stopForShutdown(job: job, time: now()))]) }
     }
 
     /// Locks the network and waits for all members to do the same.

@@ -33,8 +33,8 @@ extension JobRunner {
             if operation == nil { stop(status.key, grace: .zero) }
             return
         }
-        guard status.leaseExpired == nil else { return }
-        container?.leaseExpired = now()
+        guard status.leaseExpiredAt == nil else { return }
+        container?.leaseExpiredAt = now()
         logger.warning("container.fenced", metadata: metadata.merging(["reason": "the lease expired"]) { $1 })
     }
 
@@ -55,10 +55,10 @@ extension JobRunner {
         do { try host.thawAfterLease(key) } catch {
             return logger.error("container.thaw.failed", metadata: ["container": "\(key)", "error": "\(error)"])
         }
-        container?.leaseExpired = nil
+        container?.leaseExpiredAt = nil
         logger.notice("container.thawed", metadata: ["container": "\(key)"])
-        let event = JobEvent.thawed(on: node, after: status.leaseExpired.map { now() - $0 })
-        let command = Command.note(event, of: key.job, at: now())
+        let event = JobEvent.thawed(on: node, after: status.leaseExpiredAt.map { now() - $0 })
+        let command = Command.recordEvent(event, of: key.job, at: now())
         Task(name: "job.note") {
             await bestEffort("report a thaw", of: key) { _ = try await controller.replica.propose(command) }
         }

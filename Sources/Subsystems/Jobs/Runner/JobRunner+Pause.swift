@@ -17,7 +17,7 @@ extension JobRunner {
         let isReported = (record.frozen != nil) == shouldPause
         let isApplied = status.isPaused == shouldPause
         guard !isReported || !isApplied else { return false }
-        operate(.pause) { [self] in
+        runOperation(.pause) { [self] in
             guard !isReported, isApplied || !shouldPause else { return await setPaused(shouldPause, of: key) }
             await report([
                 .steer(.frozen(job: key.job, incarnation: key.incarnation, isFrozen: shouldPause, time: now()))

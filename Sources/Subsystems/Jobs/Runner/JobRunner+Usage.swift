@@ -12,12 +12,12 @@ extension JobRunner {
     /// Writes the policy's allocation to the cgroup, and keeps its forecast.
     func apply(_ allocation: JobAllocation, to record: JobRecord, decidedAt began: ContinuousClock.Instant) {
         // The CPU policy now tracks how many vCPUs the job can use, so the runner's copy is no longer needed.
-        width = nil
+        usableVCPUs = nil
         resize(allocation, decidedAt: began)
         var current = runtimeStatus ?? JobRuntimeStatus()
         current.allocation = allocation.allocation
         current.condition = allocation.condition?.rawValue ?? ""
-        current.desired = allocation.desired
+        current.targetCPUTime = allocation.desired
         current.predictedEnd = allocation.predictedEnd
         if let speed = allocation.speed, record.specification.kind == .iterative {
             current.speed = (speed.fixed, speed.divisible, record.measuredIterations.count)
@@ -46,18 +46,18 @@ extension JobRunner {
     /// Updates the job's runtime status and metrics from the newest samples.
     func measure(_ record: JobRecord) {
         guard var current = runtimeStatus else { return }
-        current.consumed = consumed(record)
+        current.consumedCPUTime = consumedCPUTime(record)
         current.usage = .zero
         current.memory = .zero
         current.cpuPressure = nil
-        if let status = container, let last = status.recent.last {
-            if let first = status.recent.first, status.recent.count >= 2 {
+        if let status = container, let last = status.recentSamples.last {
+            if let first = status.recentSamples.first, status.recentSamples.count >= 2 {
                 current.usage = last.usage(since: first) ?? .zero
             }
             // For a job whose memory limit can grow (`maxMemory`), the page cache does not count toward the limit.
             current.memory = record.specification.resources.maxMemory == nil ? last.memory : last.residentMemory
             current.memoryPeak = last.memoryPeak ?? last.memory
-            current.throttled = last.throttledTime
+            current.throttledTime = last.throttledTime
             current.cpuPressure = last.cpuPressure.map { $0.some.tenSeconds / 100 }
         }
         runtimeStatus = current
@@ -67,16 +67,16 @@ extension JobRunner {
             user: record.submitter,
             allocation: current.allocation,
             usage: current.usage,
-            consumed: current.consumed ?? .zero,
+            consumed: current.consumedCPUTime ?? .zero,
             memory: current.memory,
             checkpointAge: record.newestSafeCheckpoint.map { max(.zero, now() - $0.taken) }
         )
     }
 
     /// The job's total CPU time, including the newest sample of its container.
-    func consumed(_ record: JobRecord) -> Duration {
+    func consumedCPUTime(_ record: JobRecord) -> Duration {
         guard let status = container, status.key.incarnation == record.incarnation,
-            let reading = status.recent.last?.cpuTime
+            let reading = status.recentSamples.last?.cpuTime
         else { return record.ledger.total }
         return record.ledger.endedContainersTime + max(reading, record.ledger.current)
     }
@@ -92,7 +92,7 @@ extension JobRunner {
         let known = progress(record)
         guard fraction != known?.fraction, let key = container?.key else { return }
         // The newest periodic sample may be a second old.
-        let cpuTime = host.sample(key).map { record.ledger.endedContainersTime + $0.cpuTime } ?? consumed(record)
+        let cpuTime = host.sample(key).map { record.ledger.endedContainersTime + $0.cpuTime } ?? consumedCPUTime(record)
         let point = ReportedProgress.Point(fraction: fraction, cpuTime: cpuTime, runTime: record.runTime(at: now()))
         container?.progress = known?.adding(point) ?? ReportedProgress(point)
     }
@@ -104,8 +104,8 @@ extension JobRunner {
             JobSample(
                 job: job,
                 time: moment,
-                consumed: current.consumed ?? .zero,
-                desired: current.desired ?? .zero,
+                consumed: current.consumedCPUTime ?? .zero,
+                desired: current.targetCPUTime ?? .zero,
                 allocation: current.allocation,
                 usage: container?.usage ?? .zero,
                 memory: current.memory
@@ -116,7 +116,7 @@ extension JobRunner {
     /// The container's new measurements, when a history write is due or the job has just reached its objective.
     func ledgerReading(_ record: JobRecord, isDue: Bool) -> LedgerReading? {
         guard isDue || hasJustMetObjective(record), let container, container.exit == nil,
-            let reading = container.recent.last?.cpuTime, record.incarnationStarted != nil
+            let reading = container.recentSamples.last?.cpuTime, record.incarnationStarted != nil
         else { return nil }
         let newProgress = container.progress == record.reportedProgress ? nil : container.progress
         guard reading > record.ledger.current || newProgress != nil else { return nil }
@@ -134,7 +134,7 @@ extension JobRunner {
     ///
     /// That moment determines whether the job met its deadline.
     private func hasJustMetObjective(_ record: JobRecord) -> Bool {
-        guard case .cpuTime(let amount, _) = record.specification.objective, consumed(record) >= amount else {
+        guard case .cpuTime(let amount, _) = record.specification.objective, consumedCPUTime(record) >= amount else {
             return false
         }
         return !exchange(&isObjectiveReported, with: true)

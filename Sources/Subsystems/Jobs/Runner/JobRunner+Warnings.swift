@@ -17,13 +17,13 @@ extension JobRunner {
             .flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: text, time: now())),
         ]
         guard let command = commands.first(where: { state.versionRefusal(to: $0) == nil }) else {
-            return await note(.filesInDoubt(text))
+            return await recordEvent(.filesMayBeInconsistent(text))
         }
         await report([command])
     }
 
     /// Records in the job's history that files were rolled back.
-    func noteFileRollback(_ sentence: String) async {
-        await note(.filesPutBack(redactsPaths ? withoutPaths(sentence) : sentence))
+    func recordFileRollback(_ sentence: String) async {
+        await recordEvent(.filesRolledBack(redactsPaths ? withoutPaths(sentence) : sentence))
     }
 }

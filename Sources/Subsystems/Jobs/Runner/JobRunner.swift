@@ -56,7 +56,7 @@ import Waiting
     /// The policy's last allocation and forecast, with the newest samples.
     var runtimeStatus: JobRuntimeStatus?
     /// The vCPUs that the job can use (`QoS.JobView.width`), kept while the CPU policy does not track the job.
-    var width: VCPUCount?
+    var usableVCPUs: VCPUCount?
     /// Whether the job has data whose file names must stay out of the replicated log.
     private(set) var redactsPaths = false
     /// The task that waits for a post-copy, in which the container runs while its memory is still being loaded.
@@ -64,7 +64,7 @@ import Waiting
     /// It ends when all pages have arrived or the failure is recorded.
     var postCopy: Task<Void, Never>?
     /// The transfer statistics of a migration that is about to complete.
-    var migrated: (sent: ByteCount, pageWait: Duration)?
+    var migrationStatistics: (sent: ByteCount, pageWait: Duration)?
     /// The container that a migration killed to release its file locks, and whose dump is kept for a rollback.
     var keptDump: ContainerKey?
     /// The memory that an incoming migration has fetched while it prepared.
@@ -83,7 +83,8 @@ import Waiting
 
     /// Whether the runner has no state, so that the controller can drop it.
     var isEmpty: Bool {
-        container == nil && operation == nil && claim == nil && runtimeStatus == nil && width == nil && postCopy == nil
+        container == nil && operation == nil && claim == nil && runtimeStatus == nil && usableVCPUs == nil
+            && postCopy == nil
             && keptDump == nil
     }
 
@@ -100,12 +101,12 @@ import Waiting
     /// Starts the operation that the job's record asks for, unless one is under way.
     func reconcile(_ state: ClusterState) {
         let record = state.job(job)
-        let knownWidth = controller.qos.width(of: job) ?? width
+        let knownWidth = controller.qos.measuredParallelism(of: job) ?? usableVCPUs
         if let record {
             redactsPaths = record.specification.allowedSites != nil || record.specification.datasets != nil
         }
         // The CPU policy forgets jobs that do not run here, but a suspended job may resume.
-        if record?.state == .suspended { width = knownWidth }
+        if record?.state == .suspended { usableVCPUs = knownWidth }
         // Update the migration endpoint first, because the destination node calls it as soon as it sees the migration.
         controller.endpoint.update(
             record?.migration.flatMap { $0.source == node ? $0 : nil },
@@ -121,13 +122,13 @@ import Waiting
         }
         migrator.outgoing.dropUnneededDump(record)
         if preCopy?.migration != record?.migration?.number { preCopy = nil }
-        guard let record else { return forget(state) }
+        guard let record else { return releaseDeletedJob(state) }
         if container == nil, !record.state.mayHaveContainer { claim = nil }
-        carryOut(record, state)
+        startNextOperation(record, state)
     }
 
     /// Releases the resources and stops the container of a job that was archived or deleted.
-    private func forget(_ state: ClusterState) {
+    private func releaseDeletedJob(_ state: ClusterState) {
         // Reading the job archive forces a write. For an array task the archived record is needed only to learn whether
         // the task met its deadline, so a task without a deadline skips the read.
         if runtimeStatus != nil, let task = state.endedTask(job), task.deadline == nil { forgetRuntimeStatus(task) }
@@ -138,22 +139,22 @@ import Waiting
             }
         }
         claim = nil
-        width = nil
+        usableVCPUs = nil
         if let container { stop(container.key, grace: .zero) }
     }
 
-    private func carryOut(_ record: JobRecord, _ state: ClusterState) {
+    private func startNextOperation(_ record: JobRecord, _ state: ClusterState) {
         if record.specification.execution.isExternallyManaged, record.state.mayHaveContainer, record.node == node {
             return driver(for: record).start(record, ContainerKey(job: job, incarnation: record.incarnation))
         }
         if reconcileGPUResume(record) || reconcilePause(record) { return }
         let status = container
         if let migration = record.migration, let task = record.migrationTask(on: node),
-            migrator.carryOut(task, record, migration)
+            migrator.perform(task, record, migration)
         {
             return
         }
-        guard controller.isHere(record) else {
+        guard controller.isLocal(record) else {
             // The job belongs to another node now, so its container here must not run.
             if let status {
                 if status.exit == nil { stop(status.key, grace: .zero) }
@@ -179,13 +180,13 @@ import Waiting
             if let status {
                 // An older incarnation must be gone before the next one starts.
                 if status.exit == nil { stop(status.key, grace: .zero) }
-            } else if controller.mayBegin {
+            } else if controller.mayStartContainers {
                 driver(for: record).start(record, ContainerKey(job: record.id, incarnation: incarnation))
             }
         case .restore(let incarnation, let generation):
             if let status {
                 if status.exit == nil { stop(status.key, grace: .zero) }
-            } else if controller.mayBegin {
+            } else if controller.mayStartContainers {
                 restorer.restore(record, ContainerKey(job: record.id, incarnation: incarnation), from: generation)
             }
         case .receive: break
@@ -212,7 +213,7 @@ import Waiting
     }
 
     /// Runs the body as the job's only operation, and then reconciles the job again.
-    func operate(_ kind: Operation.Kind, _ body: @escaping @NodeActor () async -> Void) {
+    func runOperation(_ kind: Operation.Kind, _ body: @escaping @NodeActor () async -> Void) {
         operation = Operation(kind: kind)
         Task(name: "job.\(kind.rawValue)") {
             await CurrentJob.$id.withValue(job) { await body() }
@@ -241,7 +242,7 @@ import Waiting
     }
 
     /// Adds an event to the job's history.
-    func note(_ event: JobEvent) async { await report([.note(event, of: job, at: now())]) }
+    func recordEvent(_ event: JobEvent) async { await report([.recordEvent(event, of: job, at: now())]) }
 
     /// Proposes commands until they are durable, after the job's unwritten allocations and readings.
     ///
@@ -256,7 +257,7 @@ import Waiting
 extension JobRunner {
     nonisolated var node: NodeID { controller.node }
     nonisolated var host: any ContainerHost { controller.host }
-    nonisolated var images: any CheckpointStore { controller.images }
+    nonisolated var checkpointStore: any CheckpointStore { controller.checkpointStore }
     nonisolated var copies: any CopySource { controller.copies }
     nonisolated var fence: any Fence { controller.fence }
     nonisolated var settings: NodeControllerSettings { controller.settings }

@@ -27,5 +27,5 @@ extension RunnerComponent {
     func report(_ commands: [Command]) async -> [Outcome] { await runner.report(commands) }
 
     /// Adds an event to the job's history.
-    func note(_ event: JobEvent) async { await runner.note(event) }
+    func recordEvent(_ event: JobEvent) async { await runner.recordEvent(event) }
 }

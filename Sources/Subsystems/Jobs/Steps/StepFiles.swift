@@ -10,7 +10,7 @@ import LinuxSystem
 /// count against its disk limit. The calls block their thread.
 struct StepFiles: Sendable {
     /// The previous step's files are missing or may be incomplete, so the job must start again.
-    struct Lost: Error {}
+    struct FilesLost: Error {}
 
     private let folder: String
 
@@ -25,14 +25,16 @@ struct StepFiles: Sendable {
     func save(_ takeOut: (String) throws -> OutputPlan) throws -> OutputPlan {
         try FileSystem.createFolder(folder, mode: 0o700)
         let plan = try takeOut(folder + "/files")
-        guard plan.items.allSatisfy({ FileSystem.status("\(folder)/files/\($0.name)") != nil }) else { throw Lost() }
+        guard plan.items.allSatisfy({ FileSystem.status("\(folder)/files/\($0.name)") != nil }) else {
+            throw FilesLost()
+        }
         try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: folder + "/plan", mode: 0o600)
         return plan
     }
 
     /// Moves the files to `target` for one start, so that a repeated start cannot get only a part of them.
     func take(to target: String) throws -> [ContainerFile] {
-        guard FileSystem.exists(folder + "/plan") else { throw Lost() }
+        guard FileSystem.exists(folder + "/plan") else { throw FilesLost() }
         let plan = try JSONDecoder().decode(
             OutputPlan.self,
             from: Data(FileSystem.read(folder + "/plan", limit: 1 << 30))

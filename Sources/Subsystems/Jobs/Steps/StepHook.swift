@@ -33,12 +33,12 @@ struct StepHook: JobHook {
         do {
             let output = try host.runtime.output(of: host.id(key))
             warnings = try await tryOnThread {
-                try files.save { try output.takeOut([], withholding: secrets, to: $0, staging: paths) }.warnings
+                try files.save { try output.moveFiles([], withholding: secrets, to: $0, staging: paths) }.warnings
             }
         } catch {
             let reason = (error as? SystemError)?.reason ?? "some are missing"
             warnings = ["The files of step \(record.stepIndex + 1) cannot be passed on: \(reason)."]
         }
-        return warnings.map { .note(JobEvent(.warned, $0), of: key.job, at: context.now()) }
+        return warnings.map { .recordEvent(JobEvent(.warned, $0), of: key.job, at: context.now()) }
     }
 }

@@ -82,7 +82,7 @@ package actor UnknownDataService: Service {
     }
 
     /// Lists, describes or deletes items at the leader's request.
-    package func carryOut(_ order: WireUnknownOrder) async throws -> WireUnknownReply {
+    package func perform(_ order: WireUnknownOrder) async throws -> WireUnknownReply {
         guard await replica.isCurrent(on: node) else {
             throw RPCFailure(.unavailable, "node \(node) has not caught up with the leader; try again")
         }
@@ -108,9 +108,9 @@ package actor UnknownDataService: Service {
         return reply
     }
 
-    fileprivate func answer(_ order: WireUnknownOrder, _ call: RPCCall) async throws -> WireUnknownReply {
+    fileprivate func handleOrder(_ order: WireUnknownOrder, _ call: RPCCall) async throws -> WireUnknownReply {
         try await replica.requireVoter(call)
-        return try await carryOut(order)
+        return try await perform(order)
     }
 
     fileprivate func problems() async -> [Problem] {
@@ -184,7 +184,7 @@ extension Subsystem {
     package static func unknownData(_ service: UnknownDataService) -> Subsystem {
         Subsystem(
             "unknown",
-            routes: [Route(.unknownOrder) { try await service.answer($0, $1) }],
+            routes: [Route(.unknownOrder) { try await service.handleOrder($0, $1) }],
             services: [service],
             problems: { await service.problems() }
         )
@@ -195,9 +195,9 @@ extension Method<WireUnknownOrder, WireUnknownReply> {
     /// Asks a node to list, describe or delete its unknown data.
     package static let unknownOrder = Self(
         .unknownOrder,
-        place: .here,
-        right: .node,
-        on: .byVoters,
+        routing: .local,
+        permission: .node,
+        on: .votersOnly,
         lineage: .field(\.lineage),
         timeout: { .seconds($0.step == .delete ? 850 : 20) }
     )

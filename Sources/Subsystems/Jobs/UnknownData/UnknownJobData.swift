@@ -10,15 +10,15 @@ import Transport
 package struct UnknownCheckpoints: UnknownDataStore {
     package let kind = WireUnknownItem.Kind.checkpoint
     private let node: NodeID
-    private let keeper: CopyKeeper
+    private let replicator: CheckpointReplicator
 
-    package init(node: NodeID, keeper: CopyKeeper) {
+    package init(node: NodeID, replicator: CheckpointReplicator) {
         self.node = node
-        self.keeper = keeper
+        self.replicator = replicator
     }
 
     private func records() async throws -> [JobID: [CheckpointRecord]] {
-        guard let all = try await keeper.unknownCheckpoints() else {
+        guard let all = try await replicator.unknownCheckpoints() else {
             throw RPCFailure(.unavailable, "the checkpoint disk is absent, or the node is still catching up")
         }
         return Dictionary(grouping: all, by: \.job)
@@ -28,7 +28,7 @@ package struct UnknownCheckpoints: UnknownDataStore {
         var items: [WireUnknownItem] = []
         for (job, records) in try await records() {
             guard let newest = records.last else { continue }
-            let title = await keeper.unknownJobs.title(of: job)
+            let title = await replicator.unknownJobs.nameAndOwner(of: job)
             var item = WireUnknownItem(kind, job.rawValue)
             item.user = title?.user.rawValue ?? ""
             item.detail = "checkpoint \(newest.generation)" + (title.map { " of '\($0.name)'" } ?? "")
@@ -46,7 +46,7 @@ package struct UnknownCheckpoints: UnknownDataStore {
     }
 
     package func delete(_ item: WireUnknownItem) async throws {
-        try await keeper.deleteUnknownCheckpoints(of: JobID(rawValue: item.name))
+        try await replicator.deleteUnknownCheckpoints(of: JobID(rawValue: item.name))
     }
 }
 
@@ -83,6 +83,6 @@ package struct UnknownLogs: UnknownDataStore {
     }
 
     package func delete(_ item: WireUnknownItem) async throws {
-        for job in try await jobs() { try await host.forget(job) }
+        for job in try await jobs() { try await host.deleteJobData(job) }
     }
 }

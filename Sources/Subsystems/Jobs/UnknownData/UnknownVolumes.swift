@@ -59,7 +59,7 @@ package actor UnknownVolumes: UnknownDataStore {
     /// The folder's disk usage as JSON, or null if measuring takes too long.
     package func adoptionRecord(of item: WireUnknownItem) async throws -> Data {
         let use = await DiskUse.of([try await path(of: item)], timeout: .seconds(7))
-        return try JSONEncoder().encode(use.map(QuotaMonitor.weight))
+        return try JSONEncoder().encode(use.map(QuotaMonitor.chargedBytes))
     }
 
     package func delete(_ item: WireUnknownItem) async throws {

@@ -47,9 +47,9 @@ extension NodeController {
             isLast = writers(of: id).isEmpty && volumeTasks.watched[id] == false
             guard let folder = await newestState.folder(of: id),
                 let space = await onThread({ try? FileSystem.space(at: folder.path) }),
-                watch.isDue(free: space.free, quota: folder.volume.quota, now: steady()) || isLast
+                watch.isDue(free: space.free, quota: folder.volume.quota, now: monotonicNow()) || isLast
             else { continue }
-            let began = steady()
+            let began = monotonicNow()
             guard let use = await DiskUse.of([folder.path], timeout: .seconds(3600)) else {
                 logger.warning("volume.measure.failed", metadata: ["volume": "\(id)"])
                 try? await Task.sleep(for: .seconds(10))
@@ -58,8 +58,8 @@ extension NodeController {
             let deleted = await deletedBytes(in: id)
             // The quota may have changed meanwhile.
             guard let volume = await newestState.volumes[id], volume.number == folder.volume.number else { continue }
-            let used = QuotaMonitor.weight(of: use) + deleted
-            if watch.isExceeded(by: used, of: volume, cost: steady() - began, now: steady()) {
+            let used = QuotaMonitor.chargedBytes(of: use) + deleted
+            if watch.isExceeded(by: used, of: volume, cost: monotonicNow() - began, now: monotonicNow()) {
                 await killWriters(of: id, as: .volumeFull(name: id.name, used: used, quota: volume.quota))
                 // Reset the quota monitor, so that the next job can run on the full volume to delete files.
                 watch = QuotaMonitor()

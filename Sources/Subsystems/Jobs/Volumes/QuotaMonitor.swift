@@ -28,11 +28,11 @@ struct QuotaMonitor {
     private var nextMeasurement: ClosedRange<ContinuousClock.Instant>?
 
     /// The bytes that are charged for an amount of space and inodes.
-    static func weight(of use: DiskUse) -> ByteCount { .bytes(max(0, use.bytes, use.files * bytesPerFile)) }
+    static func chargedBytes(of use: DiskUse) -> ByteCount { .bytes(max(0, use.bytes, use.files * bytesPerFile)) }
 
     /// Takes a reading of the free space, and says whether to measure now.
     mutating func isDue(free: DiskUse, quota: ByteCount, now: ContinuousClock.Instant) -> Bool {
-        if let lastFree { written = written + Self.weight(of: lastFree - free) }
+        if let lastFree { written = written + Self.chargedBytes(of: lastFree - free) }
         lastFree = free
         guard let nextMeasurement, now < nextMeasurement.upperBound else { return true }
         return now >= nextMeasurement.lowerBound && used + written > max(quota, toleratedUsage ?? .zero)

@@ -50,10 +50,10 @@ struct VolumeFolder: Sendable {
     /// Opens the folder.
     ///
     /// A missing folder is not recreated, because the job would mistake the empty folder for its data.
-    func open() throws -> HeldFile {
+    func open() throws -> PathDescriptor {
         try requirePrivateRoot()
         guard FileSystem.exists(path) else { throw missingError }
-        return try HeldFile(path)
+        return try PathDescriptor(path)
     }
 
     func delete() throws {
@@ -92,7 +92,7 @@ extension ClusterState {
         var folders: [VolumeFolder] = []
         for mount in job.specification.volumes {
             do throws(Refusal) {
-                let volume = try volumes.mountable(mount, by: job.submitter)
+                let volume = try volumes.mountableVolume(mount, by: job.submitter)
                 folders.append(VolumeFolder(volume: volume, storage: try storage(of: volume, on: node)))
             } catch { return .failure(error) }
         }

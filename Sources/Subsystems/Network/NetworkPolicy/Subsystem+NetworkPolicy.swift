@@ -19,8 +19,8 @@ extension Subsystem {
             routes: [
                 Route(.siteRuleAdd, policy.addRule), Route(.siteRuleRemove, policy.removeRule),
                 Route(.siteRuleList) { _, _ in await policy.rules() },
-                Route(.guestAdd, policy.addGuest), Route(.guestRemove, policy.removeGuest),
-                Route(.guestList) { _, _ in await policy.guests() },
+                Route(.guestAdd, policy.addVPNClient), Route(.guestRemove, policy.removeVPNClient),
+                Route(.guestList) { _, _ in await policy.listVPNClients() },
             ],
             controllers: [VPNClientExpiryController()]
         )
@@ -32,7 +32,7 @@ struct VPNClientExpiryController: LeaderController {
     let name = "guests"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        view.state.networkPolicy.guests.contains { $0.hasEnded(at: view.now) }
+        view.state.networkPolicy.guests.contains { $0.isExpired(at: view.now) }
             ? [.propose(.networkPolicy(.expireVPNClients(time: view.now)))] : []
     }
 }
@@ -58,7 +58,7 @@ private struct NetworkPolicyEndpoint: Sendable {
         }
         let state = await replica.state
         func party(_ text: String) throws -> FirewallRule.Party {
-            guard case let name = String(text.dropFirst(4)), text.hasPrefix("job:"), isLabel(name) else {
+            guard case let name = String(text.dropFirst(4)), text.hasPrefix("job:"), isDNSLabel(name) else {
                 return try read(
                     text,
                     "containers, vpn, names, site:NAME, vpn:NAME, account:NAME, job:USER/NAME or a network"
@@ -77,7 +77,7 @@ private struct NetworkPolicyEndpoint: Sendable {
             denies: request.denies
         )
         try await propose(.addSiteRule(rule, by: user(call), time: now()))
-        guard let added = await replica.state.networkPolicy.rules.first(where: { $0.sentence == rule.sentence }) else {
+        guard let added = await replica.state.networkPolicy.rules.first(where: { $0.summary == rule.summary }) else {
             throw Self.alreadyRemoved
         }
         return wire(added)
@@ -98,14 +98,14 @@ private struct NetworkPolicyEndpoint: Sendable {
         return .with { $0.rules = rules.map(wire) }
     }
 
-    func addGuest(_ request: WireGuest, _ call: RPCCall) async throws -> WireGuestAddReply {
+    func addVPNClient(_ request: WireGuest, _ call: RPCCall) async throws -> WireGuestAddReply {
         // The limit is in the year 2198, well before a timestamp overflows.
         guard (0..<7.2e9).contains(request.untilUnixSeconds) else {
             throw RPCFailure(.invalid, "that date is too far away; use --until never")
         }
         var state = await replica.state
         let candidates = state.networkMembers.filter { $0.isGateway && $0.isLive && !$0.isDraining }.compactMap {
-            state.networkPolicy.entrance(at: $0.node)
+            state.networkPolicy.vpnEndpoint(at: $0.node)
         }
         let chosen = request.gateway.isEmpty ? (candidates.first(where: \.isPublic) ?? candidates.first)?.node : nil
         try await propose(
@@ -135,12 +135,12 @@ private struct NetworkPolicyEndpoint: Sendable {
         }
     }
 
-    func removeGuest(_ request: WireGuest, _ call: RPCCall) async throws -> WireGuestListReply {
+    func removeVPNClient(_ request: WireGuest, _ call: RPCCall) async throws -> WireGuestListReply {
         try await propose(.removeGuest(name: request.name, by: user(call), time: now()))
-        return await guests()
+        return await listVPNClients()
     }
 
-    func guests() async -> WireGuestListReply {
+    func listVPNClients() async -> WireGuestListReply {
         let state = await replica.state
         return .with { $0.guests = state.networkPolicy.guests.map { wire($0, in: state) } }
     }
@@ -168,9 +168,9 @@ private struct NetworkPolicyEndpoint: Sendable {
             $0.publicKey = Data(guest.key)
             $0.gateway = gateway.rawValue
             $0.untilUnixSeconds = guest.until?.seconds ?? 0
-            $0.addresses = state.network.settings?.both(guest.address).map(\.description) ?? []
+            $0.addresses = state.network.settings?.dualStack(guest.address).map(\.description) ?? []
             if state.network.attachment(of: gateway) == nil
-                || state.networkPolicy.entrance(at: gateway)?.key != guest.entrance.key
+                || state.networkPolicy.vpnEndpoint(at: gateway)?.key != guest.entrance.key
             {
                 $0.problem =
                     "its gateway has left, changed its role or has a new key: remove the VPN client and add it again"

@@ -11,7 +11,7 @@ struct ProbeCipher {
     private static let magic: [UInt8] = [0x67, 0x77, 0, 1]
 
     private let node: NodeID
-    private let key: SealingKey
+    private let key: EncryptionKeyPair
     /// The nonce counter, shared by all peers so that no nonce repeats when a peer is removed and added again.
     private var counter: UInt64 = 0
     private var peers:
@@ -19,24 +19,26 @@ struct ProbeCipher {
 
     init(_ node: NodeID) throws {
         self.node = node
-        key = try SealingKey(secret: SecureRandom.bytes(SealingKey.byteCount))
+        key = try EncryptionKeyPair(secret: SecureRandom.bytes(EncryptionKeyPair.byteCount))
     }
 
     var publicKey: [UInt8] { key.publicKey }
 
     /// Derives the keys for a peer from its public key; nil or an invalid key removes the peer.
-    mutating func learn(_ other: [UInt8]?, of peer: NodeID) {
+    mutating func setPublicKey(_ other: [UInt8]?, of peer: NodeID) {
         guard other != peers[peer]?.key else { return }
         peers[peer] = nil
         guard let other else { return }
         let key = key
         func cipher(_ from: NodeID, _ to: NodeID) throws -> AuthenticatedCipher {
-            try AuthenticatedCipher(key: key.agree(with: other, salt: Array("godwit probes \(from) \(to)".utf8)))
+            try AuthenticatedCipher(
+                key: key.deriveSharedKey(with: other, salt: Array("godwit probes \(from) \(to)".utf8))
+            )
         }
         peers[peer] = try? (other, cipher(node, peer), cipher(peer, node), 0)
     }
 
-    mutating func seal(_ message: PathMessage, for peer: NodeID) -> [UInt8]? {
+    mutating func encrypt(_ message: PathMessage, for peer: NodeID) -> [UInt8]? {
         counter += 1
         var head = Self.magic
         head.appendInteger(counter)
@@ -48,7 +50,7 @@ struct ProbeCipher {
     }
 
     /// Decrypts a datagram; nil if it is invalid, replayed or out of order.
-    mutating func open(_ datagram: [UInt8]) -> (message: PathMessage, sender: NodeID)? {
+    mutating func decrypt(_ datagram: [UInt8]) -> (message: PathMessage, sender: NodeID)? {
         var bytes = datagram
         var offset = Self.magic.count
         guard datagram.starts(with: Self.magic), let number: UInt64 = try? datagram.span.readInteger(at: &offset),

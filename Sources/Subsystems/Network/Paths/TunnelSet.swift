@@ -9,11 +9,11 @@ struct OpenTunnel: Sendable {
     let site: SiteID
     let key: [UInt8]
     /// The interface's port.
-    let listener: UInt16
+    let listenPort: UInt16
     /// The loopback socket that the interface uses as the peer's endpoint; handshakes arrive there.
-    let handshakes: UDPPort
-    let near: IPAddress
-    let far: EchoPort.Target
+    let handshakeSocket: UDPPort
+    let localAddress: IPAddress
+    let remoteTarget: EchoPort.Target
     var mtu: Int
 }
 
@@ -42,7 +42,7 @@ struct TunnelSet {
     private let kernel: any KernelNetwork
     private let wireGuard: any WireGuard
     /// The private keys by their public keys; they are never written to disk.
-    private var secrets: [[UInt8]: [UInt8]] = [:]
+    private var privateKeys: [[UInt8]: [UInt8]] = [:]
     private var devices: [Device] = []
     private var deviceCount = 0
     private var applied: DesiredState?
@@ -56,21 +56,21 @@ struct TunnelSet {
         self.wireGuard = wireGuard
     }
 
-    var listeners: Set<UInt16> { Set(devices.map(\.port)) }
+    var listenPorts: Set<UInt16> { Set(devices.map(\.port)) }
 
     /// False if an interface is missing, for example because its wireguard-go has died.
     var hasAllInterfaces: Bool { devices.allSatisfy { (try? kernel.link($0.name)?.isUp) == true } }
 
     mutating func addKey() throws {
-        let secret = try SecureRandom.bytes(SealingKey.byteCount)
-        let key = try SealingKey(secret: secret).publicKey
+        let secret = try SecureRandom.bytes(EncryptionKeyPair.byteCount)
+        let key = try EncryptionKeyPair(secret: secret).publicKey
         keys.append(key)
-        secrets[key] = secret
+        privateKeys[key] = secret
         applied = nil
     }
 
     mutating func dropOldKey() {
-        secrets[keys.removeFirst()] = nil
+        privateKeys[keys.removeFirst()] = nil
         applied = nil
     }
 
@@ -78,14 +78,14 @@ struct TunnelSet {
     mutating func clear() throws {
         let names = try devices.map(\.name) + kernel.links().map(\.name)
         keys = []
-        secrets = [:]
+        privateKeys = [:]
         devices = []
         tunnels = [:]
         applied = nil
         for name in Set(names) where name.hasPrefix(WireGuardNames.tunnelPrefix) { try wireGuard.stop(name) }
     }
 
-    mutating func make(_ desired: DesiredState) throws {
+    mutating func apply(_ desired: DesiredState) throws {
         guard desired != applied else { return }
         var pairs: [TunnelID: (own: [UInt8], other: [UInt8], site: SiteID)] = [:]
         for own in keys {
@@ -106,7 +106,11 @@ struct TunnelSet {
         for device in devices {
             let peers = tunnels.values.filter { $0.device == device.name }.map { tunnel in
                 let allowed = desired.prefixes[tunnel.site, default: []] + [IPPrefix(Self.address(of: tunnel.key))]
-                return WireGuardPeer(key: tunnel.key, allowed: allowed, endpoint: .loopback(tunnel.handshakes.number))
+                return WireGuardPeer(
+                    key: tunnel.key,
+                    allowedIPs: allowed,
+                    endpoint: .loopback(tunnel.handshakeSocket.number)
+                )
             }
             guard keys.contains(device.key), !peers.isEmpty || devices.count(where: { $0.key == device.key }) == 1
             else {
@@ -137,10 +141,10 @@ struct TunnelSet {
             device: device.name,
             site: site,
             key: other,
-            listener: device.port,
-            handshakes: try UDPPort(.loopback(0)),
-            near: Self.address(of: own),
-            far: EchoPort.Target(Self.address(of: other), link: device.index),
+            listenPort: device.port,
+            handshakeSocket: try UDPPort(.loopback(0)),
+            localAddress: Self.address(of: own),
+            remoteTarget: EchoPort.Target(Self.address(of: other), link: device.index),
             mtu: desired.mtu
         )
     }
@@ -150,10 +154,10 @@ struct TunnelSet {
         deviceCount += 1
         let name =
             WireGuardNames.tunnelPrefix + String(TunnelID.End(node, key).key >> 24 + UInt64(deviceCount), radix: 16)
-        let port = try wireGuard.start(name, secret: secrets[key] ?? [], port: 0, mtu: desired.mtu)
+        let port = try wireGuard.start(name, secret: privateKeys[key] ?? [], port: 0, mtu: desired.mtu)
         // Pings through the tunnel need a route to fe80::/64, which comes with a link-local address. A kernel WireGuard
         // interface gets such an address only in mode 3, IN6_ADDR_GEN_MODE_RANDOM.
-        try kernel.set("ipv6/conf/\(name)/addr_gen_mode", to: "3")
+        try kernel.setSysctl("ipv6/conf/\(name)/addr_gen_mode", to: "3")
         devices.append(Device(name: name, key: key, port: port, index: try kernel.link(name)?.index ?? 0))
         return devices[devices.count - 1]
     }

@@ -7,10 +7,10 @@ struct FloatingInterface: Equatable {
     var addresses: [IPAddress]
 
     /// The frames that tell the other hosts on the link that the addresses have moved here.
-    var announcements: [[UInt8]] { addresses.map { $0.isIPv6 ? advertisement($0.bytes) : request($0.bytes) } }
+    var announcements: [[UInt8]] { addresses.map { $0.isIPv6 ? advertisement($0.bytes) : arpAnnouncement($0.bytes) } }
 
     /// An ARP announcement (RFC 5227, 2.3).
-    private func request(_ address: [UInt8]) -> [UInt8] {
+    private func arpAnnouncement(_ address: [UInt8]) -> [UInt8] {
         let broadcast = [UInt8](repeating: 0xFF, count: 6)
         let etherType: [UInt8] = [0x08, 0x06]
         // Ethernet, IPv4, the lengths of their addresses, and the operation "request".

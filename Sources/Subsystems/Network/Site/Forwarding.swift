@@ -24,27 +24,27 @@ struct Forwarding {
     /// Records which sysctls ``enable()`` will change, unless that is recorded already.
     func saveOriginal() throws {
         guard !hasSaved else { return }
-        var keys = Self.forwardingSysctls.filter { kernel.setting($0) == "0" }
+        var keys = Self.forwardingSysctls.filter { kernel.sysctl($0) == "0" }
         if keys.contains(Self.forwardingSysctls[1]) {
             // With `accept_ra` at 1, a forwarding machine ignores router advertisements and loses its default route.
-            let names = try kernel.links().filter { !$0.isOurs }.map(\.name) + ["default"]
-            keys = names.map { "ipv6/conf/\($0)/accept_ra" }.filter { kernel.setting($0) == "1" } + keys
+            let names = try kernel.links().filter { !$0.isManaged }.map(\.name) + ["default"]
+            keys = names.map { "ipv6/conf/\($0)/accept_ra" }.filter { kernel.sysctl($0) == "1" } + keys
         }
         try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
         try FileSystem.replace(path, with: keys.map { $0 + "\n" }.joined())
     }
 
     func enable() throws {
-        for key in changedSysctls where !Self.forwardingSysctls.contains(key) && kernel.setting(key) == "1" {
-            try kernel.set(key, to: "2")
+        for key in changedSysctls where !Self.forwardingSysctls.contains(key) && kernel.sysctl(key) == "1" {
+            try kernel.setSysctl(key, to: "2")
         }
-        for key in Self.forwardingSysctls { try kernel.set(key, to: "1") }
+        for key in Self.forwardingSysctls { try kernel.setSysctl(key, to: "1") }
     }
 
     func restore() throws {
         for key in changedSysctls.reversed() {
             let (changedValue, originalValue) = Self.forwardingSysctls.contains(key) ? ("1", "0") : ("2", "1")
-            if kernel.setting(key) == changedValue { try kernel.set(key, to: originalValue) }
+            if kernel.sysctl(key) == changedValue { try kernel.setSysctl(key, to: originalValue) }
         }
     }
 

@@ -31,13 +31,13 @@ final class GatewayFailover: Sendable {
     }
 
     private struct State {
-        var own: NetworkMember
+        var localMember: NetworkMember
         var gateways: [NetworkMember] = []
         var floatingInterfaces: [FloatingInterface] = []
         var lacksInterface = false
         var election: GatewayElection
         var lastHeartbeats: [NodeID: ContinuousClock.Instant] = [:]
-        var due = ContinuousClock.now
+        var nextHeartbeat = ContinuousClock.now
         var isStopping = false
         var hasEnded = false
         var failure: String?
@@ -50,11 +50,11 @@ final class GatewayFailover: Sendable {
 
     init(_ context: NetworkContext, _ plan: NetworkPlan, floatingInterfaces: [FloatingInterface]) throws {
         self.context = context
-        address = plan.own.address
-        port = try context.kernel.frames(ofType: UInt16(Self.etherType[0]) << 8 | UInt16(Self.etherType[1]))
+        address = plan.localMember.address
+        port = try context.kernel.openFramePort(ofType: UInt16(Self.etherType[0]) << 8 | UInt16(Self.etherType[1]))
         let holds = try !context.kernel.floatingAddresses(on: NetworkNames.site).isEmpty
-        state = Mutex(State(own: plan.own, election: GatewayElection(address, holds: holds, now: .now)))
-        follow(plan, floatingInterfaces: floatingInterfaces)
+        state = Mutex(State(localMember: plan.localMember, election: GatewayElection(address, holds: holds, now: .now)))
+        update(plan, floatingInterfaces: floatingInterfaces)
         try SystemThread.start(name: "godwit-beats") { [self] in
             PollingThread.raisePriority()
             var frames: [[UInt8]] = []
@@ -64,19 +64,20 @@ final class GatewayFailover: Sendable {
         }
     }
 
-    func follow(_ plan: NetworkPlan, floatingInterfaces: [FloatingInterface]) {
+    func update(_ plan: NetworkPlan, floatingInterfaces: [FloatingInterface]) {
         let gateways = plan.neighbours.filter(\.isGateway)
         state.withLock { state in
             // Send a heartbeat at once, so that a new gateway does not conclude that it is the only one.
-            if gateways != state.gateways { state.due = .now }
+            if gateways != state.gateways { state.nextHeartbeat = .now }
             let isNew = floatingInterfaces != state.floatingInterfaces
-            state.own = plan.own
+            state.localMember = plan.localMember
             state.gateways = gateways
             state.floatingInterfaces = floatingInterfaces
-            state.lacksInterface = floatingInterfaces.count <= plan.site(plan.own.site)?.gatewayAddresses.count ?? 0
+            state.lacksInterface =
+                floatingInterfaces.count <= plan.site(plan.localMember.site)?.gatewayAddresses.count ?? 0
             let lastHeartbeats = gateways.filter(\.isLive).map { ($0.node, state.lastHeartbeats[$0.node] ?? .now) }
             state.lastHeartbeats = Dictionary(uniqueKeysWithValues: lastHeartbeats)
-            if isNew { carryOut(state.election.own.holds ? .hold : .release, &state) }
+            if isNew { perform(state.election.localHeartbeat.holdsAddresses ? .hold : .release, &state) }
         }
     }
 
@@ -86,7 +87,8 @@ final class GatewayFailover: Sendable {
                 .sorted()
             // A single dead gateway is reported by the other gateways, not by every worker.
             let isReported =
-                !silentGateways.isEmpty && (state.own.isGateway || silentGateways.count == state.lastHeartbeats.count)
+                !silentGateways.isEmpty
+                && (state.localMember.isGateway || silentGateways.count == state.lastHeartbeats.count)
             let names = silentGateways.map(\.rawValue).joined(separator: ", ")
             let line = "It receives nothing from gateway \(names). Allow UDP port \(NetworkNames.port) within the site."
             return [state.failure, isReported ? line : nil].compactMap(\.self)
@@ -98,17 +100,17 @@ final class GatewayFailover: Sendable {
     /// If no gateway takes them, they stay on this node and do not expire.
     func handOver() async {
         state.withLock { $0.isStopping = true }
-        for _ in 0..<25 where state.withLock({ $0.election.own.holds && $0.election.hasLivePeer }) {
+        for _ in 0..<25 where state.withLock({ $0.election.localHeartbeat.holdsAddresses && $0.election.hasLivePeer }) {
             try? await Task.sleep(for: GatewayElection.period)
         }
         state.withLock { state in
             state.hasEnded = true
-            if state.election.own.holds { carryOut(.hold, &state) }
+            if state.election.localHeartbeat.holdsAddresses { perform(.hold, &state) }
         }
     }
 
     /// Stops the thread, and leaves the addresses as they are.
-    func end() { state.withLock { $0.hasEnded = true } }
+    func stop() { state.withLock { $0.hasEnded = true } }
 
     private func step(_ state: inout State, _ frames: [[UInt8]]) -> ContinuousClock.Instant {
         let now = ContinuousClock.now
@@ -117,38 +119,44 @@ final class GatewayFailover: Sendable {
             if let gateway = state.gateways.first(where: { $0.hardwareAddress == sender }) {
                 state.lastHeartbeats[gateway.node]? = now
                 state.election.receive(
-                    .init(sender: gateway.address, rank: frame[Frame.rank], holds: frame[Frame.role] == Role.holder),
+                    .init(
+                        sender: gateway.address,
+                        rank: frame[Frame.rank],
+                        holdsAddresses: frame[Frame.role] == Role.holder
+                    ),
                     now: now
                 )
-            } else if state.own.isGateway, frame[Frame.role] == Role.worker {
+            } else if state.localMember.isGateway, frame[Frame.role] == Role.worker {
                 sendHeartbeat(to: sender, state)
             }
         }
-        guard now >= state.due else { return state.due }
-        let wasHolder = state.election.own.holds
+        guard now >= state.nextHeartbeat else { return state.nextHeartbeat }
+        let wasHolder = state.election.localHeartbeat.holdsAddresses
         // The rank prefers a gateway that reaches other sites, then one with all LAN interfaces, then one not draining.
         let rank: UInt8 =
-            (context.fitness.isFit ? 5 : 1) + (state.lacksInterface ? 0 : 2) + (state.own.isDraining ? 0 : 1)
-        if state.own.isGateway, let effect = state.election.tick(rank: state.isStopping ? 0 : rank, now: now) {
-            carryOut(effect, &state)
+            (context.gatewayHealth.isHealthy ? 5 : 1) + (state.lacksInterface ? 0 : 2)
+            + (state.localMember.isDraining ? 0 : 1)
+        if state.localMember.isGateway, let effect = state.election.tick(rank: state.isStopping ? 0 : rank, now: now) {
+            perform(effect, &state)
             if wasHolder != (effect == .hold) {
                 context.logger.notice(wasHolder ? "network.address.released" : "network.address.taken")
             }
         }
         for gateway in state.gateways { sendHeartbeat(to: gateway.hardwareAddress, state) }
-        let isUrgent = state.own.isGateway && !(state.gateways.isEmpty && wasHolder)
-        state.due = now + (isUrgent ? GatewayElection.period : .seconds(2))
-        return state.due
+        let isUrgent = state.localMember.isGateway && !(state.gateways.isEmpty && wasHolder)
+        state.nextHeartbeat = now + (isUrgent ? GatewayElection.period : .seconds(2))
+        return state.nextHeartbeat
     }
 
     private func sendHeartbeat(to receiver: [UInt8], _ state: State) {
-        let own = state.election.own
+        let own = state.election.localHeartbeat
         let body: [UInt8] =
-            state.own.isGateway ? [own.rank, own.holds ? Role.holder : Role.standby] : [0, Role.worker]
-        port.send(receiver + state.own.hardwareAddress + Self.etherType + body, through: NetworkNames.site)
+            state.localMember.isGateway
+            ? [own.rank, own.holdsAddresses ? Role.holder : Role.standby] : [0, Role.worker]
+        port.send(receiver + state.localMember.hardwareAddress + Self.etherType + body, through: NetworkNames.site)
     }
 
-    private func carryOut(_ effect: GatewayElection.Effect, _ state: inout State) {
+    private func perform(_ effect: GatewayElection.Effect, _ state: inout State) {
         let lifetime = state.election.hasLivePeer && !state.hasEnded ? Self.lifetime : nil
         state.failure = nil
         for floatingInterface in state.floatingInterfaces {

@@ -7,7 +7,9 @@ package import Tunnels
 extension NetworkPlan {
     /// The other nodes of this site that a VXLAN can reach from here.
     var neighbours: [NetworkMember] {
-        members(of: own.site).filter { $0.node != own.node && $0.underlay.isIPv6 == own.underlay.isIPv6 }
+        members(of: localMember.site).filter {
+            $0.node != localMember.node && $0.underlay.isIPv6 == localMember.underlay.isIPv6
+        }
     }
 
     /// A route through another node of this site.
@@ -18,26 +20,31 @@ extension NetworkPlan {
             prefix.address.isIPv6 ? settings.ipv6(address) : IPAddress(address)
         }
         let device = via == nil ? NetworkNames.bridge : NetworkNames.site
-        return KernelRoute(prefix, via: via.map(inSameFamily), device: device, source: inSameFamily(own.address))
+        return KernelRoute(
+            prefix,
+            via: via.map(inSameFamily),
+            device: device,
+            source: inSameFamily(localMember.address)
+        )
     }
 
     var siteRoutes: [KernelRoute] {
-        guard let site = site(own.site) else { return [] }
+        guard let site = site(localMember.site) else { return [] }
         let addresses = Dictionary(uniqueKeysWithValues: neighbours.map { ($0.node, $0.address) })
-        var routes = addresses.values.flatMap { address in settings.both(address).map { route($0, address) } }
-        for container in containers where container.node == own.node || addresses[container.node] != nil {
-            routes += settings.both(container.address).map { route($0, addresses[container.node]) }
+        var routes = addresses.values.flatMap { address in settings.dualStack(address).map { route($0, address) } }
+        for container in containers where container.node == localMember.node || addresses[container.node] != nil {
+            routes += settings.dualStack(container.address).map { route($0, addresses[container.node]) }
         }
-        guard own.isGateway else {
+        guard localMember.isGateway else {
             return routes + (containerNetworks + sites.flatMap(\.lans)).map { route($0, site.router) }
         }
         // Silently drop packets for containers that have left the site. The tunnels learn of a migration a moment
         // later, and peers must not get "unreachable" meanwhile.
         let routed = Set(routes.map(\.prefix))
-        let subnetContainers = containers.map(\.address).filter(site.subnet.contains).flatMap { settings.both($0) }
+        let subnetContainers = containers.map(\.address).filter(site.subnet.contains).flatMap { settings.dualStack($0) }
         routes += subnetContainers.filter { !routed.contains($0) }.map { KernelRoute($0, device: nil) }
         // Packets without a tunnel must not leave unencrypted through the machine's default route.
-        let remoteLANs = sites.filter { $0.site != own.site }.flatMap(\.lans)
+        let remoteLANs = sites.filter { $0.site != localMember.site }.flatMap(\.lans)
         return routes + (containerNetworks + remoteLANs).map { KernelRoute($0, device: nil) }
     }
 
@@ -45,30 +52,33 @@ extension NetworkPlan {
     ///
     /// They do not match packets that the machine itself sends to a LAN, such as agent and tunnel traffic.
     var rules: Set<KernelRule> {
-        let forwarded: [KernelRule] = own.isGateway ? [.forwarded(isIPv6: false), .forwarded(isIPv6: true)] : []
+        let forwarded: [KernelRule] =
+            localMember.isGateway ? [.forwarded(isIPv6: false), .forwarded(isIPv6: true)] : []
         return Set(containerNetworks.flatMap { [KernelRule.to($0), .from($0)] } + forwarded)
     }
 
-    var siteNeighbours: Set<Neighbour> { Set(neighbours.flatMap { pairs($0.address, $0.hardwareAddress) }) }
+    var siteNeighbours: Set<Neighbour> { Set(neighbours.flatMap { neighbourEntries($0.address, $0.hardwareAddress) }) }
 
     /// The static neighbour entries for local containers.
     ///
     /// A container that is migrating here gets no entry, so that the kernel queues its packets while it tries to
     /// resolve the address.
     var bridgeNeighbours: Set<Neighbour> {
-        let here = containers.filter { $0.node == own.node && !$0.isArriving }.map(\.address)
-        return Set(here.flatMap { pairs($0, ContainerNetwork(address: IPv4Prefix($0, length: 32)).hardwareAddress) })
+        let here = containers.filter { $0.node == localMember.node && !$0.isMigratingIn }.map(\.address)
+        return Set(
+            here.flatMap { neighbourEntries($0, ContainerNetwork(address: IPv4Prefix($0, length: 32)).hardwareAddress) }
+        )
     }
 
-    private func pairs(_ address: IPv4Address, _ hardware: [UInt8]) -> [Neighbour] {
-        settings.both(address).map { Neighbour($0.address, hardware) }
+    private func neighbourEntries(_ address: IPv4Address, _ hardware: [UInt8]) -> [Neighbour] {
+        settings.dualStack(address).map { Neighbour($0.address, hardware) }
     }
 
     /// The VXLAN's forwarding entries.
     ///
     /// Workers send no broadcasts to each other, because broadcasts are needed only for the gateways' floating address.
-    var remotes: Set<Neighbour> {
-        let flooded = neighbours.filter { own.isGateway || $0.isGateway }
+    var forwardingEntries: Set<Neighbour> {
+        let flooded = neighbours.filter { localMember.isGateway || $0.isGateway }
         return Set(
             neighbours.map { Neighbour($0.underlay, $0.hardwareAddress) }
                 + flooded.map { Neighbour($0.underlay, [0, 0, 0, 0, 0, 0]) }
@@ -81,8 +91,8 @@ extension NetworkPlan {
     /// is wider than the cluster's network, and a route to another site's LAN.
     func collisions(with routes: [KernelRoute]) -> [(prefix: IPPrefix, sentence: String)] {
         let clusterClaims = sites.map { $0.claims[0] } + settings.claims
-        let lans = sites.filter { $0.site != own.site }.flatMap { $0.claims.dropFirst() }
-        let gateways = (site(own.site)?.gatewayAddresses ?? []) + gateways(of: own.site).map(\.underlay)
+        let lans = sites.filter { $0.site != localMember.site }.flatMap { $0.claims.dropFirst() }
+        let gateways = (site(localMember.site)?.gatewayAddresses ?? []) + gateways(of: localMember.site).map(\.underlay)
         return routes.compactMap { route in
             guard let device = route.device, route.prefix.length >= 8, route.via.map(gateways.contains) != true else {
                 return nil

@@ -17,13 +17,13 @@ struct SiteInterfaces {
     /// Throws if the plan's addresses or interface names are already in use on this machine.
     func requireNoConflicts(for plan: NetworkPlan) throws {
         // Refuse to take an address in one of the machine's own networks, where it may belong to the machine's router.
-        let taken = [plan.settings.gateway, plan.own.address].flatMap { plan.settings.both($0) }
+        let taken = [plan.settings.gateway, plan.localMember.address].flatMap { plan.settings.dualStack($0) }
         for (prefix, sentence) in plan.collisions(with: try kernel.machineRoutes()) {
             if taken.contains(where: prefix.overlaps) { throw NetworkProblem(sentence) }
         }
         // Interface names are fixed, so only one agent can use a network namespace.
-        guard let bridge = try kernel.link(NetworkNames.bridge), bridge.isOurs, let owner = bridge.alias,
-            owner != plan.own.node.rawValue
+        guard let bridge = try kernel.link(NetworkNames.bridge), bridge.isManaged, let owner = bridge.alias,
+            owner != plan.localMember.node.rawValue
         else { return }
         throw NetworkProblem(
             "The machine's interfaces belong to node \(owner). If that node is gone, run `ip link delete group \(SystemNetwork.mark)`."
@@ -31,25 +31,25 @@ struct SiteInterfaces {
     }
 
     /// Configures everything that does not depend on where containers run.
-    mutating func make(_ plan: NetworkPlan) throws {
+    mutating func configure(_ plan: NetworkPlan) throws {
         let settings = plan.settings
-        let own = plan.own
+        let own = plan.localMember
         let bridge = NetworkNames.bridge
         let site = NetworkNames.site
         try kernel.ensureLink(bridge, .bridge, mtu: settings.mtu, hardwareAddress: RoutedNetwork.hardwareAddress)
         if try kernel.link(bridge)?.alias == nil {
             try kernel.bringUpLink(bridge, mtu: settings.mtu, alias: own.node.rawValue)
         }
-        try kernel.setAddresses(settings.both(settings.gateway).map(\.address), on: bridge)
+        try kernel.setAddresses(settings.dualStack(settings.gateway).map(\.address), on: bridge)
         for family in ["ipv4", "ipv6"] {
             // Resolve the address of a migrating container every 40 ms, for ten seconds.
-            try kernel.set("\(family)/neigh/\(bridge)/retrans_time_ms", to: "40")
-            try kernel.set("\(family)/neigh/\(bridge)/mcast_solicit", to: "250")
+            try kernel.setSysctl("\(family)/neigh/\(bridge)/retrans_time_ms", to: "40")
+            try kernel.setSysctl("\(family)/neigh/\(bridge)/mcast_solicit", to: "250")
         }
         let vxlan = LinkKind.vxlan(local: own.underlay, port: NetworkNames.port)
         try kernel.ensureLink(site, vxlan, mtu: settings.mtu, hardwareAddress: own.hardwareAddress)
-        try kernel.setAddresses(settings.both(own.address).map(\.address), on: site)
-        try kernel.setRemotes(plan.remotes, on: site)
+        try kernel.setAddresses(settings.dualStack(own.address).map(\.address), on: site)
+        try kernel.setVXLANEndpoints(plan.forwardingEntries, on: site)
         try kernel.setNeighbours(plan.siteNeighbours, on: site)
 
         let routes = try kernel.machineRoutes()
@@ -65,18 +65,22 @@ struct SiteInterfaces {
         try makeFloatingInterfaces(plan, routes)
     }
 
-    func route(_ plan: NetworkPlan) throws {
+    func applyRoutes(_ plan: NetworkPlan) throws {
         try kernel.setNeighbours(plan.bridgeNeighbours, on: NetworkNames.bridge)
         try kernel.setRoutes(plan.siteRoutes, of: .site)
     }
 
     private mutating func makeFloatingInterfaces(_ plan: NetworkPlan, _ routes: [KernelRoute]) throws {
-        guard let site = plan.site(plan.own.site) else { return }
-        let router = plan.own.isGateway ? plan.settings.both(site.router).map(\.address) : []
+        guard let site = plan.site(plan.localMember.site) else { return }
+        let router = plan.localMember.isGateway ? plan.settings.dualStack(site.router).map(\.address) : []
         floatingInterfaces = [
-            FloatingInterface(link: NetworkNames.site, hardwareAddress: plan.own.hardwareAddress, addresses: router)
+            FloatingInterface(
+                link: NetworkNames.site,
+                hardwareAddress: plan.localMember.hardwareAddress,
+                addresses: router
+            )
         ]
-        for (number, address) in site.gatewayAddresses.enumerated() where plan.own.isGateway {
+        for (number, address) in site.gatewayAddresses.enumerated() where plan.localMember.isGateway {
             do {
                 floatingInterfaces.append(
                     try floatingInterface(address, named: NetworkNames.lanPrefix + "\(number)", plan, routes)
@@ -104,7 +108,7 @@ struct SiteInterfaces {
         try kernel.ensureLink(name, .macvlan(parent: parent.index), mtu: parent.mtu)
         // The reverse path filter drops all packets to an interface without an address, so give it one that also
         // remains during a failover.
-        try kernel.setAddresses([IPAddress(plan.own.address)], on: name)
+        try kernel.setAddresses([IPAddress(plan.localMember.address)], on: name)
         guard let link = try kernel.link(name) else {
             throw NetworkProblem("Another program has removed the interface \(name).")
         }

@@ -80,7 +80,7 @@ struct ApptainerRoot {
             while !names.isEmpty, FileSystem.status(image + Self.path(names))?.kind != .folder { names.removeLast() }
             try makeFolder(Self.path(names))
         }
-        let jobMounts = specification.nodeMounts(beside: folder).filter { $0.target != "/sys" }
+        let jobMounts = specification.nodeMounts(excluding: folder).filter { $0.target != "/sys" }
         let devices = (specification.linux.devices ?? []).map {
             Bind(source: $0.path, target: $0.path, isReadOnly: false)
         }
@@ -188,13 +188,13 @@ struct ApptainerRoot {
 
     /// Removes the unmodified entries that mirror the image from the layer, so that they are not stored as output.
     static func strip(_ folder: ContainerFolder) {
-        guard let entries = layout(of: folder)?.borrowed, let layer = try? HeldFile(folder.upper).realPath else {
+        guard let entries = layout(of: folder)?.borrowed, let layer = try? PathDescriptor(folder.upper).realPath else {
             return
         }
         for entry in entries.reversed() {
             let path = layer + entry.path
             // Skip the entry if the job has replaced a parent folder with a symlink, which could lead out of the layer.
-            guard (try? HeldFile(FileSystem.parent(of: path)).realPath) == FileSystem.parent(of: path),
+            guard (try? PathDescriptor(FileSystem.parent(of: path)).realPath) == FileSystem.parent(of: path),
                 let status = FileSystem.status(path)
             else { continue }
             if entry.modified == nil {

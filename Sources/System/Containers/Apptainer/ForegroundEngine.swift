@@ -34,7 +34,7 @@ extension ForegroundEngine {
         let name = "/.godwit-start-\(UInt64.random(in: 0 ... .max))"
         let (command, initOptions) = invocation(specification, on: layout, in: folder, hasOwnProcesses: hasOwnProcesses)
         var words = process.env + ["", InitProcess.path] + initOptions
-        words += InitProcess.forced(process.args).dropFirst()
+        words += InitProcess.wrappedInInit(process.args).dropFirst()
         try FileSystem.create(folder.upper + name, mode: 0o600).write(
             words.flatMap { Array($0.utf8) + [0] },
             path: name

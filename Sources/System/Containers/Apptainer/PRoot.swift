@@ -71,7 +71,7 @@ package struct PRoot: ForegroundEngine {
 
     func prepare(_ layout: ApptainerRoot.Layout, in folder: ContainerFolder) throws {
         // PRoot would skip a source that is missing.
-        let sources = try layout.mounts.map { try HeldFile($0.source).realPath ?? $0.source }
+        let sources = try layout.mounts.map { try PathDescriptor($0.source).realPath ?? $0.source }
         let writable = zip(layout.mounts, sources).filter { !$0.0.isReadOnly }.map(\.1)
         try FileSystem.createFolder(folder.prootFiles + "/shm", mode: 0o700)
         for (index, source) in sources.enumerated() {

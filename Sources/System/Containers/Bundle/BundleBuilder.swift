@@ -72,7 +72,7 @@ struct BundleBuilder {
             nodeMounts.contains { path.hasPrefix($0.destination + "/") }
         }
         let binds = try (request.mounts + request.suppliedMounts.map(\.mount)).map(bind)
-        let mounts = try nodeMounts + standardMounts(request) + Self.nested(binds + devices.mounts)
+        let mounts = try nodeMounts + standardMounts(request) + Self.sortedByDepth(binds + devices.mounts)
         // The job's Unix user cannot traverse the parents of a folder that the agent supplies, such as a volume, so
         // reach the folder through its file descriptor.
         let reachable = mounts.replacingSources(of: request.suppliedMounts) { $0.folder.path + "/." }
@@ -89,9 +89,9 @@ struct BundleBuilder {
                 )
             } : arguments
         // godwit-init looks up a gang member's program, because the member's `ssh` is not in the image.
-        if request.member != nil { initArguments = InitProcess.forced(arguments) }
-        if request.isStep, hasInit { initArguments = InitProcess.forced(initArguments) }
-        if portable != nil || request.id.isReused { initArguments = InitProcess.forced(initArguments) }
+        if request.member != nil { initArguments = InitProcess.wrappedInInit(arguments) }
+        if request.isStep, hasInit { initArguments = InitProcess.wrappedInInit(initArguments) }
+        if portable != nil || request.id.isReused { initArguments = InitProcess.wrappedInInit(initArguments) }
         if request.setup.stopsAllProcesses == true || request.member?.isIdle == true {
             initArguments = InitProcess.stoppingAll(
                 initArguments,
@@ -100,7 +100,7 @@ struct BundleBuilder {
         }
         if request.setup.isAttended == true {
             try requireInit()
-            initArguments = InitProcess.attending + arguments
+            initArguments = InitProcess.interactiveArguments + arguments
         }
         // godwit-init and CRIU do not count against the job's process limit.
         let processLimit =
@@ -119,10 +119,10 @@ struct BundleBuilder {
         }
         if let member = request.member {
             try requireInit()
-            initArguments = InitProcess.member(initArguments, isIdle: member.isIdle)
+            initArguments = InitProcess.forGangMember(initArguments, isIdle: member.isIdle)
         }
         if portable != nil, request.setup.isAttended != true {
-            initArguments = InitProcess.portable(initArguments, isRestored: request.checkpoint != nil)
+            initArguments = InitProcess.forPortableContainer(initArguments, isRestored: request.checkpoint != nil)
         }
         if request.id.isReused { initArguments = InitProcess.servingTasks(initArguments) }
         var specification = RuntimeSpecification(
@@ -138,7 +138,7 @@ struct BundleBuilder {
                     inheritable: [],
                     ambient: []
                 ),
-                oomScoreAdj: request.killOrder.score,
+                oomScoreAdj: request.oomPriority.score,
                 rlimits: request.setup.ulimits?.map(RuntimeSpecification.Process.Rlimit.init)
             ),
             root: .init(path: folder.rootMount),
@@ -153,7 +153,7 @@ struct BundleBuilder {
                 cgroupsPath: cgroupPath,
                 resources: resources(request, devices: devices, processLimit: processLimit),
                 devices: devices.nodes.isEmpty ? nil : devices.nodesToCreate,
-                seccomp: SeccompProfile.standard.opened(for: granted),
+                seccomp: SeccompProfile.standard.allowingCalls(for: granted),
                 maskedPaths: (Self.maskedFiles + MaskedFolders.all).sorted() + maskedPrivatePaths,
                 readonlyPaths: Self.readonlyPaths
             )
@@ -194,7 +194,7 @@ struct BundleBuilder {
         _ = ContainerFiles.agentELFHeader
         if image.key.isHostFolder { return try unixUser.withCredentials { try body(image.rootFolder) } }
         // The Unix user cannot traverse the parents of an unpacked image, so reach it through a descriptor.
-        let root = try HeldFile(image.rootFolder)
+        let root = try PathDescriptor(image.rootFolder)
         return try withExtendedLifetime(root) { try unixUser.withCredentials { try body(root.path) } }
     }
 
@@ -347,7 +347,7 @@ struct BundleBuilder {
     }
 
     /// Sorts mounts by depth, so that an outer mount does not hide an inner one; the sort is stable.
-    static func nested(_ mounts: [RuntimeSpecification.Mount]) -> [RuntimeSpecification.Mount] {
+    static func sortedByDepth(_ mounts: [RuntimeSpecification.Mount]) -> [RuntimeSpecification.Mount] {
         func depth(_ mount: RuntimeSpecification.Mount) -> Int {
             mount.destination.split(separator: "/").count { $0 != "." }
         }

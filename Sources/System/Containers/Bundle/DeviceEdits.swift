@@ -220,7 +220,7 @@ struct DeviceEdits {
             case .amd: ["/dev/kfd"]
             case .nvidia: ["/dev/nvidiactl", "/dev/nvidia-uvm", "/dev/nvidia-uvm-tools"]
             }
-        for file in shared where FileSystem.exists(onNode(file)) { try add(node: file, of: file, vendor) }
+        for file in shared where FileSystem.exists(pathOnNode(file)) { try add(node: file, of: file, vendor) }
         guard vendor == .nvidia else { return }
         let target = "/usr/local/nvidia/lib64"
         let libraries = ["libcuda.so.1", "libnvidia-ml.so.1", "libnvidia-ptxjitcompiler.so.1", "libnvidia-nvvm.so.4"]
@@ -240,14 +240,14 @@ struct DeviceEdits {
         links.exposesLibraries = true
     }
 
-    private func onNode(_ path: String) -> String {
+    private func pathOnNode(_ path: String) -> String {
         path.hasPrefix("/dev/") ? deviceFolder + path.dropFirst("/dev".count) : path
     }
 
     private mutating func add(node path: String, of hostPath: String, _ vendor: Vendor?) throws {
         if nodes.contains(where: { $0.path == path }) { return }
         var raw = stat()
-        guard unsafe stat(onNode(hostPath), &raw) == 0, [S_IFCHR, S_IFBLK].contains(raw.st_mode & S_IFMT) else {
+        guard unsafe stat(pathOnNode(hostPath), &raw) == 0, [S_IFCHR, S_IFBLK].contains(raw.st_mode & S_IFMT) else {
             throw ContainerError(
                 .deviceMissing,
                 "The device file \(hostPath) does not exist on this node.",

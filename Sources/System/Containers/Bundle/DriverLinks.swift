@@ -17,7 +17,7 @@ struct DriverLinks {
     /// Whether the mounted libraries are put on the library search path.
     var exposesLibraries = false
     /// The targets of the links that `create-symlinks` names, by path.
-    private var named: [String: String] = [:]
+    private var linkTargets: [String: String] = [:]
     /// The major version of the node's driver, if an image's newer one may replace it.
     private var replaceableVersion: Int?
 
@@ -38,14 +38,14 @@ struct DriverLinks {
         for (option, value) in zip(words, words.dropFirst()) {
             if option == "--host-driver-version" { replaceableVersion = Int(value.prefix { $0 != "." }) }
             let parts = value.split(separator: "::")
-            if option == "--link", parts.count == 2 { named[String(parts[1])] = String(parts[0]) }
+            if option == "--link", parts.count == 2 { linkTargets[String(parts[1])] = String(parts[0]) }
         }
         return true
     }
 
     /// The links for a container with these driver mounts, whose image is at `root`.
     func files(for mounts: [RuntimeSpecification.Mount], in image: PreparedImage, at root: String) -> [ContainerFile] {
-        var links = named
+        var links = linkTargets
         var searched: [String: String] = [:]
         for mount in mounts where exposesLibraries && Self.isLibrary(mount.destination) {
             let name = FileSystem.name(of: mount.destination)
@@ -55,7 +55,7 @@ struct DriverLinks {
             guard head == Array(ContainerFiles.agentELFHeader.prefix(Self.elfClassEnd)) else { continue }
             for alias in aliases + [name] { searched[alias] = mount.destination }
         }
-        for (path, target) in named where searched[FileSystem.name(of: target)] != nil {
+        for (path, target) in linkTargets where searched[FileSystem.name(of: target)] != nil {
             searched[FileSystem.name(of: path)] = searched[FileSystem.name(of: path)] ?? path
         }
         for name in newerLibraries(at: root) { searched[name] = "\(Self.compatibilityFolder)/\(name)" }

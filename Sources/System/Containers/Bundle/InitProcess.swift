@@ -7,7 +7,7 @@ enum InitProcess {
     /// The executable's path in the container.
     static let path = "/.godwit-init"
     /// The arguments for an interactive job: the init starts nothing, and waits for signals about the job's program.
-    static let attending = [path, "--attended"]
+    static let interactiveArguments = [path, "--attended"]
     /// The real-time signal that reports the start of an interactive job's program.
     static let attachedSignal: Int32 = 40
     /// The real-time signal that reports the program's exit, with the exit code as its value.
@@ -73,12 +73,12 @@ enum InitProcess {
     }
 
     /// Adds the option for a gang member; an idle member does not run the program.
-    static func member(_ arguments: [String], isIdle: Bool) -> [String] {
+    static func forGangMember(_ arguments: [String], isIdle: Bool) -> [String] {
         [path, isIdle ? "--idle-member" : "--member"] + arguments.dropFirst()
     }
 
     /// Adds the option for a ``PortableContainer``, which always has an init.
-    static func portable(_ arguments: [String], isRestored: Bool) -> [String] {
+    static func forPortableContainer(_ arguments: [String], isRestored: Bool) -> [String] {
         [path, isRestored ? "--adopt" : "--portable"] + arguments.dropFirst()
     }
 
@@ -86,12 +86,12 @@ enum InitProcess {
     static func servingTasks(_ arguments: [String]) -> [String] { [path, "--tasks"] + arguments.dropFirst() }
 
     /// Wraps a command in the init, unless it is wrapped already.
-    static func forced(_ arguments: [String]) -> [String] {
+    static func wrappedInInit(_ arguments: [String]) -> [String] {
         arguments.first == path ? arguments : [path, "--search"] + arguments
     }
 
     /// The prefix of CRIU's command line in a ``PortableContainer``.
-    static let runningCRIU = [path, "--criu"]
+    static let criuCommandPrefix = [path, "--criu"]
 
     /// The signal that stops a PID 1 with these arguments, or nil to use the job's own stop signal.
     static func stopSignal(of arguments: [String]) -> Int32? {

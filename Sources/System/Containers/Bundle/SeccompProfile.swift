@@ -33,14 +33,14 @@ struct SeccompProfile: Codable, Equatable {
                 Rule(names: notDumpable, errnoRet: notImplemented),
                 // A filter cannot read the flags of clone3, which are in memory; the C library falls back to clone.
                 Rule(names: ["clone3"], errnoRet: notImplemented),
-                Rule(names: dangerous, errnoRet: notPermitted),
+                Rule(names: dangerousCalls, errnoRet: notPermitted),
                 Rule(names: ["clone"], errnoRet: notPermitted, args: [newUserNamespace]),
             ]
         )
     }()
 
     /// Allows the system calls that the given capabilities are meant for, as Docker does.
-    func opened(for capabilities: [String]) -> SeccompProfile {
+    func allowingCalls(for capabilities: [String]) -> SeccompProfile {
         let opened = Set(capabilities.flatMap { Self.callsByCapability[$0] ?? [] })
         var profile = self
         for index in syscalls.indices { profile.syscalls[index].names.removeAll(where: opened.contains) }
@@ -76,7 +76,7 @@ struct SeccompProfile: Codable, Equatable {
     private static let notDumpable = ["io_uring_setup", "io_uring_enter", "io_uring_register", "memfd_secret"]
 
     /// Calls that change the node, reach beyond the container, or expose kernel code with a history of flaws.
-    private static let dangerous = [
+    private static let dangerousCalls = [
         "acct", "add_key", "bpf", "clock_adjtime", "clock_settime", "create_module", "delete_module", "fanotify_init",
         "finit_module", "fsconfig", "fsmount", "fsopen", "fspick", "get_kernel_syms", "init_module", "ioperm", "iopl",
         "kexec_file_load", "kexec_load", "keyctl", "lookup_dcookie", "mount", "mount_setattr", "move_mount",

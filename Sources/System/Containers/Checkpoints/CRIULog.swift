@@ -29,10 +29,10 @@ enum CRIULog {
     }
 
     /// Translates the first known error into a reason and a remedy for the user; nil if none is known.
-    static func explain(_ errors: [String]) -> Meaning? {
+    static func explain(_ errors: [String]) -> Diagnosis? {
         for error in errors {
             for cause in causes {
-                if let meaning = cause.meaning(of: error) { return meaning }
+                if let meaning = cause.diagnosis(of: error) { return meaning }
             }
         }
         return nil
@@ -95,7 +95,7 @@ enum CRIULog {
 
 extension CRIULog {
     /// The explanation of a CRIU error for the user.
-    struct Meaning: Equatable {
+    struct Diagnosis: Equatable {
         var reason: String
         var remedy: String
         /// Whether the cause lies outside the checkpoint, so that the same restore can succeed later.
@@ -110,7 +110,7 @@ extension CRIULog {
         var remedy: String
         var hasExternalCause = false
 
-        func meaning(of error: String) -> Meaning? {
+        func diagnosis(of error: String) -> Diagnosis? {
             var rest = error
             var parts: [String] = []
             for pattern in patterns {
@@ -125,7 +125,7 @@ extension CRIULog {
                 reason = reason.replacing("%\(index)", with: part)
                 remedy = remedy.replacing("%\(index)", with: part)
             }
-            return Meaning(reason: reason, remedy: remedy, hasExternalCause: hasExternalCause)
+            return Diagnosis(reason: reason, remedy: remedy, hasExternalCause: hasExternalCause)
         }
     }
 

@@ -27,8 +27,8 @@ struct BlockerSearch {
             }
             if let blocker = tracingBlocker(of: process) { blockers.append(blocker) }
         }
-        if !tcpEstablished, let blocker = connection(sockets) { blockers.append(blocker) }
-        if let blocker = externalSocket(sockets) { blockers.append(blocker) }
+        if !tcpEstablished, let blocker = tcpBlocker(sockets) { blockers.append(blocker) }
+        if let blocker = unixSocketBlocker(sockets) { blockers.append(blocker) }
         return blockers
     }
 
@@ -80,7 +80,7 @@ struct BlockerSearch {
     }
 
     /// Finds a TCP connection that could not be restored.
-    private func connection(_ sockets: [UInt64: Int32]) -> CheckpointBlocker? {
+    private func tcpBlocker(_ sockets: [UInt64: Int32]) -> CheckpointBlocker? {
         let all = Self.tcpSockets(among: sockets)
         let inner = TCPSocket.selfContained(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)
         // In a portable container CRIU is unprivileged, so it cannot preserve even internal connections.
@@ -127,7 +127,7 @@ struct BlockerSearch {
         return found
     }
 
-    private func externalSocket(_ sockets: [UInt64: Int32]) -> CheckpointBlocker? {
+    private func unixSocketBlocker(_ sockets: [UInt64: Int32]) -> CheckpointBlocker? {
         guard !sockets.isEmpty, let peers else { return nil }
         for (inode, process) in sockets.sorted(by: { $0.key < $1.key }) {
             guard let number = UInt32(exactly: inode), let peer = peers[number], peer != 0, sockets[UInt64(peer)] == nil

@@ -3,7 +3,7 @@ package import JobModel
 /// The options of one checkpoint.
 package struct CheckpointOptions: Sendable {
     /// What happens to the container after the dump.
-    package enum Afterwards: Sendable {
+    package enum PostDumpAction: Sendable {
         /// The container resumes immediately.
         case thaw
         /// The container stays frozen, without CPU quota, until `thaw(_:)` or `kill(_:)`, so that the caller can store
@@ -17,27 +17,27 @@ package struct CheckpointOptions: Sendable {
     ///
     /// It must be empty or missing, and should be on tmpfs.
     package var folder: String
-    package var afterwards: Afterwards
+    package var postDumpAction: PostDumpAction
     /// Whether TCP connections to other programs are kept; connections within the container are always kept.
     ///
-    /// External connections survive a restore only if `afterwards` is `kill`; otherwise their peers' state has moved
+    /// External connections survive a restore only if `postDumpAction` is `kill`; else their peers' state has moved
     /// on.
     package var tcpEstablished: Bool
 
     /// Called after all preparation, just before the freeze; an error aborts the checkpoint.
-    package var whenReady: @Sendable () async throws -> Void = {}
+    package var beforeFreeze: @Sendable () async throws -> Void = {}
 
     /// Receives the page source of a lazy (post-copy) dump; nil for a full dump.
     var frozenMemory: FrozenMemorySlot?
 
-    package init(folder: String, afterwards: Afterwards = .thaw, tcpEstablished: Bool = false) {
+    package init(folder: String, postDumpAction: PostDumpAction = .thaw, tcpEstablished: Bool = false) {
         self.folder = folder
-        self.afterwards = afterwards
+        self.postDumpAction = postDumpAction
         self.tcpEstablished = tcpEstablished
     }
 
     /// Whether CRIU itself kills the container, which is required to preserve TCP connections on the node's network.
-    var isKilledByCRIU: Bool { tcpEstablished && afterwards == .kill }
+    var isKilledByCRIU: Bool { tcpEstablished && postDumpAction == .kill }
 }
 
 /// The location, size and timing of a finished dump.
@@ -49,13 +49,13 @@ package struct CheckpointDump: Sendable, Equatable {
     /// The size of the writable layer's archive; zero if the layer is empty.
     package var layerBytes: ByteCount
     /// The time from the freeze request to the thaw, or to the end of the dump if the container was not thawed.
-    package var frozen: Duration
-    /// How long freezing took; part of `frozen`.
-    package var freezing: Duration
-    /// How long runc and CRIU took; part of `frozen`.
-    package var dumping: Duration
+    package var frozenTime: Duration
+    /// How long freezing took; part of `frozenTime`.
+    package var freezeLatency: Duration
+    /// How long runc and CRIU took; part of `frozenTime`.
+    package var dumpTime: Duration
     /// The network frames that were buffered during the freeze and delivered afterwards.
-    package var held = HeldFrameStatistics()
+    package var bufferedFrames = BufferedFrameStatistics()
     package var takenAt: Timestamp
 }
 

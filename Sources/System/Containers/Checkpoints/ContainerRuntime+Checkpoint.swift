@@ -55,9 +55,9 @@ extension ContainerRuntime {
         }
         let files = try processFiles(of: id)
         try await requireReopenable(files, of: id)
-        _ = try await KeptInodes.find(among: files, in: self.folder(of: id))
+        _ = try await PreservedInodes.find(among: files, in: self.folder(of: id))
         var blockers = try await checkpointBlockers(of: id, tcpEstablished: tcpEstablished)
-        if withMemory { blockers += try space(for: group(of: id), in: folder) }
+        if withMemory { blockers += try spaceBlockers(for: group(of: id), in: folder) }
         guard let first = blockers.first else { return }
         throw ContainerError(
             first.kind == .space ? .diskFull : .checkpointObstructed,
@@ -112,7 +112,7 @@ extension ContainerRuntime {
         let folder = try existingFolder(of: id)
         guard let marker = try? FileSystem.readLine(folder.freezeMarker) else { return }
         let group = try group(of: id)
-        for pid in (try? group.processes()) ?? [] { TCPRepair.end(in: pid) }
+        for pid in (try? group.processes()) ?? [] { TCPRepair.disable(in: pid) }
         // A separate task runs even if the caller is cancelled; the container would otherwise stay disconnected.
         await bestEffort("remove CRIU's firewall rules", of: id) {
             try await Task(name: "thaw.rules") { try await removeLazyDumpRules(of: id) }.value
@@ -184,16 +184,18 @@ extension ContainerRuntime {
                 try await self.dumpProcesses(id, folder, options, isKilledByCRIU: isKilledByCRIU)
             }
             // Start CRIU early, unless connections need further steps between the freeze and the dump.
-            if !isKilledByCRIU, !isPortable, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
+            if !isKilledByCRIU, !isPortable, !isNetworkLocked(of: id) {
+                await dumper.begin(blockedOn: folder.criuOptions)
+            }
             let takenAt = WallClock.now()
             let start = MonotonicClock.nanoseconds()
             do {
-                try await options.whenReady()
+                try await options.beforeFreeze()
                 // Lift the quota first: a throttled process can be frozen only when its next period begins.
                 if quota != nil { try group.setCPULimit(nil) }
                 try await group.freeze()
                 try cancellation.check()
-                try dumper.requireHeld(id)
+                try dumper.requireStillBlocked(id)
                 try await recordDatabases(of: id, in: options.folder + "/images")
             } catch {
                 await dumper.abandon()
@@ -202,9 +204,9 @@ extension ContainerRuntime {
             let frozenAt = MonotonicClock.nanoseconds()
             // The network is cut concurrently, well within the tens of milliseconds that CRIU needs to reach the
             // sockets.
-            async let cut: Void = cutNetwork(of: id)
+            async let cut: Void = blockNetwork(of: id)
             // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
-            async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar", isPortable: isPortable)
+            async let layer = archiveLayer(folder.upper, to: "\(options.folder)/layer.tar", isPortable: isPortable)
             if isKilledByCRIU { _ = try await layer }
             let dumping: Duration
             do {
@@ -220,8 +222,8 @@ extension ContainerRuntime {
             let layerBytes = try await layer
             // A cancellation may have thawed the container during the dump.
             try cancellation.check()
-            var held = HeldFrameStatistics()
-            switch options.afterwards {
+            var held = BufferedFrameStatistics()
+            switch options.postDumpAction {
             case .thaw:
                 try await thaw(id)
                 held = try await unlockNetwork(of: id)
@@ -229,16 +231,16 @@ extension ContainerRuntime {
             case .kill: try await kill(id)
             }
             let end = MonotonicClock.nanoseconds()
-            if options.afterwards == .kill { _ = try await exit(of: id) }
+            if options.postDumpAction == .kill { _ = try await exit(of: id) }
             try FileSystem.writePlain(specification, to: "\(options.folder)/container.json")
             return CheckpointDump(
                 folder: options.folder,
                 imagesBytes: Self.sizeOfFiles(in: "\(options.folder)/images"),
                 layerBytes: layerBytes,
-                frozen: .nanoseconds(end - start),
-                freezing: .nanoseconds(frozenAt - start),
-                dumping: dumping,
-                held: held,
+                frozenTime: .nanoseconds(end - start),
+                freezeLatency: .nanoseconds(frozenAt - start),
+                dumpTime: dumping,
+                bufferedFrames: held,
                 takenAt: takenAt
             )
         } catch {
@@ -319,7 +321,7 @@ extension ContainerRuntime {
     }
 
     /// Archives a writable layer and returns the archive's size; an empty layer produces no file.
-    func capture(_ upper: String, to archive: String, isPortable: Bool) async throws -> ByteCount {
+    func archiveLayer(_ upper: String, to archive: String, isPortable: Bool) async throws -> ByteCount {
         guard try !FileSystem.list(upper).isEmpty else { return .zero }
         // Keep xattrs, with which overlayfs marks opaque folders (whiteouts are 0:0 devices). Omit `origin`, which
         // refers to inodes of this node's copy of the image.
@@ -327,7 +329,7 @@ extension ContainerRuntime {
             [
                 "--create", "--file", archive, "--directory", upper, "--numeric-owner", "--sparse", "--xattrs",
                 "--xattrs-include=\(isPortable ? "user.*" : "*")", "--xattrs-exclude=*.overlay.origin",
-                "--warning=no-file-ignored", "--exclude=./\(KeptInodes.prefix)*",
+                "--warning=no-file-ignored", "--exclude=./\(PreservedInodes.prefix)*",
             ] + criuFolders.map { "--exclude=.\($0)" } + ["."],
             timeout: configuration.checkpointTimeout
         )
@@ -343,7 +345,7 @@ extension ContainerRuntime {
     }
 
     /// Returns a blocker if the folder has less free space than the container uses memory.
-    private func space(for group: any ProcessGroup, in folder: String) throws -> [CheckpointBlocker] {
+    private func spaceBlockers(for group: any ProcessGroup, in folder: String) throws -> [CheckpointBlocker] {
         try withErrorContext("making the checkpoint's folder") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
         }

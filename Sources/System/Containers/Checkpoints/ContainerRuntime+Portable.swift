@@ -96,7 +96,7 @@ extension ContainerRuntime {
         }
         let names = pipes.map { ($0 ?? "") + "\n" }.joined()
         try FileSystem.writePlain(Array(names.utf8), to: "\(images)/\(Self.pipesName)")
-        _ = try await capture(folder.sharedMemory, to: "\(images)/\(Self.sharedMemoryName)", isPortable: true)
+        _ = try await archiveLayer(folder.sharedMemory, to: "\(images)/\(Self.sharedMemoryName)", isPortable: true)
     }
 
     /// Moves or copies an image that CRIU wrote, without following a symbolic link.
@@ -180,7 +180,7 @@ extension ContainerRuntime {
         let first = folder.readProcess()?.identity.pid ?? 0
         var process = specification.process
         process.args =
-            InitProcess.runningCRIU + ["\(home)/ld.so", "--library-path", home, "\(home)/criu"] + arguments
+            InitProcess.criuCommandPrefix + ["\(home)/ld.so", "--library-path", home, "\(home)/criu"] + arguments
             + ["--unprivileged", "--no-default-config", "--manage-cgroups=ignore"]
             + ["--file-locks", "--images-dir", "/proc/self/fd/3", "--log-file", "criu.log", "-v2"]
         // Include the default capabilities. A job that runs here as its owner's Unix user has none, but it may have had
@@ -196,7 +196,7 @@ extension ContainerRuntime {
         // Pass the images folder as a detached mount, so that the job cannot escape from it with `..`.
         try FileSystem.createFolder(work + "/images")
         try Mounts.bind(images, to: work + "/images", isRecursive: false)
-        let held = Result { try HeldFile(work + "/images") }
+        let held = Result { try PathDescriptor(work + "/images") }
         try Mounts.unmount(work + "/images", isLazy: true)
         let script = #"exec 3<"$1" 4>"$2/1" 5>"$2/2" && shift 2 && exec "$@""#
         let result = try await Tool(BundledPrograms.shell).run(

@@ -35,7 +35,7 @@ extension ContainerRuntime {
         let jobSources = request.mounts.map(\.source)
         let supplied = request.suppliedMounts.map(\.mount.target)
         let deviceSources: [String] = devices.mounts.map(\.source) + devices.nodes.map(\.path) + ["/dev/null"]
-        let mounts = specification.nodeMounts(beside: folder).filter {
+        let mounts = specification.nodeMounts(excluding: folder).filter {
             if deviceSources.contains($0.source), !jobSources.contains($0.source) { return false }
             if supplied.contains($0.target) { return false }
             // Check a mount that the agent supplied at the dump but no longer supplies, so that it is rejected.
@@ -44,7 +44,7 @@ extension ContainerRuntime {
                 // The user may have lost access to a folder since the job started.
                 || request.image.key.isNodeRoot && !NodeRootImage.mounts.map(\.source).contains($0.source)
         }
-        let paths = try HeldPaths(
+        let paths = try MountSources(
             image: request.image,
             mounts: mounts,
             supplied: request.suppliedMounts,
@@ -66,7 +66,7 @@ extension ContainerRuntime {
             try startTracker(request.tracking, in: folder)
             // Buffer incoming frames, which would be answered with a reset until the sockets are restored.
             if !specification.makesNetwork {
-                try await makeNetwork(request.network, of: request.id, isHeld: request.holdsFrames)
+                try await makeNetwork(request.network, of: request.id, isHeld: request.buffersFrames)
             }
             if FileSystem.exists("\(request.folder)/layer.tar") {
                 try await unpackLayer("\(request.folder)/layer.tar", into: folder.upper)
@@ -74,7 +74,7 @@ extension ContainerRuntime {
             try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
                 request.files
             )
-            let databases = try await KeptInodes.restore(from: request.folder + "/images", in: folder) {
+            let databases = try await PreservedInodes.restore(from: request.folder + "/images", in: folder) {
                 try paths.mountRoot(of: request.image, in: folder, mappedBy: map)
             }
             defer { withExtendedLifetime(databases) {} }
@@ -112,7 +112,7 @@ extension ContainerRuntime {
                     ? try await settingUpNetwork(
                         request.network,
                         of: request.id,
-                        isHeld: request.holdsFrames,
+                        isHeld: request.buffersFrames,
                         during: run
                     )
                     : try await lockingConnections(in: "\(request.folder)/images", specification, during: run)
@@ -123,13 +123,13 @@ extension ContainerRuntime {
             // The container has run, even if a later step fails.
             markAsRun(of: request.id)
             try requireCgroup(of: running, in: cgroup)
-            if record.devices != nil { try placeDeviceFiles(in: folder) }
-            if request.holdsFrames, !request.staysLocked {
+            if record.devices != nil { try createDeviceFiles(in: folder) }
+            if request.buffersFrames, !request.keepsNetworkLocked {
                 try await announce(request.id)
                 try await unlockNetwork(of: request.id)
             }
             try cgroup.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
-            setKillOrder(request.killOrder, of: request.id)
+            setOOMPriority(request.oomPriority, of: request.id)
             watchDisk(of: request.id, request.isolation)
             clearRunMark(of: request.id)
             return running
@@ -175,7 +175,7 @@ extension ContainerRuntime {
 
     func unpackLayer(_ archive: String, into upper: String, isPortable: Bool = false) async throws {
         let file = try withErrorContext("opening the checkpoint's files") { () throws(SystemError) in
-            try HeldFile(archive)
+            try PathDescriptor(archive)
         }
         let result = try await Extractor(into: upper, timeout: configuration.checkpointTimeout)
             .unpackLayer(file, isPortable: isPortable)

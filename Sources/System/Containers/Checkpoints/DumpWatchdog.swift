@@ -36,7 +36,7 @@ final class DumpWatchdog: Sendable {
     deinit { if let livenessPipe = takeLivenessPipe() { close(livenessPipe) } }
 
     /// Kills the watchdog without letting it abort the dump.
-    func dismiss() async {
+    func disarm() async {
         guard let livenessPipe = takeLivenessPipe() else { return }
         _ = Glibc.kill(process, SIGKILL)
         _ = try? await watcher.exit(of: process)

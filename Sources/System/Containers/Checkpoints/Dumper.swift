@@ -12,7 +12,7 @@ final class Dumper {
     init(_ body: @escaping @Sendable () async throws -> Void) { self.body = body }
 
     /// Starts the dump and waits up to 1 s for CRIU to block; does nothing if the file cannot be leased.
-    func begin(heldAt options: String) async {
+    func begin(blockedOn options: String) async {
         guard let lease = FileLease(options) else { return }
         earlyRun = (lease, Task(name: "dump") { [body] in try await body() })
         _ = await onThread { lease.waitForOpener(within: .seconds(1)) }
@@ -21,7 +21,7 @@ final class Dumper {
     /// Throws if the file lease may have expired before the freeze.
     ///
     /// CRIU could then have started too early, and the dumped memory might not match the container's files.
-    func requireHeld(_ id: ContainerID) throws(ContainerError) {
+    func requireStillBlocked(_ id: ContainerID) throws(ContainerError) {
         guard earlyRun?.lease.isStillValid == false else { return }
         throw ContainerError(
             .checkpointFailed,

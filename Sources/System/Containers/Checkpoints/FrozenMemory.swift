@@ -89,7 +89,7 @@ package final class FrozenMemory: PageSource {
                 answer.pageCount <= request.pageCount
             else {
                 throw CRIUImageError(
-                    place: "CRIU's answer about address \(address)",
+                    location: "CRIU's answer about address \(address)",
                     problem: "it does not match the request"
                 )
             }
@@ -117,7 +117,7 @@ package final class FrozenMemory: PageSource {
     package func complete() async throws {
         guard let socket = takeSocket() else { return }
         // Dismiss the watchdog first, so that its abort message cannot follow the close message.
-        await watchdog.dismiss()
+        await watchdog.disarm()
         let answer = await onThread { [timeout] () -> [UInt8]? in
             defer { Glibc.close(socket) }
             let message = PageServerMessage(.forceClose).encoded()
@@ -133,7 +133,7 @@ package final class FrozenMemory: PageSource {
     /// Aborts the dump, and leaves the container frozen and intact.
     package func abort() async {
         guard let socket = takeSocket() else { return }
-        await watchdog.dismiss()
+        await watchdog.disarm()
         await onThread {
             // Closing the socket alone would make CRIU kill the container, as after a complete transfer.
             bestEffort("abort a lazy dump") {
@@ -148,7 +148,7 @@ package final class FrozenMemory: PageSource {
     /// Returns when runc and CRIU have ended; runc ends after CRIU unless it is killed.
     private func waitForDumpExit() async {
         if case .exited? = try? await watcher.exit(of: process) { return }
-        try? await leftoverProcesses?.end(by: MonotonicClock.nanoseconds() + Duration.seconds(5).nanoseconds)
+        try? await leftoverProcesses?.waitOrKill(by: MonotonicClock.nanoseconds() + Duration.seconds(5).nanoseconds)
     }
 
     private func takeSocket() -> Int32? {
@@ -183,10 +183,10 @@ extension ContainerRuntime {
                 remedy: "Migrate it with a full memory copy."
             )
         }
-        var options = CheckpointOptions(folder: folder, afterwards: .stayFrozen, tcpEstablished: tcpEstablished)
+        var options = CheckpointOptions(folder: folder, postDumpAction: .stayFrozen, tcpEstablished: tcpEstablished)
         let slot = FrozenMemorySlot()
         options.frozenMemory = slot
-        options.whenReady = whenReady
+        options.beforeFreeze = whenReady
         let dump = try await checkpoint(id, options)
         guard let memory = slot.take() else { preconditionFailure("a lazy dump has no memory") }
         return (dump, memory)
@@ -240,7 +240,7 @@ extension ContainerRuntime {
         guard isReady else {
             close(spawned.socket)
             _ = Glibc.kill(-spawned.pid, SIGKILL)
-            await spawned.guard.dismiss()
+            await spawned.guard.disarm()
             _ = try? await watcher.exit(of: spawned.pid)
             let log = (try? FileSystem.readText("\(folder)/work/runc.log", limit: 1 << 20)) ?? ""
             throw CRIULog.failure(
@@ -276,7 +276,7 @@ extension ContainerRuntime {
         var sizes: [String: UInt64] = [:]
         for name in try FileSystem.list(images) {
             sizes[name] = UInt64(clamping: FileSystem.status("\(images)/\(name)")?.size.rawValue ?? 0)
-            if DumpedMemory.isWanted(name) { files[name] = try FileSystem.read("\(images)/\(name)", limit: 256 << 20) }
+            if DumpedMemory.needsFile(name) { files[name] = try FileSystem.read("\(images)/\(name)", limit: 256 << 20) }
         }
         return try DumpedMemory(files: files, sizes: sizes, pageBytes: Machine.pageBytes)
     }

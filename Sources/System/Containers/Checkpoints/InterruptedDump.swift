@@ -29,7 +29,7 @@ struct InterruptedDump: Sendable {
     }
 
     /// Waits for the dump's processes to exit, and kills those that remain at the ``MonotonicClock`` deadline.
-    func end(by deadline: Int64) async throws {
+    func waitOrKill(by deadline: Int64) async throws {
         var backoff = Backoff(first: .milliseconds(5), maximum: .milliseconds(100))
         while MonotonicClock.nanoseconds() < deadline {
             if processes().isEmpty { return }
@@ -47,7 +47,7 @@ struct InterruptedDump: Sendable {
         ((try? FileSystem.list("/proc")) ?? []).compactMap { name in
             guard let pid = Int32(name), pid != ProcessControl.id,
                 let program = try? FileSystem.readLine("/proc/\(name)/comm"), isDumpProgram(program),
-                namesFolder(pid) || holdsFile(pid)
+                hasFolderInArguments(pid) || hasOpenFileInFolder(pid)
             else { return nil }
             return ProcessIdentity(of: pid)
         }
@@ -58,7 +58,7 @@ struct InterruptedDump: Sendable {
         programs.contains(program) || program == "ld.so" || program.hasPrefix("ld-linux")
     }
 
-    private func namesFolder(_ pid: Int32) -> Bool {
+    private func hasFolderInArguments(_ pid: Int32) -> Bool {
         // Reading a job's command line could block on a page from its own FUSE mount.
         guard FileSystem.linkTarget("/proc/\(pid)/ns/pid") == FileSystem.linkTarget("/proc/self/ns/pid") else {
             return false
@@ -67,7 +67,7 @@ struct InterruptedDump: Sendable {
         return commandLine.split(separator: 0).contains { isWithin(String(decoding: $0, as: UTF8.self)) }
     }
 
-    private func holdsFile(_ pid: Int32) -> Bool {
+    private func hasOpenFileInFolder(_ pid: Int32) -> Bool {
         ((try? FileSystem.list("/proc/\(pid)/fd")) ?? []).contains { number in
             FileSystem.linkTarget("/proc/\(pid)/fd/\(number)").map(isWithin) ?? false
         }

@@ -26,13 +26,13 @@ package final class PostCopyServer: Sendable {
 
     private struct State {
         var bytesServed: UInt64 = 0
-        var began = ContinuousClock.now
+        var startedAt = ContinuousClock.now
         var end: (result: End, duration: Duration)?
         var waiters: [CheckedContinuation<(result: End, duration: Duration), Never>] = []
     }
 
     /// The most pages per reply: 1 MiB, which bounds how long a page fault waits behind another request.
-    private static let answerLimit = UInt64((1 << 20) / Machine.pageBytes)
+    private static let pagesPerReply = UInt64((1 << 20) / Machine.pageBytes)
 
     init(_ source: any PageSource, idleLimit: Duration) {
         self.source = source
@@ -47,7 +47,7 @@ package final class PostCopyServer: Sendable {
     package var hasEnded: Bool { state.withLock { $0.end != nil } }
 
     /// Waits for the transfer to end, and returns its outcome and the time since the restore began.
-    package func end() async -> (result: End, duration: Duration) {
+    package func waitForEnd() async -> (result: End, duration: Duration) {
         await withCheckedContinuation { continuation in
             let known = state.withLock { state in
                 if state.end == nil { state.waiters.append(continuation) }
@@ -94,7 +94,7 @@ package final class PostCopyServer: Sendable {
 
     private func finish(_ result: End) {
         let (end, waiters) = state.withLock { state in
-            let end = (result, state.began.duration(to: .now))
+            let end = (result, state.startedAt.duration(to: .now))
             state.end = end
             defer { state.waiters = [] }
             return (end, state.waiters)
@@ -117,7 +117,7 @@ package final class PostCopyServer: Sendable {
                     let count = try source.read(
                         process: message.owner,
                         address: message.address,
-                        pageCount: min(message.pageCount, Self.answerLimit),
+                        pageCount: min(message.pageCount, Self.pagesPerReply),
                         into: &output
                     )
                     let length = count * Machine.pageBytes
@@ -125,13 +125,13 @@ package final class PostCopyServer: Sendable {
                         output.count == PageServerMessage.byteCount + length
                     else {
                         throw CRIUImageError(
-                            place: "pages at \(message.address)",
+                            location: "pages at \(message.address)",
                             problem: "received \(count) pages instead of \(message.pageCount)"
                         )
                     }
                     output.replaceSubrange(
                         ..<PageServerMessage.byteCount,
-                        with: message.answer(pageCount: count).encoded()
+                        with: message.reply(pageCount: count).encoded()
                     )
                     guard try StreamSocket.write(output, to: socket, within: idleLimit) else { return nil }
                     state.withLock { $0.bytesServed += UInt64(length) }
@@ -142,7 +142,7 @@ package final class PostCopyServer: Sendable {
                     return .complete
                 case .add, .hole, .open, .openAnswered, .parent, .addWithFlags:
                     throw CRIUImageError(
-                        place: "message of CRIU's page daemon",
+                        location: "message of CRIU's page daemon",
                         problem: "unexpected command \(message.command)"
                     )
                 }

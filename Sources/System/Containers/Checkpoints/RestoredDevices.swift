@@ -119,7 +119,7 @@ extension ContainerRuntime {
     }
 
     /// Creates the device files for a restored container's current GPUs, unless that has already been done.
-    func placeDeviceFiles(in folder: ContainerFolder) throws {
+    func createDeviceFiles(in folder: ContainerFolder) throws {
         let marker = folder.path + "/devices-placed"
         let specification = try folder.readSpecification()
         guard !FileSystem.exists(marker), let devices = RestoredDevices(of: specification),

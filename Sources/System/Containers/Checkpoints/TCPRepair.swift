@@ -7,7 +7,7 @@ internal import LinuxSystem
 /// CRIU leaves sockets in this mode if CRIU is killed, or if a lazy (post-copy) dump is aborted.
 enum TCPRepair {
     /// Turns repair mode off on every socket of a frozen process that the agent can access.
-    static func end(in pid: Int32) {
+    static func disable(in pid: Int32) {
         let process = godwit_pidfd_open(pid)
         guard process >= 0 else { return }
         defer { close(process) }
@@ -15,12 +15,12 @@ enum TCPRepair {
             guard FileSystem.linkTarget("/proc/\(pid)/fd/\(name)")?.hasPrefix("socket:") == true,
                 let number = Int32(name), case let socket = godwit_pidfd_getfd(process, number), socket >= 0
             else { continue }
-            end(on: socket)
+            disable(on: socket)
             close(socket)
         }
     }
 
-    private static func end(on socket: Int32) {
+    private static func disable(on socket: Int32) {
         var mode: Int32 = 0
         var off: Int32 = 0
         var on: Int32 = 1

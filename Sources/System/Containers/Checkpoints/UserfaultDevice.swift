@@ -32,7 +32,7 @@ package enum UserfaultDevice {
     }
 
     /// Reports whether the CRIU at this path can use the device.
-    package static func capability(criu: String) -> PrerequisiteReport {
+    package static func prerequisiteReport(criu: String) -> PrerequisiteReport {
         let name = "criu.userfaultfd"
         guard let blocker = blocker(criu: criu) else { return .present(name, path) }
         return .absent(

@@ -13,7 +13,7 @@ package struct ContainerOutput: Sendable {
     ///
     /// The files at `secrets` are deleted first, so that no pattern selects them. If `staging` is given, it replaces
     /// `paths`.
-    package func takeOut(
+    package func moveFiles(
         _ paths: [String],
         withholding secrets: [String],
         to target: String,
@@ -26,7 +26,8 @@ package struct ContainerOutput: Sendable {
         func resolve(_ path: String) throws -> String? {
             guard let inner = files.hostPath(of: path)?.dropFirst(root.count),
                 [.file, .folder].contains(FileSystem.status(folder.upper + inner)?.kind),
-                try HeldFile(folder.upper + inner).realPath == HeldFile(folder.upper).realPath.map({ $0 + inner })
+                try PathDescriptor(folder.upper + inner).realPath
+                    == PathDescriptor(folder.upper).realPath.map({ $0 + inner })
             else { return nil }
             return String(inner)
         }

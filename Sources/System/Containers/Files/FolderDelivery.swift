@@ -14,7 +14,7 @@ struct FolderDelivery {
     var modified: Timestamp?
     var permit: WritePermit?
     /// The number of existing files that were overwritten.
-    var overwritten = 0
+    var overwrittenCount = 0
 
     /// Copies a file or folder to the path that consists of `root` followed by the components in `names`.
     mutating func deliver(_ source: String, to root: String, below names: [String], replacesFolder: Bool) throws {
@@ -58,7 +58,7 @@ struct FolderDelivery {
 
     /// Fills a hidden folder, then swaps it with the target.
     private func replace(_ target: String, with source: String) throws {
-        let temporary = temporaryPath(of: source, beside: target)
+        let temporary = temporaryPath(of: source, nextTo: target)
         func removeTemporary() throws { try unixUser.withCredentials { try FileSystem.removeAll(temporary) } }
         try removeTemporary()
         do {
@@ -79,7 +79,7 @@ struct FolderDelivery {
     }
 
     /// A temporary path that is stable across restarts of the agent, so that leftovers can be removed.
-    private func temporaryPath(of source: String, beside path: String) -> String {
+    private func temporaryPath(of source: String, nextTo path: String) -> String {
         FileSystem.parent(of: path) + "/.godwit-\(stableHash(source + (permit?.name ?? "")))"
     }
 
@@ -97,7 +97,7 @@ struct FolderDelivery {
             if existing?.kind == .symbolicLink { try unixUser.withCredentials { _ = unsafe unlink(path) } }
             return try makeFolder(path, mode: mode & 0o755 | 0o700)
         }
-        let temporary = temporaryPath(of: source, beside: path)
+        let temporary = temporaryPath(of: source, nextTo: path)
         try unixUser.withCredentials { _ = unsafe unlink(temporary) }
         if let existing, existing.kind == .file, existing.modified == modified,
             existing.size == FileSystem.status(source)?.size
@@ -117,7 +117,7 @@ struct FolderDelivery {
                 guard unsafe rename(temporary, path) == 0 else { throw SystemError.last("replace", path) }
                 return existed
             }
-            if existed { overwritten += 1 }
+            if existed { overwrittenCount += 1 }
         } catch {
             try unixUser.withCredentials { _ = unsafe unlink(temporary) }
             throw error

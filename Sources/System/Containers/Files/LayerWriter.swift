@@ -58,7 +58,7 @@ struct LayerWriter: Sendable {
     }
 
     private func put(_ file: ContainerFile) throws {
-        guard let target = try place(of: file) else { return }
+        guard let target = try layerPath(of: file) else { return }
         var layer = folder.upper
         if case .shared = file.content { layer = folder.sharedFiles }
         try FileSystem.createReadableFolder(layer)
@@ -107,7 +107,7 @@ struct LayerWriter: Sendable {
     }
 
     /// The path of a file in the layer; nil for a link that is omitted.
-    private func place(of file: ContainerFile) throws -> String? {
+    private func layerPath(of file: ContainerFile) throws -> String? {
         guard case .link = file.content else { return try resolved(file.target) }
         // A link replaces the image's link of the same name, so only its folder is resolved.
         let files = ContainerFiles(root: image, mounts: [], user: specification.process.user)

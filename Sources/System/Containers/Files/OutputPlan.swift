@@ -57,7 +57,7 @@ package struct OutputPlan: Sendable, Codable, Equatable {
             if found.isEmpty { missing.append(path) }
             matched += found
         }
-        name(literalItems + matched)
+        assignNames(literalItems + matched)
     }
 
     /// Plans for `stageOut`, where one file may go to several destinations, and a link that matches is followed.
@@ -139,7 +139,7 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     /// Removes duplicate items and assigns unique names.
     ///
     /// No item may overwrite another item, or be stored below an item that could be a symlink.
-    private mutating func name(_ wanted: [Item]) {
+    private mutating func assignNames(_ wanted: [Item]) {
         let sources = Set(wanted.map(\.source))
         var seen = Set<String>()
         var folders = Set<String>()

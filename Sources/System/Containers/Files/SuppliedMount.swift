@@ -6,10 +6,10 @@ package import LinuxSystem
 ///
 /// Unlike a mount that the job names, it is not subject to path rules, and does not make the job run as a Unix user.
 package struct SuppliedMount: Sendable {
-    let folder: HeldFile
+    let folder: PathDescriptor
     let mount: JobSpecification.Mount
 
-    package init(folder: HeldFile, target: String, isReadOnly: Bool) {
+    package init(folder: PathDescriptor, target: String, isReadOnly: Bool) {
         self.folder = folder
         mount = JobSpecification.Mount(source: folder.realPath ?? folder.path, target: target, isReadOnly: isReadOnly)
     }
@@ -19,7 +19,7 @@ extension SuppliedMount {
     /// Makes a new container's user the owner of a writable folder, so that the job can call chown and chmod on it.
     ///
     /// Only a world-writable folder is changed, so no other container loses access.
-    func giveToUser(of specification: RuntimeSpecification) throws(SystemError) {
+    func chownToUser(of specification: RuntimeSpecification) throws(SystemError) {
         guard !mount.isReadOnly, let status = folder.status, status.mode == 0o777 else { return }
         let user = specification.process.user.uid + (specification.linux.uidMappings?.first?.hostID ?? 0)
         let group = specification.process.user.gid + (specification.linux.gidMappings?.first?.hostID ?? 0)

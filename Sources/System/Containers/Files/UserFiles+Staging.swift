@@ -24,7 +24,7 @@ extension UserFiles {
                 )
             }
             var copier = TreeCopier(pathGuard: pathGuard, willCopy: willCopy)
-            try copier.copy(root, to: target, above: [])
+            try copier.copy(root, to: target, ancestors: [])
         }
     }
 
@@ -37,7 +37,7 @@ extension UserFiles {
             let unixUser = securityContext?.unixUser ?? Self.owner(of: path)
             var folder = path
             var names = [String]()
-            while folder != "/", try !unixUser.sees(folder: folder) {
+            while folder != "/", try !unixUser.canReach(folder: folder) {
                 names.insert(FileSystem.name(of: folder), at: 0)
                 folder = FileSystem.parent(of: folder)
             }
@@ -61,15 +61,15 @@ private struct TreeCopier {
 
     private var unixUser: UnixUser { pathGuard.securityContext?.unixUser ?? UnixUser(uid: 0, gid: 0) }
 
-    /// Copies one entry recursively; `above` has the real paths of its ancestors, to detect loops.
-    mutating func copy(_ source: HeldFile, to target: String, above: [String]) throws {
+    /// Copies one entry recursively; `ancestors` has the real paths of its ancestors, to detect loops.
+    mutating func copy(_ source: PathDescriptor, to target: String, ancestors: [String]) throws {
         defer { withExtendedLifetime(source) {} }
         guard let status = source.status, let path = source.realPath, status.kind != .other else { return }
         entryCount += 1
-        guard entryCount <= Self.entryLimit, above.count <= Self.depthLimit, !above.contains(path) else {
+        guard entryCount <= Self.entryLimit, ancestors.count <= Self.depthLimit, !ancestors.contains(path) else {
             throw ContainerError(
                 .settingInvalid,
-                "\(above.first ?? path) has a loop of links, over a million files, or over 100 levels.",
+                "\(ancestors.first ?? path) has a loop of links, over a million files, or over 100 levels.",
                 remedy: "Name a part of it, or mount it."
             )
         }
@@ -84,7 +84,7 @@ private struct TreeCopier {
             try FileSystem.createFolder(target)
             for name in try unixUser.withCredentials({ try FileSystem.list(source.path + "/.") }) {
                 guard let entry = try open(name, in: source, at: path) else { continue }
-                try copy(entry, to: "\(target)/\(name)", above: above + [path])
+                try copy(entry, to: "\(target)/\(name)", ancestors: ancestors + [path])
             }
         } catch let error as SystemError {
             throw ContainerError(
@@ -98,9 +98,9 @@ private struct TreeCopier {
     /// Opens a directory entry, or returns nil for a dangling symlink.
     ///
     /// Only symlinks and mount points need the slow access check of `pathGuard`.
-    private func open(_ name: String, in folder: HeldFile, at path: String) throws -> HeldFile? {
+    private func open(_ name: String, in folder: PathDescriptor, at path: String) throws -> PathDescriptor? {
         let place = "\(folder.path)/\(name)"
-        let entry = try? unixUser.withCredentials { try HeldFile(place) }
+        let entry = try? unixUser.withCredentials { try PathDescriptor(place) }
         if let entry, entry.realPath == "\(path)/\(name)", entry.mount == folder.mount { return entry }
         if let linked = try pathGuard.open("\(path)/\(name)", for: .mount(isWritten: false)) { return linked }
         guard try unixUser.withCredentials({ FileSystem.status(place) }) == nil else { return nil }

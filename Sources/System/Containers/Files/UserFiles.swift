@@ -26,12 +26,12 @@ package struct UserFiles: Sendable {
     package func openWritable(
         _ mount: JobSpecification.Mount,
         under securityContext: SecurityContext?
-    ) throws -> HeldFile {
+    ) throws -> PathDescriptor {
         try pathGuard(securityContext).require(mount.source, for: .mount(isWritten: true))
     }
 
     /// Opens a folder that a job may read; nil if there is none.
-    package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> HeldFile? {
+    package func openFolder(_ path: String, under securityContext: SecurityContext?) throws -> PathDescriptor? {
         try pathGuard(securityContext).open(path, for: .mount(isWritten: false))
     }
 
@@ -63,7 +63,7 @@ package struct UserFiles: Sendable {
         return try await tryOnThread {
             let parent = FileSystem.parent(of: path)
             let unixUser = securityContext?.unixUser ?? Self.owner(of: path)
-            guard try FileSystem.exists(parent) || unixUser.sees(folder: parent) else {
+            guard try FileSystem.exists(parent) || unixUser.canReach(folder: parent) else {
                 throw ContainerError(
                     .settingInvalid,
                     "There is no folder \(parent) on this node.",
@@ -79,7 +79,7 @@ package struct UserFiles: Sendable {
                 held = target.path
                 try unixUser.withCredentials { try target.require(W_OK | X_OK) }
                 if let source { try delivery.deliver(source, to: held, below: names, replacesFolder: replacesFolder) }
-                return delivery.overwritten
+                return delivery.overwrittenCount
             } catch let error as SystemError {
                 let place = hidesNames ? "a file in \(path)" : error.path.replacing(held, with: path)
                 throw ContainerError(
@@ -112,7 +112,7 @@ package struct UserFiles: Sendable {
     ///
     /// Only the folders that also exist in `source` are listed, since `path` may be a large project folder.
     package func leftovers(
-        beside source: String,
+        notIn source: String,
         in path: String,
         since: Timestamp,
         under securityContext: SecurityContext?
@@ -154,7 +154,7 @@ package struct UserFiles: Sendable {
             do {
                 let copy = try FileSystem.create(target, mode: 0o644)
                 try (securityContext?.unixUser ?? UnixUser(uid: 0, gid: 0)).withCredentials {
-                    let file = try HeldFile("\(root.path)/\(name)")
+                    let file = try PathDescriptor("\(root.path)/\(name)")
                     defer { withExtendedLifetime((root, file)) {} }
                     guard file.status?.kind == .file, file.realPath == "\(real == "/" ? "" : real)/\(name)" else {
                         throw refusal("it is not a regular file, or its path has a link")

@@ -67,7 +67,7 @@ package final class WritePermit: Sendable {
     /// As ``require()``, for a thread that may block.
     package func requireBlocking() throws {
         let answered = try ThreadEvent()
-        let answer = Answer()
+        let answer = FailureBox()
         Task(name: "output.permit") {
             do { try await require() } catch { answer.failure.withLock { $0 = error } }
             answered.signal()
@@ -76,7 +76,7 @@ package final class WritePermit: Sendable {
         if let failure = answer.failure.withLock({ $0 }) { throw failure }
     }
 
-    private final class Answer: Sendable {
+    private final class FailureBox: Sendable {
         let failure = Mutex<(any Error)?>(nil)
     }
 }

@@ -38,7 +38,7 @@ struct BlobCache: Sendable {
     }
 
     /// Links the known blobs into a layout's folder of blobs, and returns the digests that got a placeholder.
-    func provide(in target: String) throws(SystemError) -> Set<String> {
+    func linkKnownBlobs(in target: String) throws(SystemError) -> Set<String> {
         try FileSystem.createFolder(target, mode: 0o700)
         var sizes: [String: off_t] = [:]
         for folder in Set([publicFolder, ownFolder]) {
@@ -61,7 +61,7 @@ struct BlobCache: Sendable {
     }
 
     /// Keeps a blob that skopeo has downloaded and verified.
-    func keep(_ path: String) {
+    func store(_ path: String) {
         // JSON documents are left out: skopeo always fetches them, and overwrites a manifest in place.
         guard let first = try? FileSystem.readHead(path, count: 1).first, first != UInt8(ascii: "{") else { return }
         bestEffort("keep a downloaded layer") { try FileSystem.createFolder(ownFolder, mode: 0o700) }

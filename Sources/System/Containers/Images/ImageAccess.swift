@@ -5,7 +5,7 @@ internal import FoundationEssentials
 /// The credentials, sources and restrictions with which one job obtains its image.
 package struct ImageAccess: Sendable {
     /// A registry's answer to a query for a reference's digest.
-    package enum DigestAnswer: Sendable, Equatable {
+    package enum DigestLookup: Sendable, Equatable {
         case digest(String)
         /// The registry is rate-limiting, or has a server error.
         case unavailable
@@ -13,7 +13,7 @@ package struct ImageAccess: Sendable {
         case unknown
     }
 
-    package var pull = JobFiles.Pull.newer
+    package var pull = JobFiles.PullPolicy.newer
     /// The job's owner; the cache does not share uploaded or authenticated images between users.
     package var user: UserID?
     /// The name of the secret with the registry credentials, and a function that reads it.
@@ -23,7 +23,7 @@ package struct ImageAccess: Sendable {
     /// Fetches the image, or its pinned version, from another node; rethrows the given error if no node has it.
     package var fetchFromPeer: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?
     /// Queries a reference's digest more cheaply than skopeo; the second argument is the content of the auth file.
-    package var probe: (@Sendable (String, [UInt8]?) async -> DigestAnswer)?
+    package var probe: (@Sendable (String, [UInt8]?) async -> DigestLookup)?
     /// Says why the node may not connect to an IP address and port for this job, or nil.
     package var connectionRefusal: (@Sendable (String, UInt16) -> String?)?
     /// Throws if the job's owner has exhausted their disk space on this node.
@@ -54,7 +54,7 @@ package struct ImageAccess: Sendable {
     var loginScope: String? { login.map { "\(user?.rawValue ?? "") \($0.name)" } }
 
     /// Builds skopeo's auth file from `USER:PASSWORD` or from Docker's `config.json`.
-    static func logins(_ secret: [UInt8], for reference: String) throws -> [UInt8] {
+    static func authFile(_ secret: [UInt8], for reference: String) throws -> [UInt8] {
         struct Logins: Codable {
             var auths: [String: [String: String]]
         }

@@ -14,7 +14,7 @@ extension ImageCache {
         _ access: ImageAccess
     ) async -> Bool {
         switch source {
-        case .registry(let reference): copy(of: reference, access) != nil
+        case .registry(let reference): lastPulledImage(of: reference, access) != nil
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path):
             await onThread { [configuration] in
                 (try? PathGuard(configuration: configuration, securityContext: securityContext).open(path, for: .image))
@@ -37,7 +37,7 @@ extension ImageCache {
         )
         if result.isSuccess { return }
         throw reportsFullDisk(result.errorMessage)
-            ? diskFull("packing \(image.key)") : ContainerError.damagedImage("\(image.key)", result.errorMessage)
+            ? diskFullError("packing \(image.key)") : ContainerError.damagedImage("\(image.key)", result.errorMessage)
     }
 
     /// Caches an image from another node; `archive` downloads its tar, and is called only on a cache miss.
@@ -52,7 +52,7 @@ extension ImageCache {
         else { throw ContainerError.damagedImage("of node \(node)", "it has no valid key.") }
         let key = ImageKey(rawValue: "\(origin)@\(node)")
         if let image = stored(key) { return image }
-        let file = try HeldFile(try await archive())
+        let file = try PathDescriptor(try await archive())
         defer { withExtendedLifetime(file) {} }
         return try await store(key) { root, _ in
             try await ImageUnpacker(cache: self).unpackTar(file, named: "the image of node \(node)", into: root)

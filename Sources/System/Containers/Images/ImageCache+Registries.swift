@@ -75,7 +75,7 @@ extension ImageCache {
             access: access
         )
         var placeholders = try withErrorContext("linking downloaded layers") { () throws(SystemError) in
-            try blobs.provide(in: temporary + "/blobs/sha256")
+            try blobs.linkKnownBlobs(in: temporary + "/blobs/sha256")
         }
         let copy = arguments + ["oci:\(temporary):image"]
         let began = ContinuousClock.now
@@ -89,9 +89,9 @@ extension ImageCache {
                 access: access
             )
             .run(hasAnswered: Self.digest(in: reference) == nil) {
-                try await self.runSkopeo(copy, for: reference, access, timeout: ImageDownload.longestAttempt)
+                try await self.runSkopeo(copy, for: reference, access, timeout: ImageDownload.attemptTimeout)
             }
-            if .now - began > ImageDownload.firstReport { await access.reportProgress?("unpacking") }
+            if .now - began > ImageDownload.firstReportDelay { await access.reportProgress?("unpacking") }
             var layout = try OCILayout(folder: temporary, name: reference)
             layout.placeholders = placeholders
             let digests = try layout.image("image").manifest.layers.map(\.digest)
@@ -133,13 +133,15 @@ extension ImageCache {
         in folder: String
     ) async throws -> (options: [String], logins: [UInt8]?) {
         guard let login = access.login else { return ([], nil) }
-        let content = try ImageAccess.logins(try await login.value(), for: reference)
+        let content = try ImageAccess.authFile(try await login.value(), for: reference)
         try FileSystem.writeAtomically(content, to: folder + "/logins.json", mode: 0o600)
         return (["--authfile", folder + "/logins.json"], content)
     }
 
     /// The image that this node last pulled for a reference with the same credentials.
-    func copy(of reference: String, _ access: ImageAccess) -> PreparedImage? { cached(reference, access)?.image }
+    func lastPulledImage(of reference: String, _ access: ImageAccess) -> PreparedImage? {
+        cached(reference, access)?.image
+    }
 
     /// The cached image and the digest that it was pulled with; nil if the job may not reach its registry.
     ///
@@ -257,11 +259,11 @@ extension ImageCache {
                 timeout: timeout ?? stallLimit
             )
         } catch let error as ContainerError where error.code == .timedOut && timeout == nil {
-            throw RegistryFault.standstill(of: name, for: stallLimit)
+            throw RegistryFault.stallError(of: name, for: stallLimit)
         }
         if result.isSuccess { return result }
         let complaint = result.errorMessage
-        if reportsFullDisk(complaint) { throw diskFull("fetching \(name)") }
+        if reportsFullDisk(complaint) { throw diskFullError("fetching \(name)") }
         if complaint.contains("connect: permission denied"), let refusal = lastRefusal.text.withLock({ $0 }) {
             throw ContainerError(.pathRefused, "The image \(name) was not fetched: \(refusal).", remedy: "")
         }

@@ -11,7 +11,7 @@ internal import LinuxSystem
 /// ``LayerStore`` instead of its folder.
 package actor ImageCache {
     /// The minimum timeout for unpacking one archive or layer.
-    private static let unpackTime = Duration.seconds(900)
+    private static let minimumUnpackTimeout = Duration.seconds(900)
     /// How long the blobs of a pull that did not finish are kept.
     private static let blobLifetime = Duration.seconds(86_400)
 
@@ -21,7 +21,7 @@ package actor ImageCache {
     private let preparations = SharedPreparations<Preparation>()
     private var stacks: [ImageKey: LayerStack] = [:]
     /// The layers of images that are being unpacked.
-    private var heldLayers: [[String]] = []
+    private var pinnedLayers: [[String]] = []
     private var lastTemporary = 0
 
     nonisolated var layers: LayerStore { LayerStore(folder: folder + "/layers") }
@@ -41,12 +41,12 @@ package actor ImageCache {
     package init(_ configuration: ContainersConfiguration) throws {
         self.configuration = configuration
         folder = configuration.imagesFolder
-        timeout = max(configuration.imageTimeout, Self.unpackTime)
+        timeout = max(configuration.imageTimeout, Self.minimumUnpackTimeout)
         try withErrorContext("making the folder for images") { () throws(SystemError) in
             try FileSystem.createFolder(configuration.imagesFolder, mode: 0o700)
             for name in try FileSystem.list(configuration.imagesFolder) where name.hasPrefix("unpacking-") {
                 let path = "\(configuration.imagesFolder)/\(name)"
-                try Mounts.unmountAll(within: HeldFile(path).realPath ?? path)
+                try Mounts.unmountAll(within: PathDescriptor(path).realPath ?? path)
                 try FileSystem.removeAll(path)
             }
         }
@@ -85,7 +85,7 @@ package actor ImageCache {
             } catch let error as ContainerError {
                 // Use this node's possibly stale copy only now, because another node might have reached the registry.
                 guard case .registry(let reference) = source, pinned == nil, access.pull != .always,
-                    let image = copy(of: reference, access)
+                    let image = lastPulledImage(of: reference, access)
                 else { throw error }
                 return image
             }
@@ -99,7 +99,9 @@ package actor ImageCache {
         _ access: ImageAccess
     ) async throws -> PreparedImage {
         if case .registry(let reference) = source, access.needsSignature || access.distrustsPin {
-            if let pinned, let image = copy(of: reference, access), image.key == pinned.key.origin { return image }
+            if let pinned, let image = lastPulledImage(of: reference, access), image.key == pinned.key.origin {
+                return image
+            }
         } else if let pinned, !access.distrustsPin, let image = stored(pinned.key) ?? stored(pinned.key.origin) {
             // Older agents did not store the digest with the image.
             return image.registryDigest == nil ? recordingDigest(pinned.registryDigest, of: image) : image
@@ -181,10 +183,10 @@ package actor ImageCache {
             eviction.sizes[layers.path(of: id)] = layers.size(of: id)
             // After a change from runc to another runtime, no image may list a layer that an older container uses.
             if !stacksLayers, !keeping.isEmpty {
-                eviction.entries.append(.init(parts: [layers.path(of: id)], used: now, isKept: true))
+                eviction.entries.append(.init(parts: [layers.path(of: id)], lastUsed: now, isKept: true))
             }
         }
-        eviction.entries.append(.init(parts: Set(heldLayers.joined().map(layers.path)), used: now, isKept: true))
+        eviction.entries.append(.init(parts: Set(pinnedLayers.joined().map(layers.path)), lastUsed: now, isKept: true))
         // A failed read ends the collection, because the layers of that image would count as unused.
         let images = try FileSystem.list(folder).filter { !$0.hasPrefix("unpacking-") }
             .compactMap { try read(ImageKey(rawValue: $0)) }
@@ -196,13 +198,13 @@ package actor ImageCache {
             unusedBlobs.subtract(ownBlobs)
             eviction.sizes[path] = image.layers == nil ? image.size : .zero
             let isKept = used > now - sparing || keeping.contains(image.key)
-            eviction.entries.append(.init(parts: parts, used: used, isKept: isKept))
+            eviction.entries.append(.init(parts: parts, lastUsed: used, isKept: isKept))
             // Each open view holds a file descriptor.
             if !isKept { stacks[image.key] = nil }
         }
         for path in unusedBlobs {
             guard let used = FileSystem.status(path)?.modified, used > now - Self.blobLifetime else { continue }
-            eviction.entries.append(.init(parts: [path], used: used, isKept: false))
+            eviction.entries.append(.init(parts: [path], lastUsed: used, isKept: false))
         }
         let unneeded = eviction.unneededParts(limit: limit)
         let removed = images.map(\.key).filter { unneeded.contains("\(folder)/\($0)") }
@@ -219,12 +221,12 @@ package actor ImageCache {
     }
 
     /// Protects layers from eviction while `body` builds an image on them.
-    func holding(
+    func withPinnedLayers(
         _ ids: [String],
         _ body: @escaping @Sendable () async throws -> PreparedImage
     ) async throws -> PreparedImage {
-        heldLayers.append(ids)
-        defer { if let index = heldLayers.firstIndex(of: ids) { heldLayers.remove(at: index) } }
+        pinnedLayers.append(ids)
+        defer { if let index = pinnedLayers.firstIndex(of: ids) { pinnedLayers.remove(at: index) } }
         return try await ThreadExecutor.run(body)
     }
 
@@ -341,7 +343,7 @@ package actor ImageCache {
         }
     }
 
-    nonisolated func diskFull(_ activity: String) -> ContainerError {
+    nonisolated func diskFullError(_ activity: String) -> ContainerError {
         ContainerError(
             .diskFull,
             "The disk that holds \(folder) became full while \(activity).",

@@ -8,9 +8,9 @@ final class ImageDownload: Sendable {
     static let attemptLimit = 5
     static let backoff = Backoff(first: .seconds(2), maximum: .seconds(16))
     /// The timeout for one attempt, even if it makes progress, so that a slow registry cannot block a job forever.
-    static let longestAttempt = Duration.seconds(86_400)
+    static let attemptTimeout = Duration.seconds(86_400)
     /// A shorter download is not reported.
-    static let firstReport = Duration.seconds(3)
+    static let firstReportDelay = Duration.seconds(3)
     private static let totalAttemptLimit = 100
     /// skopeo gives this prefix to a blob until it is complete and verified.
     private static let partPrefix = "oci-put-blob"
@@ -20,9 +20,9 @@ final class ImageDownload: Sendable {
     private let blobs: BlobCache
     private let stallLimit: Duration
     private let report: @Sendable (String) async -> Void
-    private let finished = Mutex<[String: ByteCount]>([:])
+    private let finishedBlobs = Mutex<[String: ByteCount]>([:])
     /// The blobs that were in the layout before the download began.
-    private let provided: Set<String>
+    private let existingBlobs: Set<String>
 
     init(of reference: String, into folder: String, blobs: BlobCache, stallLimit: Duration, access: ImageAccess) throws
     {
@@ -31,7 +31,7 @@ final class ImageDownload: Sendable {
         self.blobs = blobs
         self.stallLimit = stallLimit
         report = { await access.reportProgress?($0) }
-        provided = Set(try FileSystem.list(folder + "/blobs/sha256"))
+        existingBlobs = Set(try FileSystem.list(folder + "/blobs/sha256"))
     }
 
     /// Runs `copy` until it succeeds; `hasAnswered` says that the registry was reachable a moment ago.
@@ -39,10 +39,10 @@ final class ImageDownload: Sendable {
         var attempts = 0
         var failures = 0
         while true {
-            let countBefore = finished.withLock(\.count)
+            let countBefore = finishedBlobs.withLock(\.count)
             do { return try await attempt(copy) } catch let error as ContainerError {
                 attempts += 1
-                failures = finished.withLock(\.count) > countBefore ? 1 : failures + 1
+                failures = finishedBlobs.withLock(\.count) > countBefore ? 1 : failures + 1
                 // A node that has no route to the registry asks its peers at once.
                 let fault = RegistryFault(error)
                 let isRetried = fault?.isTransient == true || fault == .unreachable && (hasAnswered || attempts > 1)
@@ -50,7 +50,7 @@ final class ImageDownload: Sendable {
                 let delay = Self.backoff.delay(attempt: failures)
                 await report("attempt \(attempts) failed (\(fault?.rawValue ?? "")); retrying in \(delay.text)")
                 try await Task.sleep(for: delay)
-                for part in parts { try FileSystem.removeAll(part) }
+                for part in partialBlobs { try FileSystem.removeAll(part) }
             }
         }
     }
@@ -68,31 +68,32 @@ final class ImageDownload: Sendable {
     /// Monitors the size of the download, and throws if it stalls.
     private func watch() async throws {
         // Each report adds a line to the job's history, so they become rarer.
-        var intervals = Backoff(first: Self.firstReport, maximum: .seconds(300))
+        var intervals = Backoff(first: Self.firstReportDelay, maximum: .seconds(300))
         var nextReport = ContinuousClock.now + intervals.next()
         var last = (size: ByteCount.zero, at: ContinuousClock.now)
         while true {
             try await Task.sleep(for: .milliseconds(500))
             keepFinishedBlobs()
-            let sizes = finished.withLock { Array($0.values) } + parts.compactMap { FileSystem.status($0)?.size }
+            let sizes =
+                finishedBlobs.withLock { Array($0.values) } + partialBlobs.compactMap { FileSystem.status($0)?.size }
             let size = sizes.reduce(ByteCount.zero, +)
             if size != last.size { last = (size, .now) }
-            if .now - last.at > stallLimit { throw RegistryFault.standstill(of: reference, for: stallLimit) }
+            if .now - last.at > stallLimit { throw RegistryFault.stallError(of: reference, for: stallLimit) }
             guard .now >= nextReport else { continue }
             nextReport = .now + intervals.next()
             await report("\(size) downloaded")
         }
     }
 
-    private var parts: [String] {
+    private var partialBlobs: [String] {
         ((try? FileSystem.list(folder)) ?? []).filter { $0.hasPrefix(Self.partPrefix) }.map { "\(folder)/\($0)" }
     }
 
     private func keepFinishedBlobs() {
-        for name in (try? FileSystem.list(folder + "/blobs/sha256")) ?? [] where !provided.contains(name) {
+        for name in (try? FileSystem.list(folder + "/blobs/sha256")) ?? [] where !existingBlobs.contains(name) {
             let path = "\(folder)/blobs/sha256/\(name)"
             let size = FileSystem.status(path)?.size ?? .zero
-            if finished.withLock({ $0.updateValue(size, forKey: name) == nil }) { blobs.keep(path) }
+            if finishedBlobs.withLock({ $0.updateValue(size, forKey: name) == nil }) { blobs.store(path) }
         }
     }
 }

@@ -5,7 +5,7 @@ struct ImageEviction {
     /// An image, or a blob of an unfinished pull.
     struct Entry {
         var parts: Set<String>
-        var used: Timestamp
+        var lastUsed: Timestamp
         var isKept: Bool
     }
 
@@ -18,7 +18,7 @@ struct ImageEviction {
         var users: [String: Int] = [:]
         for part in entries.flatMap(\.parts) { users[part, default: 0] += 1 }
         var total = users.keys.reduce(ByteCount.zero) { $0 + (sizes[$1] ?? .zero) }
-        for entry in entries.sorted(by: { $0.used < $1.used }) where total > limit && !entry.isKept {
+        for entry in entries.sorted(by: { $0.lastUsed < $1.lastUsed }) where total > limit && !entry.isKept {
             for part in entry.parts {
                 users[part, default: 0] -= 1
                 if users[part] == 0 { total = total - (sizes[part] ?? .zero) }

@@ -59,7 +59,7 @@ extension ImageUnpacker {
             for blob in Set(blobs) { try FileSystem.link("\(given)/\(FileSystem.name(of: blob))", to: blob) }
         }
         // skopeo verifies the blobs, but not the manifest itself.
-        guard try await digest(of: manifest, layout) == image.digest else { throw layout.damaged(image.digest) }
+        guard try await digest(of: manifest, layout) == image.digest else { throw layout.corruptionError(image.digest) }
         let copy = ["copy", "--quiet", "--format", "oci", "--dest-decompress", "dir:\(given)", "dir:\(converted)"]
         try await runSkopeo(copy, for: layout.name)
 
@@ -91,7 +91,7 @@ extension ImageUnpacker {
             timeout: timeout
         )
         if result.isSuccess { return result }
-        if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(name)") }
+        if reportsFullDisk(result.errorMessage) { throw cache.diskFullError("unpacking \(name)") }
         throw ContainerError.damagedImage(name, result.errorMessage)
     }
 
@@ -103,7 +103,7 @@ extension ImageUnpacker {
     /// tar in `folder`. Layers stay uncompressed, because compression could give the image a different key on each
     /// node.
     func layoutOfDockerArchive(
-        _ file: HeldFile,
+        _ file: PathDescriptor,
         named path: String,
         reference: String?,
         in folder: String
@@ -126,7 +126,7 @@ extension ImageUnpacker {
             let result = try await Tool("sh").run(["-c", command, "sh", file.path, plain], timeout: timeout)
             guard result.isSuccess else {
                 throw reportsFullDisk(result.errorMessage)
-                    ? cache.diskFull("unpacking \(path)") : ContainerError.damagedImage(path, result.errorMessage)
+                    ? cache.diskFullError("unpacking \(path)") : ContainerError.damagedImage(path, result.errorMessage)
             }
             try withErrorContext("naming \(plain)") { () throws(SystemError) in try FileSystem.move(plain, to: archive)
             }

@@ -55,18 +55,18 @@ extension ImageUnpacker {
         let diffIDs = found.configuration.rootfs?.diffIDs ?? []
         for digest in [found.digest, found.manifest.config.digest] {
             guard try "sha256:" + RunningDigest.of(file: layout.blob(digest)) == digest else {
-                throw layout.damaged(digest)
+                throw layout.corruptionError(digest)
             }
         }
         // Knowing a digest must not be enough to get a stored layer, and skopeo skips layers that have their own URL.
         for layer in layers {
-            guard FileSystem.exists(try layout.blob(layer.digest)) else { throw layout.damaged(layer.digest) }
+            guard FileSystem.exists(try layout.blob(layer.digest)) else { throw layout.corruptionError(layer.digest) }
         }
         var contents = zip(layers, diffIDs).map { "\($0.digest) \($1)" }
         if !found.volumes.isEmpty { contents.append("volumes of \(found.digest)") }
         let ids = try LayerStore.ids(of: contents, owner: owner)
         let store = cache.layers
-        return try await cache.holding(ids) {
+        return try await cache.withPinnedLayers(ids) {
             try requireBlobs(of: zip(layers, ids).filter { !store.contains($0.1) }.map(\.0), in: layout)
             return try await cache.store(described.key) { _, scratch in
                 try await store.add(ids, scratch: scratch, timeout: timeout) { index, root in
@@ -133,7 +133,7 @@ extension ImageUnpacker {
         let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)
             .unpackLayers(of: OCILayout(folder: scratch, name: layout.name), with: umoci, as: FileSystem.name(of: root))
         if result.isSuccess { return }
-        if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(layout.name)") }
+        if reportsFullDisk(result.errorMessage) { throw cache.diskFullError("unpacking \(layout.name)") }
         throw ContainerError.damagedImage(layout.name, result.errorMessage)
     }
 }

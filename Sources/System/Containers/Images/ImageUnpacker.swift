@@ -28,9 +28,9 @@ struct ImageUnpacker: Sendable {
                 return PreparedImage(key: key, rootFolder: root)
             }
         case .rootFolder(let path):
-            let (file, status) = try existing(path, "root file system folder", by: pathGuard)
+            let (file, status) = try openExisting(path, "root file system folder", by: pathGuard)
             defer { withExtendedLifetime(file) {} }
-            guard status.kind == .folder else { throw wrongKind(path, "a folder") }
+            guard status.kind == .folder else { throw wrongKindError(path, "a folder") }
             try requireRootFileSystem(file.path, name: path)
             return PreparedImage(key: ImageKey(rawValue: "folder-\(fingerprint(path))"), rootFolder: path)
         case .rootArchive(let path):
@@ -46,11 +46,13 @@ struct ImageUnpacker: Sendable {
                 return PreparedImage(key: key, rootFolder: root)
             }
         case .ociFolder(let path, let reference):
-            let (file, status) = try existing(path, "OCI image layout", by: pathGuard)
+            let (file, status) = try openExisting(path, "OCI image layout", by: pathGuard)
             if status.kind == .file, SIFFile.isSIF(file) {
                 return try await make(.rootArchive(path: path), by: pathGuard, access)
             }
-            guard status.kind == .folder else { throw wrongKind(path, "a folder; for a tar use `image.ociArchive`") }
+            guard status.kind == .folder else {
+                throw wrongKindError(path, "a folder; for a tar use `image.ociArchive`")
+            }
             guard pathGuard.securityContext != nil else {
                 return try await unpack(OCILayout(folder: path, name: path), reference: reference)
             }
@@ -123,11 +125,11 @@ struct ImageUnpacker: Sendable {
         _ what: String,
         by pathGuard: PathGuard,
         _ access: ImageAccess
-    ) throws -> (identity: String, open: () async throws -> HeldFile) {
-        if let upload = access.upload { return (upload.digest, { try HeldFile(try await upload.file()) }) }
-        let (file, status) = try existing(path, what, by: pathGuard)
+    ) throws -> (identity: String, open: () async throws -> PathDescriptor) {
+        if let upload = access.upload { return (upload.digest, { try PathDescriptor(try await upload.file()) }) }
+        let (file, status) = try openExisting(path, what, by: pathGuard)
         guard status.kind == .file else {
-            throw wrongKind(path, "a tar file; for a folder use `image.ociLayout` or `image.rootfs`")
+            throw wrongKindError(path, "a tar file; for a folder use `image.ociLayout` or `image.rootfs`")
         }
         return (identity(of: path, status), { file })
     }
@@ -148,10 +150,10 @@ struct ImageUnpacker: Sendable {
         return image
     }
 
-    func unpackTar(_ file: HeldFile, named path: String, into root: String) async throws {
+    func unpackTar(_ file: PathDescriptor, named path: String, into root: String) async throws {
         let result = try await Extractor(into: root, timeout: timeout).unpackImage(file)
         if result.isSuccess { return }
-        if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(path)") }
+        if reportsFullDisk(result.errorMessage) { throw cache.diskFullError("unpacking \(path)") }
         throw ContainerError(
             .imageInvalid,
             "\(path) could not be unpacked: \(lastErrorLine(of: result.errorMessage))",
@@ -160,11 +162,11 @@ struct ImageUnpacker: Sendable {
         )
     }
 
-    private func existing(
+    private func openExisting(
         _ path: String,
         _ what: String,
         by pathGuard: PathGuard
-    ) throws -> (HeldFile, FileSystem.Status) {
+    ) throws -> (PathDescriptor, FileSystem.Status) {
         guard path.hasPrefix("/") else {
             throw ContainerError(
                 .imageMissing,
@@ -181,7 +183,7 @@ struct ImageUnpacker: Sendable {
         )
     }
 
-    private func wrongKind(_ path: String, _ wanted: String) -> ContainerError {
+    private func wrongKindError(_ path: String, _ wanted: String) -> ContainerError {
         ContainerError(
             .imageInvalid,
             "\(path) is not \(wanted).",

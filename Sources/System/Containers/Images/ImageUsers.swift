@@ -26,7 +26,7 @@ struct ImageUsers {
             user.uid = uid
             user.gid = gid
         } else {
-            throw unknown("user", parts[0], "passwd")
+            throw notFoundError("user", parts[0], "passwd")
         }
         let groups = entries("group")
         if parts.count > 1 {
@@ -37,7 +37,7 @@ struct ImageUsers {
             {
                 user.gid = gid
             } else {
-                throw unknown("group", parts[1], "group")
+                throw notFoundError("group", parts[1], "group")
             }
         } else if let name = unixUser?[0] {
             let others = groups.compactMap { group -> UInt32? in
@@ -64,7 +64,7 @@ struct ImageUsers {
             .map { $0.split(separator: ":", omittingEmptySubsequences: false).map(String.init) }
     }
 
-    private func unknown(_ what: String, _ name: String, _ file: String) -> ContainerError {
+    private func notFoundError(_ what: String, _ name: String, _ file: String) -> ContainerError {
         let known = entries(file).prefix(20).map { $0[0] }.joined(separator: ", ")
         return ContainerError(
             .settingInvalid,

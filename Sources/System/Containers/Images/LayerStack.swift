@@ -13,7 +13,7 @@ final class LayerStack: Sendable, Equatable {
     let root: String
     /// The layers' IDs, lowest first.
     private let layers: [String]
-    private let view: HeldFile?
+    private let view: PathDescriptor?
 
     /// Opens the view; `mountPoint` is created, and is removed again.
     init(_ layers: [String], in folder: String, mountPoint: String) throws(SystemError) {
@@ -21,7 +21,7 @@ final class LayerStack: Sendable, Equatable {
         self.layers = layers
         let paths = layers.map { LayerStore(folder: folder).files(of: $0) }
         if paths.count == 1 {
-            _ = try HeldFile(paths[0])
+            _ = try PathDescriptor(paths[0])
             root = paths[0]
             view = nil
             return
@@ -30,7 +30,7 @@ final class LayerStack: Sendable, Equatable {
         defer { Mounts.removeMountPoints(in: mountPoint) }
         try FileSystem.createFolder(mountPoint + "/view")
         try Self.mount(paths, on: mountPoint + "/view")
-        let held = try HeldFile(mountPoint + "/view")
+        let held = try PathDescriptor(mountPoint + "/view")
         root = held.path + "/."
         view = held
     }
@@ -50,8 +50,8 @@ final class LayerStack: Sendable, Equatable {
         hasUserAttributes: Bool = !Privileges.current.isRoot
     ) throws(SystemError) {
         // Descriptors have short paths, whatever the length of the state folder's.
-        var held: [HeldFile] = []
-        for layer in layers.reversed() { held.append(try HeldFile(layer)) }
+        var held: [PathDescriptor] = []
+        for layer in layers.reversed() { held.append(try PathDescriptor(layer)) }
         defer { withExtendedLifetime(held) {} }
         let attributeOptions = hasUserAttributes ? ["userxattr"] : ["metacopy=off", "redirect_dir=off"]
         try Mounts.overlay(

@@ -12,7 +12,7 @@ final class LayoutMirror: Sendable {
     private let source: String
     private let folder: String
     private let pathGuard: PathGuard
-    private let files = Mutex<[String: HeldFile]>([:])
+    private let files = Mutex<[String: PathDescriptor]>([:])
 
     init(of source: String, in folder: String, by pathGuard: PathGuard) {
         self.source = source
@@ -43,9 +43,9 @@ final class LayoutMirror: Sendable {
 extension OCILayout {
     /// Opens a layout that was unpacked from an archive, rejecting devices and links that leave it.
     init(unpacked folder: String, name: String) throws {
-        let inside = NodePath(try HeldFile(folder).realPath ?? folder)
+        let inside = NodePath(try PathDescriptor(folder).realPath ?? folder)
         try self.init(folder: folder, name: name) { part in
-            guard let file = try? HeldFile("\(folder)/\(part)") else { return }
+            guard let file = try? PathDescriptor("\(folder)/\(part)") else { return }
             if file.status?.kind == .file, let real = file.realPath, inside.contains(NodePath(real)) { return }
             throw ContainerError(
                 .imageInvalid,

@@ -76,7 +76,7 @@ struct OCILayout {
         let tags = images.flatMap { $0.tags ?? [] }.sorted().joined(separator: ", ")
         let found = images.indices.filter { (images[$0].tags ?? []).contains { isMatched($0, by: wanted) } }
         if found.count == 1 { return found[0] }
-        guard found.isEmpty else { throw ambiguous(wanted, in: name, tags) }
+        guard found.isEmpty else { throw ambiguityError(wanted, in: name, tags) }
         throw ContainerError(
             .imageMissing,
             "\(name) holds no image \"\(wanted)\".",
@@ -89,7 +89,7 @@ struct OCILayout {
         name == reference || name.hasSuffix(":\(reference)") || name.hasSuffix("/\(reference)")
     }
 
-    private static func ambiguous(_ reference: String, in name: String, _ tags: String) -> ContainerError {
+    private static func ambiguityError(_ reference: String, in name: String, _ tags: String) -> ContainerError {
         ContainerError(
             .imageMissing,
             "\(name) holds several images \"\(reference)\".",
@@ -119,7 +119,7 @@ struct OCILayout {
             }
             if found.count > 1, found.contains(where: isForThisNode) { found.removeAll { !isForThisNode($0) } }
             guard Set(found.map(\.digest)).count < 2 else {
-                throw Self.ambiguous(reference, in: name, tags.joined(separator: ", "))
+                throw Self.ambiguityError(reference, in: name, tags.joined(separator: ", "))
             }
             return found.first
         }
@@ -184,7 +184,7 @@ struct OCILayout {
         let isValid =
             parts.count == 2
             && parts.allSatisfy { !$0.isEmpty && $0.utf8.allSatisfy { Character(UnicodeScalar($0)).isHexOrLetter } }
-        guard isValid else { throw damaged("digest \"\(digest)\"") }
+        guard isValid else { throw corruptionError("digest \"\(digest)\"") }
         let file = "blobs/\(parts[0])/\(parts[1])"
         try provide(file)
         return "\(folder)/\(file)"
@@ -192,15 +192,15 @@ struct OCILayout {
 
     func decode<Document: Decodable>(_ type: Document.Type, at path: String, _ what: String) throws -> Document {
         // Reject special files, because reading a FIFO would block until something writes to it.
-        if FileSystem.status(path, followingLinks: true)?.kind == .other { throw damaged(what) }
+        if FileSystem.status(path, followingLinks: true)?.kind == .other { throw corruptionError(what) }
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try FileSystem.read(path, limit: 8 << 20) } catch {
-            throw damaged("\(what): \(error)")
+            throw corruptionError("\(what): \(error)")
         }
-        do { return try JSONDecoder().decode(type, from: Data(bytes)) } catch { throw damaged(what) }
+        do { return try JSONDecoder().decode(type, from: Data(bytes)) } catch { throw corruptionError(what) }
     }
 
-    func damaged(_ what: String) -> ContainerError {
+    func corruptionError(_ what: String) -> ContainerError {
         ContainerError(
             .imageInvalid,
             "\(name) is damaged or incomplete at \(what).",

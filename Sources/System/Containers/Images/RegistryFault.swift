@@ -43,7 +43,7 @@ enum RegistryFault: String {
     }
 
     /// The error for a registry that has stopped sending.
-    static func standstill(of reference: String, for duration: Duration) -> ContainerError {
+    static func stallError(of reference: String, for duration: Duration) -> ContainerError {
         ContainerError(
             .imageMissing,
             "The image \(reference) could not be fetched: no data arrived for \(duration.text).",

@@ -23,7 +23,7 @@ struct SIFFile {
     var ociConfiguration: [UInt8]?
 
     /// Whether a file is a SIF or SquashFS image, judged by its content.
-    static func isSIF(_ file: HeldFile) -> Bool {
+    static func isSIF(_ file: PathDescriptor) -> Bool {
         let head = (try? FileSystem.readHead(file.path, count: 41)) ?? []
         return head.dropFirst(32).elementsEqual("SIF_MAGIC".utf8) || squashFSOffset(in: head) != nil
     }
@@ -37,7 +37,7 @@ struct SIFFile {
     }
 
     /// Parses the descriptors; `name` is used in error messages.
-    init(_ file: HeldFile, name: String) throws {
+    init(_ file: PathDescriptor, name: String) throws {
         func invalid(_ problem: String, _ remedy: String = "Copy the image again.") -> ContainerError {
             ContainerError(.imageInvalid, "The SIF image \(name) \(problem).", remedy: remedy)
         }
@@ -127,12 +127,12 @@ enum SIFLauncher {
 
 extension ImageUnpacker {
     /// Unpacks a SIF image; it runs as under `apptainer run`, or under `apptainer exec` if the job has a command.
-    func unpackSIF(_ file: HeldFile, named name: String, as key: ImageKey) async throws -> PreparedImage {
+    func unpackSIF(_ file: PathDescriptor, named name: String, as key: ImageKey) async throws -> PreparedImage {
         let sif = try SIFFile(file, name: name)
         return try await cache.store(key) { root, _ in
             let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)
                 .unpackSquashFS(file, offset: sif.offset, as: FileSystem.name(of: root))
-            if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(name)") }
+            if reportsFullDisk(result.errorMessage) { throw cache.diskFullError("unpacking \(name)") }
             // unsquashfs exits with 2 if it could not set an owner or create a device file, which is normal without
             // root.
             guard result.isSuccess || result.exit == .exited(code: 2) else {

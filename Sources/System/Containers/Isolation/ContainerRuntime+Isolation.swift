@@ -13,10 +13,10 @@ extension ContainerRuntime {
     ///
     /// Only permanent failures are cached, so the creation is retried after an error such as a full disk.
     private func layerMap() throws(SystemError) -> IDMap {
-        try knownLayerMap.withLock { (known) throws(SystemError) in
+        try cachedLayerMap.withLock { (known) throws(SystemError) in
             if let known { return try known.get() }
             do throws(SystemError) {
-                let map = try UserNamespace.workingMap(in: configuration.containersFolder)
+                let map = try UserNamespace.makeVerifiedMap(in: configuration.containersFolder)
                 known = .success(map)
                 return map
             } catch {
@@ -50,7 +50,7 @@ extension ContainerRuntime {
     /// In a user namespace runc and CRIU are not the host's root, so they cannot enter the agent's folders.
     func stage(
         _ specification: RuntimeSpecification,
-        _ paths: HeldPaths,
+        _ paths: MountSources,
         of id: ContainerID,
         hasNetworkHook: Bool,
         isRestore: Bool = false
@@ -77,12 +77,12 @@ extension ContainerRuntime {
             }
         }
         if isShifted {
-            staged.root.path = try root.add(HeldFile(folder.rootMount), as: "root", isRecursive: false)
+            staged.root.path = try root.add(PathDescriptor(folder.rootMount), as: "root", isRecursive: false)
             // For a restore, runc mounts the container's root in its own state folder, so CRIU must reach that folder
             // too.
             if isRestore {
                 _ = try sources.add(
-                    HeldFile(configuration.runcRoot),
+                    PathDescriptor(configuration.runcRoot),
                     as: "runc",
                     isRecursive: false
                 )

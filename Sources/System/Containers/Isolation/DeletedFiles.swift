@@ -13,7 +13,7 @@ struct DeletedFiles {
     /// Adds the open and mapped files in the mount at `target`, which is empty for the root.
     mutating func add(heldBy processes: [Int32], in target: String) {
         for process in processes {
-            guard let mount = try? HeldFile("/proc/\(process)/root\(target)").mount else { continue }
+            guard let mount = try? PathDescriptor("/proc/\(process)/root\(target)").mount else { continue }
             for folder in ["fd", "map_files"] { add(linksIn: "/proc/\(process)/\(folder)", on: [mount]) }
         }
     }
@@ -45,7 +45,7 @@ struct DeletedFiles {
     private mutating func add(linksIn folder: String, on mounts: Set<UInt64>) {
         for link in ((try? FileSystem.list(folder)) ?? []).map({ "\(folder)/\($0)" })
         where FileSystem.linkTarget(link)?.hasSuffix(" (deleted)") != false {
-            guard let file = try? HeldFile(link), let mount = file.mount, mounts.contains(mount) else { continue }
+            guard let file = try? PathDescriptor(link), let mount = file.mount, mounts.contains(mount) else { continue }
             var raw = stat()
             let isFound = withExtendedLifetime(file) { unsafe stat(file.path, &raw) == 0 }
             if isFound, raw.st_nlink == 0 { blocks[UInt64(raw.st_ino)] = Int64(raw.st_blocks) }

@@ -11,9 +11,9 @@ struct DiskMonitor: Sendable {
     /// The longest interval between measurements.
     ///
     /// Watching the free space is not enough, because one container's deletions can hide another's writes.
-    static let longestPause = Duration.seconds(30)
+    static let maximumInterval = Duration.seconds(30)
     /// A user whose containers use less than this is never blamed for a full disk.
-    static let negligible = ByteCount.mebibytes(16)
+    static let negligibleUse = ByteCount.mebibytes(16)
 
     /// A container to kill; `limit` is nil if the reason is the node's full disk.
     struct Excess: Equatable {
@@ -32,7 +32,7 @@ struct DiskMonitor: Sendable {
     private var entries: [ContainerID: Entry] = [:]
     private var lastFree: ByteCount?
     /// The sum of the drops in free space since the last measurement.
-    private var written = ByteCount.zero
+    private var writtenSinceMeasurement = ByteCount.zero
     private var lastMeasurement: ContinuousClock.Instant?
 
     /// The containers that have not been killed.
@@ -48,16 +48,16 @@ struct DiskMonitor: Sendable {
 
     /// Takes a reading of the free space, and says whether to measure now.
     mutating func isDue(free: ByteCount, total: ByteCount, now: ContinuousClock.Instant) -> Bool {
-        if let lastFree, free < lastFree { written = written + (lastFree - free) }
+        if let lastFree, free < lastFree { writtenSinceMeasurement = writtenSinceMeasurement + (lastFree - free) }
         lastFree = free
         let isNearLimit = entries.values.contains { entry in
-            !entry.isKilled && entry.limit.map { entry.used + written > $0 } == true
+            !entry.isKilled && entry.limit.map { entry.used + writtenSinceMeasurement > $0 } == true
         }
-        let isFilling = written > .zero && free < FileSystem.Space.reserve(of: total)
-        guard isNearLimit || isFilling || lastMeasurement.map({ now - $0 >= Self.longestPause }) ?? true else {
+        let isFilling = writtenSinceMeasurement > .zero && free < FileSystem.Space.reserve(of: total)
+        guard isNearLimit || isFilling || lastMeasurement.map({ now - $0 >= Self.maximumInterval }) ?? true else {
             return false
         }
-        written = .zero
+        writtenSinceMeasurement = .zero
         lastMeasurement = now
         return true
     }
@@ -91,7 +91,8 @@ struct DiskMonitor: Sendable {
         let candidates = containers.compactMap { id in entries[id].map { (id: id, entry: $0) } }
             .filter { isCandidate($0.entry) }
         let totals = Dictionary(candidates.map { ($0.entry.owner, $0.entry.used) }, uniquingKeysWith: +)
-        guard let (owner, used) = totals.max(by: { ($0.value, $0.key) < ($1.value, $1.key) }), used >= Self.negligible
+        guard let (owner, used) = totals.max(by: { ($0.value, $0.key) < ($1.value, $1.key) }),
+            used >= Self.negligibleUse
         else { return nil }
         return candidates.filter { $0.entry.owner == owner }.max { $0.entry.used < $1.entry.used }?.id
     }

@@ -6,8 +6,8 @@ internal import LinuxSystem
 ///
 /// The hook and the agent communicate through two FIFOs. Without an agent the hook fails, and so does the start.
 final class NetworkHook: Sendable {
-    private let question: OwnedDescriptor
-    private let answer: OwnedDescriptor
+    private let requestPipe: OwnedDescriptor
+    private let replyPipe: OwnedDescriptor
 
     private struct State: Decodable { var pid: Int32 }
 
@@ -26,8 +26,8 @@ final class NetworkHook: Sendable {
             return try OwnedDescriptor(opening: path, O_RDWR)
         }
         let first = try open("question")
-        answer = try open("answer")
-        question = first
+        replyPipe = try open("answer")
+        requestPipe = first
     }
 
     /// Fails a hook that is blocked on the FIFOs of a dead agent.
@@ -45,16 +45,16 @@ final class NetworkHook: Sendable {
         let serving = Task(name: "container.network") { () -> Bool in
             guard let pid = await onThread({ self.readProcess() }) else { return false }
             do { try await setUp(pid) } catch {
-                bestEffort("fail the network hook") { try answer.write(Array("no\n".utf8)) }
+                bestEffort("fail the network hook") { try replyPipe.write(Array("no\n".utf8)) }
                 throw error
             }
-            try answer.write(Array("yes\n".utf8))
+            try replyPipe.write(Array("yes\n".utf8))
             return true
         }
         let result: Result<RunningContainer, any Error>
         do { result = .success(try await launch()) } catch { result = .failure(error) }
         // Wakes the reader if the hook never ran.
-        bestEffort("wake the network hook's reader") { try question.write([UInt8(ascii: "\n")]) }
+        bestEffort("wake the network hook's reader") { try requestPipe.write([UInt8(ascii: "\n")]) }
         let didHookRun = try await serving.value
         let running = try result.get()
         guard didHookRun else {
@@ -69,7 +69,7 @@ final class NetworkHook: Sendable {
 
     private func readProcess() -> Int32? {
         var bytes: [UInt8] = []
-        while !bytes.contains(UInt8(ascii: "\n")), let more = try? question.read(upTo: 16 << 10) { bytes += more }
+        while !bytes.contains(UInt8(ascii: "\n")), let more = try? requestPipe.read(upTo: 16 << 10) { bytes += more }
         return try? JSONDecoder().decode(State.self, from: Data(bytes)).pid
     }
 }

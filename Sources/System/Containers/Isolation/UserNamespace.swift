@@ -22,19 +22,19 @@ package enum UserNamespace {
     static let firstID: UInt32 = 0x7000_0000
     static let idCount: UInt32 = 1 << 27
 
-    /// The name of the check that ``capability(in:)`` reports.
-    package static let capabilityName = "userNamespaces"
+    /// The name of the check that ``prerequisiteReport(in:)`` reports.
+    package static let prerequisiteName = "userNamespaces"
 
     /// Checks whether containers whose layers are in `folder` can have a user namespace.
-    package static func capability(in folder: String) -> PrerequisiteReport {
+    package static func prerequisiteReport(in folder: String) -> PrerequisiteReport {
         var place = folder
         while !FileSystem.exists(place), place != "/" { place = FileSystem.parent(of: place) }
         do throws(SystemError) {
-            _ = try workingMap(in: place)
-            return .present(capabilityName, "IDs from \(firstID) on")
+            _ = try makeVerifiedMap(in: place)
+            return .present(prerequisiteName, "IDs from \(firstID) on")
         } catch {
             return .absent(
-                capabilityName,
+                prerequisiteName,
                 "cannot \(error.operation): \(error.reason)",
                 cost: "With `privacy` enforced, root in users' containers is still root on this node.",
                 remedy: "Use Linux 5.19 or newer, keep folders.state on ext4, XFS or Btrfs, and set "
@@ -44,7 +44,7 @@ package enum UserNamespace {
     }
 
     /// Creates the ID map for container layers, and tests it by mounting an overlay in `folder`.
-    static func workingMap(in folder: String) throws(SystemError) -> IDMap {
+    static func makeVerifiedMap(in folder: String) throws(SystemError) -> IDMap {
         // overlayfs creates its internal files as the host's root, so the second line maps that user too.
         let lines = "0 \(firstID) \(idCount)\n\(idCount) 0 1\n"
         let map = try IDMap(users: lines, groups: lines)

@@ -9,7 +9,7 @@ package struct ContainerBridge: Sendable, Equatable {
     /// The name of the bridge's network namespace; nil means the agent's.
     package var namespace: String?
     /// The size of the buffer for frames that arrive while one container is frozen.
-    package var holdLimit: ByteCount = .mebibytes(4)
+    package var frameBufferLimit: ByteCount = .mebibytes(4)
 
     package init(name: String, namespace: String? = nil) {
         self.name = name
@@ -19,7 +19,7 @@ package struct ContainerBridge: Sendable, Equatable {
     static let cost = "Jobs that ask for an address of their own need the cluster's network, or go to other nodes."
 
     /// Checks for `godwitd doctor` whether the named bridge is usable; a nil name means that none is configured.
-    package static func capability(_ name: String?) async -> PrerequisiteReport {
+    package static func prerequisiteReport(_ name: String?) async -> PrerequisiteReport {
         func absent(_ detail: String, _ remedy: String) -> PrerequisiteReport {
             .absent("network.bridge", detail, cost: cost, remedy: remedy)
         }

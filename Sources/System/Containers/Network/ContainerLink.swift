@@ -12,9 +12,9 @@ struct ContainerLink: Sendable {
     /// The container's network namespace, by name.
     let namespace: String
     /// The name of the veth end on the bridge.
-    let host: String
+    let hostInterface: String
     /// The name of the TAP device that buffers frames during a freeze.
-    let hold: String
+    let tapInterface: String
 
     /// Derives the names; `stateFolder` distinguishes several agents on one machine.
     init(_ id: ContainerID, on bridge: ContainerBridge, stateFolder: String) {
@@ -22,8 +22,8 @@ struct ContainerLink: Sendable {
         namespace = Self.namespace(id, stateFolder: stateFolder)
         // An interface name has at most 15 characters.
         let hash = hexDigits(stableHash("\(stateFolder)\n\(id)"), count: 12)
-        host = "gw\(hash)"
-        hold = "gh\(hash)"
+        hostInterface = "gw\(hash)"
+        tapInterface = "gh\(hash)"
     }
 
     static func namespace(_ id: ContainerID, stateFolder: String) -> String { "\(prefix(stateFolder))\(id)" }
@@ -38,17 +38,17 @@ struct ContainerLink: Sendable {
     /// With `process`, the existing namespace of that process is used.
     func make(_ network: ContainerNetwork, inNamespaceOf process: Int32? = nil) async throws {
         try await remove()
-        try await name(process)
-        try await atBridge { (kernel) throws(SystemError) in
+        try await createNamedNamespace(process)
+        try await inBridgeNamespace { (kernel) throws(SystemError) in
             if network.routed == nil { try kernel.pinAddress(ofBridge: bridge.name) }
             try kernel.addVethPair(
-                host,
+                hostInterface,
                 hardwareAddress: Self.portAddress(),
                 peerAddress: network.hardwareAddress,
                 peerNamespace: NetworkNamespace.path(namespace)
             )
-            if network.routed != nil { try? kernel.set("ipv6/conf/\(host)/disable_ipv6", to: "1") }
-            try kernel.configureLink(host, mtu: network.routed?.mtu)
+            if network.routed != nil { try? kernel.setSysctl("ipv6/conf/\(hostInterface)/disable_ipv6", to: "1") }
+            try kernel.configureLink(hostInterface, mtu: network.routed?.mtu)
         }
         try await Self.change(at: NetworkNamespace.path(namespace)) { (kernel) throws(SystemError) in
             try Self.startLoopback(kernel)
@@ -56,18 +56,21 @@ struct ContainerLink: Sendable {
                 return try Self.configure(network.address.address, gateway: gateway, routed, kernel)
             }
             // IPv6 autoconfiguration would announce the container too early.
-            try? kernel.set("ipv6/conf/eth0/disable_ipv6", to: "1")
+            try? kernel.setSysctl("ipv6/conf/eth0/disable_ipv6", to: "1")
             try kernel.addAddress(IPAddress(network.address.address), length: network.address.length, on: "eth0")
             try kernel.configureLink("eth0")
             if let gateway = network.gateway { try kernel.addDefaultRoute(via: IPAddress(gateway), on: "eth0") }
         }
     }
 
-    private func name(_ process: Int32?) async throws {
+    private func createNamedNamespace(_ process: Int32?) async throws {
         guard let process else { return try await Self.netns(["add", namespace]) }
         // On its first run, ip(8) turns the namespace folder into a mount point, which hides earlier mounts in it. So
         // use ip(8) until that has happened, and bind-mount the namespace directly afterwards.
-        guard (try? HeldFile(NetworkNamespace.folder).mount).map({ $0 != (try? HeldFile("/run").mount) }) == true else {
+        guard
+            (try? PathDescriptor(NetworkNamespace.folder).mount).map({ $0 != (try? PathDescriptor("/run").mount) })
+                == true
+        else {
             return try await Self.netns(["attach", namespace, "\(process)"])
         }
         let path = NetworkNamespace.path(namespace)
@@ -81,8 +84,8 @@ struct ContainerLink: Sendable {
     static func startLoopback(_ kernel: SystemNetwork) throws(SystemError) {
         try kernel.configureLink("lo")
         // Both settings are conveniences, which a restricted kernel may reject.
-        try? kernel.set("ipv4/ping_group_range", to: "0 2147483647")
-        try? kernel.set("ipv4/ip_unprivileged_port_start", to: "0")
+        try? kernel.setSysctl("ipv4/ping_group_range", to: "0 2147483647")
+        try? kernel.setSysctl("ipv4/ip_unprivileged_port_start", to: "0")
     }
 
     /// Configures /32 and /128 addresses and a static gateway entry, which stay valid on any other node.
@@ -97,13 +100,13 @@ struct ContainerLink: Sendable {
             "ipv4/conf/all/accept_redirects", "ipv4/conf/eth0/accept_redirects", "ipv6/conf/eth0/accept_redirects",
             "ipv6/conf/eth0/accept_ra", "ipv6/conf/eth0/disable_ipv6",
         ] {
-            try? kernel.set(key, to: "0")
+            try? kernel.setSysctl(key, to: "0")
         }
         var pairs = [(own: IPAddress(address), gateway: IPAddress(gateway))]
-        if kernel.setting("ipv6/conf/eth0/disable_ipv6") == "0" {
+        if kernel.sysctl("ipv6/conf/eth0/disable_ipv6") == "0" {
             pairs.append((routed.range6.embedding(address), routed.range6.embedding(gateway)))
             // No link-local address.
-            try kernel.set("ipv6/conf/eth0/addr_gen_mode", to: "1")
+            try kernel.setSysctl("ipv6/conf/eth0/addr_gen_mode", to: "1")
         }
         try kernel.configureLink("eth0", mtu: routed.mtu)
         for (own, gateway) in pairs {
@@ -122,22 +125,22 @@ struct ContainerLink: Sendable {
     }
 
     /// Adds the container's port to the bridge, after which the container can send and answers ARP requests.
-    func join() async throws {
-        try await atBridge { (kernel) throws(SystemError) in
-            try kernel.configureLink(host, bridge: bridge.name)
+    func joinBridge() async throws {
+        try await inBridgeNamespace { (kernel) throws(SystemError) in
+            try kernel.configureLink(hostInterface, bridge: bridge.name)
             // In the cluster network, isolated ports keep containers from bypassing the firewall rules.
-            if bridge.name == RoutedNetwork.bridge { try kernel.isolatePort(host) }
+            if bridge.name == RoutedNetwork.bridge { try kernel.isolatePort(hostInterface) }
         }
-        try await forward(host)
+        try await enableForwarding(hostInterface)
     }
 
     /// Puts a bridge port into the forwarding state.
     ///
     /// The kernel can take a second to notice that a link is up (link watch), and refuses the change until then.
     /// Querying the link makes newer kernels notice immediately.
-    private func forward(_ port: String) async throws {
+    private func enableForwarding(_ port: String) async throws {
         try await withRetries(.constant(.milliseconds(2)), within: .seconds(3)) {
-            try await atBridge { (kernel) throws(SystemError) in
+            try await inBridgeNamespace { (kernel) throws(SystemError) in
                 _ = try kernel.link(port)
                 try kernel.setPort(port, isForwarding: true)
             }
@@ -146,57 +149,57 @@ struct ContainerLink: Sendable {
 
     /// Directs frames for the container's MAC address to its veth port.
     func attach(_ network: ContainerNetwork) async throws {
-        try await atBridge { (kernel) throws(SystemError) in
-            try kernel.setPort(host, isForwarding: true)
-            try kernel.addForwardingEntry(network.hardwareAddress, to: host)
+        try await inBridgeNamespace { (kernel) throws(SystemError) in
+            try kernel.setPort(hostInterface, isForwarding: true)
+            try kernel.addForwardingEntry(network.hardwareAddress, to: hostInterface)
         }
     }
 
     /// Adds the TAP device to the bridge, and directs frames for the container's MAC address to it.
     func divert(_ network: ContainerNetwork) async throws {
-        try await atBridge { (kernel) throws(SystemError) in
-            try? kernel.set("ipv6/conf/\(hold)/disable_ipv6", to: "1")
+        try await inBridgeNamespace { (kernel) throws(SystemError) in
+            try? kernel.setSysctl("ipv6/conf/\(tapInterface)/disable_ipv6", to: "1")
             try kernel.configureLink(
-                hold,
+                tapInterface,
                 mtu: network.routed?.mtu,
                 hardwareAddress: Self.portAddress(),
                 queueLength: 4096
             )
-            try kernel.configureLink(hold, bridge: bridge.name)
+            try kernel.configureLink(tapInterface, bridge: bridge.name)
         }
-        try await forward(hold)
+        try await enableForwarding(tapInterface)
         // The entry is sticky, so that the bridge does not relearn the address from the container's own frames.
-        try await atBridge { (kernel) throws(SystemError) in
-            try kernel.addForwardingEntry(network.hardwareAddress, to: hold, isSticky: true)
+        try await inBridgeNamespace { (kernel) throws(SystemError) in
+            try kernel.addForwardingEntry(network.hardwareAddress, to: tapInterface, isSticky: true)
         }
     }
 
     /// Blocks the container's traffic in both directions.
-    func cut() async throws {
-        try await atBridge { (kernel) throws(SystemError) in
-            do throws(SystemError) { try kernel.setPort(host, isForwarding: false) } catch {
+    func blockTraffic() async throws {
+        try await inBridgeNamespace { (kernel) throws(SystemError) in
+            do throws(SystemError) { try kernel.setPort(hostInterface, isForwarding: false) } catch {
                 // A container that is being removed may have lost its interface already.
                 if error.code != ENODEV { throw error }
             }
         }
     }
 
-    /// Like ``cut()``, and also deletes the bridge's forwarding entry for the container.
+    /// Like ``blockTraffic()``, and also deletes the bridge's forwarding entry for the container.
     func release(_ network: ContainerNetwork) async throws {
-        try await atBridge { (kernel) throws(SystemError) in
-            try kernel.setPort(host, isForwarding: false)
-            try kernel.removeForwardingEntry(network.hardwareAddress, at: hold)
+        try await inBridgeNamespace { (kernel) throws(SystemError) in
+            try kernel.setPort(hostInterface, isForwarding: false)
+            try kernel.removeForwardingEntry(network.hardwareAddress, at: tapInterface)
         }
     }
 
-    /// Undoes ``cut()``.
-    func open() async throws { try await forward(host) }
+    /// Undoes ``blockTraffic()``.
+    func unblockTraffic() async throws { try await enableForwarding(hostInterface) }
 
     /// Deletes the veth pair and the namespace, if they exist.
     func remove() async throws {
         guard FileSystem.exists(NetworkNamespace.path(namespace)) else { return }
         // Delete the pair explicitly, because the namespace lives until its last process has exited.
-        try? await atBridge { (kernel) throws(SystemError) in try kernel.removeVethPair(host) }
+        try? await inBridgeNamespace { (kernel) throws(SystemError) in try kernel.removeVethPair(hostInterface) }
         // This is all that `ip netns delete` does.
         try await tryOnThread { [path = NetworkNamespace.path(namespace)] in
             try withErrorContext("removing the container's network") { () throws(SystemError) in
@@ -208,7 +211,8 @@ struct ContainerLink: Sendable {
 
     // MARK: The kernel
 
-    private func atBridge(_ body: @escaping @Sendable (SystemNetwork) throws(SystemError) -> Void) async throws {
+    private func inBridgeNamespace(_ body: @escaping @Sendable (SystemNetwork) throws(SystemError) -> Void) async throws
+    {
         try await Self.change(at: bridge.namespace.map(NetworkNamespace.path) ?? "/proc/self/ns/net", body)
     }
 

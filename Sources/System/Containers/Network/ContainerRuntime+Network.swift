@@ -9,15 +9,16 @@ internal import Synchronization
 extension ContainerRuntime {
     /// Starts buffering a container's incoming frames, unless it uses the node's network or is locked already.
     ///
-    /// Outgoing frames pass until ``cutNetwork(of:)``. The buffer keeps the newest ``ContainerBridge/holdLimit`` bytes.
+    /// Outgoing frames pass until ``blockNetwork(of:)``. The buffer keeps the newest
+    /// ``ContainerBridge/frameBufferLimit`` bytes.
     package func lockNetwork(of id: ContainerID) async throws {
-        guard let (link, network) = try link(of: id), hold(of: id) == nil else { return }
+        guard let (link, network) = try link(of: id), frameBuffer(of: id) == nil else { return }
         try await divert(id, link, network)
     }
 
     func divert(_ id: ContainerID, _ link: ContainerLink, _ network: ContainerNetwork) async throws {
         let hold = try await NetworkNamespace.run(in: link.bridge.namespace) { () throws(SystemError) in
-            try NetworkHold(link, hardwareAddress: network.hardwareAddress, limit: link.bridge.holdLimit)
+            try IncomingFrameBuffer(link, hardwareAddress: network.hardwareAddress, limit: link.bridge.frameBufferLimit)
         }
         try withErrorContext("buffering incoming frames for \(id)") { () throws(SystemError) in try hold.begin() }
         do { try await link.divert(network) } catch {
@@ -25,7 +26,7 @@ extension ContainerRuntime {
             _ = await hold.end()
             throw error
         }
-        holds.withLock { $0[id] = hold }
+        frameBuffers.withLock { $0[id] = hold }
     }
 
     /// Deletes the iptables rules with which CRIU drops all packets of a container.
@@ -50,28 +51,28 @@ extension ContainerRuntime {
     }
 
     /// Whether the container's incoming frames are being buffered.
-    package func isNetworkLocked(of id: ContainerID) -> Bool { hold(of: id) != nil }
+    package func isNetworkLocked(of id: ContainerID) -> Bool { frameBuffer(of: id) != nil }
 
     /// Disconnects a container that has migrated, and returns its buffered frames for the destination.
     ///
     /// The bridge forwards or floods later frames as usual. Each frame is either returned or forwarded, never both.
-    package func handOverNetwork(of id: ContainerID) async throws -> HeldFrames {
-        guard let (link, network) = try link(of: id) else { return HeldFrames() }
-        guard let hold = hold(of: id) else {
-            try await link.cut()
-            return HeldFrames()
+    package func handOverNetwork(of id: ContainerID) async throws -> BufferedFrames {
+        guard let (link, network) = try link(of: id) else { return BufferedFrames() }
+        guard let hold = frameBuffer(of: id) else {
+            try await link.blockTraffic()
+            return BufferedFrames()
         }
         try await link.release(network)
-        holds.withLock { $0[id] = nil }
+        frameBuffers.withLock { $0[id] = nil }
         return await hold.end()
     }
 
     /// Delivers frames to a container ahead of those that this node has buffered for it.
-    package func inject(_ held: HeldFrames, into id: ContainerID) async throws {
+    package func inject(_ held: BufferedFrames, into id: ContainerID) async throws {
         guard !held.frames.isEmpty, let (link, _) = try link(of: id) else { return }
-        if let hold = hold(of: id) { return hold.inject(held) }
+        if let hold = frameBuffer(of: id) { return hold.inject(held) }
         try await NetworkNamespace.run(in: link.bridge.namespace) { () throws(SystemError) in
-            let frameSocket = try FrameSocket(link.host)
+            let frameSocket = try FrameSocket(link.hostInterface)
             for frame in held.frames { try? frameSocket.send(frame) }
         }
     }
@@ -82,7 +83,7 @@ extension ContainerRuntime {
     }
 
     private func announce(_ link: ContainerLink, _ network: ContainerNetwork) async throws {
-        let frame = Self.announcement(network)
+        let frame = Self.gratuitousARP(network)
         try await NetworkNamespace.run(in: link.namespace) { () throws(SystemError) in
             let socket = try FrameSocket("eth0")
             try socket.send(frame)
@@ -90,7 +91,7 @@ extension ContainerRuntime {
         }
     }
 
-    static func announcement(_ network: ContainerNetwork) -> [UInt8] {
+    static func gratuitousARP(_ network: ContainerNetwork) -> [UInt8] {
         let own = network.hardwareAddress
         let address = network.address.address.bytes
         let broadcast = [UInt8](repeating: 0xFF, count: 6)
@@ -106,21 +107,21 @@ extension ContainerRuntime {
     ///
     /// Does nothing for a container on the node's network.
     @discardableResult
-    package func unlockNetwork(of id: ContainerID) async throws -> HeldFrameStatistics {
-        guard let (link, network) = try link(of: id) else { return HeldFrameStatistics() }
-        guard let hold = holds.withLock({ $0.removeValue(forKey: id) }) else {
+    package func unlockNetwork(of id: ContainerID) async throws -> BufferedFrameStatistics {
+        guard let (link, network) = try link(of: id) else { return BufferedFrameStatistics() }
+        guard let hold = frameBuffers.withLock({ $0.removeValue(forKey: id) }) else {
             try await link.attach(network)
-            return HeldFrameStatistics()
+            return BufferedFrameStatistics()
         }
         // Reopen the port first, because the container acknowledges replayed frames immediately.
-        do { try await link.open() } catch {
-            holds.withLock { $0[id] = hold }
+        do { try await link.unblockTraffic() } catch {
+            frameBuffers.withLock { $0[id] = hold }
             throw error
         }
         var count = hold.replay()
         // From here on frames go to the container; the few still queued at the TAP device are delivered below.
         do { try await link.attach(network) } catch {
-            holds.withLock { $0[id] = hold }
+            frameBuffers.withLock { $0[id] = hold }
             throw error
         }
         let rest = await hold.end()
@@ -134,8 +135,8 @@ extension ContainerRuntime {
     /// Otherwise retransmissions would carry later timestamps than the restored container's segments, which peers would
     /// then drop (RFC 7323, PAWS). Blocking also keeps peers from seeing the connections close when the processes are
     /// killed.
-    package func cutNetwork(of id: ContainerID) async throws {
-        if let (link, _) = try link(of: id) { try await link.cut() }
+    package func blockNetwork(of id: ContainerID) async throws {
+        if let (link, _) = try link(of: id) { try await link.blockTraffic() }
     }
 
     /// The address of each container that has one, whether it runs or has ended.
@@ -155,7 +156,7 @@ extension ContainerRuntime {
 
     // MARK: Setup and removal
 
-    private func hold(of id: ContainerID) -> NetworkHold? { holds.withLock { $0[id] } }
+    private func frameBuffer(of id: ContainerID) -> IncomingFrameBuffer? { frameBuffers.withLock { $0[id] } }
 
     /// The interfaces of a container that has a network of its own; nil when it has none, or there is no such
     /// container.
@@ -175,7 +176,7 @@ extension ContainerRuntime {
         return ContainerLink(id, on: bridge, stateFolder: configuration.stateFolder)
     }
 
-    /// Creates a new container's network; with `isHeld`, incoming frames are buffered from the start.
+    /// Creates a new container's network; with `isReportable`, incoming frames are buffered from the start.
     func makeNetwork(
         _ network: ContainerNetwork?,
         of id: ContainerID,
@@ -188,7 +189,7 @@ extension ContainerRuntime {
         // Start buffering before joining the bridge: until its sockets are restored, the container would answer with
         // resets.
         if isHeld { try await divert(id, link, network) }
-        try await link.join()
+        try await link.joinBridge()
         guard !isHeld else { return }
         try await link.attach(network)
         // The address may have been on another node before.
@@ -225,14 +226,14 @@ extension ContainerRuntime {
 
     /// Removes the network of a container that is gone.
     func removeNetwork(of id: ContainerID) async throws {
-        let hold = holds.withLock { $0.removeValue(forKey: id) }
+        let hold = frameBuffers.withLock { $0.removeValue(forKey: id) }
         let bridge = configuration.bridge ?? configuration.routedBridge
         try await ContainerLink(id, on: bridge, stateFolder: configuration.stateFolder).remove()
         _ = await hold?.end()
     }
 
     /// Removes network namespaces whose container is gone, for example because its folder was deleted by hand.
-    func removeStrayNetworks(besides names: Set<String>) async {
+    func removeStrayNetworks(except names: Set<String>) async {
         let prefix = networkPrefix
         for name in (try? FileSystem.list(NetworkNamespace.folder)) ?? [] where name.hasPrefix(prefix) {
             let id = ContainerID(rawValue: String(name.dropFirst(prefix.count)))
@@ -246,7 +247,7 @@ extension ContainerRuntime {
     func adoptNetwork(of id: ContainerID) async throws {
         guard let (link, network) = try link(of: id) else { return }
         // The bridge may have been recreated.
-        try await link.join()
+        try await link.joinBridge()
         try await link.attach(network)
         // The container may have migrated here without being announced.
         try await announce(link, network)

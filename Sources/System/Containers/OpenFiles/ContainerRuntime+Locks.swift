@@ -26,7 +26,9 @@ extension ContainerRuntime {
         try await tryOnThread { [self] in
             let files = try processFiles(of: id)
             if hasOlderNodes,
-                let file = files.first(where: { $0.hasExternalLock || $0.place == .layer && $0.database() == .certain })
+                let file = files.first(where: {
+                    $0.hasExternalLock || $0.backing == .layer && $0.database() == .certain
+                })
             {
                 throw ContainerError(
                     .checkpointObstructed,
@@ -44,7 +46,7 @@ extension ContainerRuntime {
     package func flushMounts(of id: ContainerID, images: String) async throws {
         try await tryOnThread { [self] in
             let files = try processFiles(of: id)
-            for file in files where file.place == .mount && file.isWritable && file.status() != nil {
+            for file in files where file.backing == .mount && file.isWritable && file.status() != nil {
                 if FileSystem.networkType(at: file.link) != nil { try file.flush() }
             }
             try MountedFiles(files).write(in: images)

@@ -43,7 +43,7 @@ extension RuntimeSpecification.Process.User {
 
 extension ProcessFile {
     fileprivate func deniesRootAccess() -> Bool {
-        guard place == .mount || place == .readOnlyMount else { return false }
+        guard backing == .mount || backing == .readOnlyMount else { return false }
         return unsafe access("/proc/\(process)/root\(path)", isWritable ? W_OK : R_OK) != 0 && errno == EACCES
     }
 }

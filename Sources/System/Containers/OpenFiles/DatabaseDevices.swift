@@ -27,7 +27,7 @@ extension ContainerRuntime {
     /// Records the inode and device numbers of a frozen container's SQLite databases in its dump.
     func recordDatabases(of id: ContainerID, in images: String) async throws {
         let files = try processFiles(of: id)
-        try await KeptInodes.find(among: files, in: folder(of: id)).write(in: images)
+        try await PreservedInodes.find(among: files, in: folder(of: id)).write(in: images)
         try await tryOnThread { try DatabaseDevices.write(files, in: images) }
     }
 

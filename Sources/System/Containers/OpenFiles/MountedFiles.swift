@@ -27,7 +27,7 @@ struct MountedFiles: Sendable, Codable, Equatable {
             let modified = status.size > .zero ? status.modified.rawValue : nil
             stamps[file.path] = Stamp(size: status.size.rawValue, modified: modified)
         }
-        for file in files where file.place == .mount && file.database() == .certain {
+        for file in files where file.backing == .mount && file.database() == .certain {
             stamps[file.path, default: Stamp()].inode = file.status()?.inode
         }
     }

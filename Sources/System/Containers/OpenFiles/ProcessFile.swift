@@ -7,7 +7,7 @@ internal import ResourceSamples
 /// A file that a container's process has open, as `/proc` describes it.
 struct ProcessFile: Sendable {
     /// Where the file is stored, which decides what a restore does with it.
-    enum Place: Sendable {
+    enum Backing: Sendable {
         /// In the writable layer or a tmpfs of the container; a restore recreates it.
         case layer, memory
         /// In a bind mount; a restore reopens it.
@@ -25,7 +25,7 @@ struct ProcessFile: Sendable {
     let descriptor: Int32
     /// The path in the container.
     let path: String
-    let place: Place
+    let backing: Backing
     let flags: Int32
     let locks: [FileLock]
 
@@ -34,13 +34,13 @@ struct ProcessFile: Sendable {
 
     /// Whether the file's locks could block the job's next container; shared locks count only in a writable mount.
     var hasExternalLock: Bool {
-        place == .mount ? !locks.isEmpty : place == .readOnlyMount && locks.contains(where: \.isExclusive)
+        backing == .mount ? !locks.isEmpty : backing == .readOnlyMount && locks.contains(where: \.isExclusive)
     }
 
     /// Lists the open files that are not deleted; it reads only /proc, so a hung file server cannot block it.
     static func all(of processes: [Int32], _ specification: RuntimeSpecification) -> [ProcessFile] {
         let privateMountPoints = Set(specification.mounts.filter { $0.type != "bind" }.map(\.destination))
-        var places: [UInt64: Place] = [:]
+        var places: [UInt64: Backing] = [:]
         for process in processes where places.isEmpty {
             guard let text = try? FileSystem.read("/proc/\(process)/mountinfo", limit: 64 << 20) else { continue }
             for mount in (try? MountEntry.parse(text.span)) ?? [] {
@@ -60,7 +60,7 @@ struct ProcessFile: Sendable {
         }
     }
 
-    private static func find(_ name: String, of process: Int32, _ places: [UInt64: Place]) -> ProcessFile? {
+    private static func find(_ name: String, of process: Int32, _ places: [UInt64: Backing]) -> ProcessFile? {
         guard let descriptor = Int32(name), let path = FileSystem.linkTarget("/proc/\(process)/fd/\(name)"),
             path.utf8.first == UInt8(ascii: "/"), !path.hasSuffix(" (deleted)"),
             let text = try? FileSystem.readText("/proc/\(process)/fdinfo/\(name)", limit: 16 << 20)
@@ -74,7 +74,7 @@ struct ProcessFile: Sendable {
             process: process,
             descriptor: descriptor,
             path: path,
-            place: place,
+            backing: place,
             flags: flags,
             locks: FileLock.parse(text)
         )

@@ -23,8 +23,8 @@ enum MountPlaceholder {
         for mount in nested {
             let end = NodePath(mount.target).moved(from: outer, to: NodePath(folder))
             var place = NodePath(folder)
-            for name in end.names.dropFirst(place.names.count) {
-                place.names.append(name)
+            for name in end.components.dropFirst(place.components.count) {
+                place.components.append(name)
                 if FileSystem.exists(place.text) { continue }
                 if place == end, !mount.isFolder {
                     _ = try FileSystem.create(place.text, mode: 0o600)
@@ -41,7 +41,7 @@ extension NodePath {
     /// This path with its ancestor `old` replaced by `new`.
     func moved(from old: NodePath, to new: NodePath) -> NodePath {
         var path = new
-        path.names += names.dropFirst(old.names.count)
+        path.components += components.dropFirst(old.components.count)
         return path
     }
 }

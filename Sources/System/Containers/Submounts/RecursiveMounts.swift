@@ -21,7 +21,7 @@ package struct RecursiveMounts: Sendable {
                 let outer = NodePath(mount.target)
                 let target = point.moved(from: NodePath(mount.source), to: outer)
                 // Another of the job's mounts may hide the mount point.
-                return !targets.contains { $0.names.count > outer.names.count && $0.contains(target) }
+                return !targets.contains { $0.components.count > outer.components.count && $0.contains(target) }
             }
             guard !enclosing.isEmpty else { continue }
             if entry.isAutomounter {
@@ -41,7 +41,7 @@ extension ContainerRuntime {
         // PRoot works in the node's mount namespace, and its Landlock rules cover submounts.
         if case .proot = configuration.engine { return nil }
         let resolved = mounts.map { mount in
-            let source = (try? HeldFile(mount.source))?.realPath ?? mount.source
+            let source = (try? PathDescriptor(mount.source))?.realPath ?? mount.source
             return JobSpecification.Mount(source: source, target: mount.target, isReadOnly: mount.isReadOnly)
         }
         var found = RecursiveMounts(resolved, in: try Machine.mounts())

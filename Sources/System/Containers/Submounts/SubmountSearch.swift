@@ -50,7 +50,7 @@ package struct SubmountSearch: Sendable {
     package var expectedMountPoints: [String] = []
 
     private let job: JobSpecification
-    private let outer: [JobSpecification.Mount]
+    private let jobMounts: [JobSpecification.Mount]
     private let user: UnixUser
     private let pathGuard: PathGuard
     private let responds: @Sendable (String) async throws -> Bool
@@ -66,7 +66,7 @@ package struct SubmountSearch: Sendable {
         let software = job.runsOnNodeFiles ? NodeRootImage.softwareFolders : []
         self.job = job
         self.responds = responds
-        outer =
+        jobMounts =
             mounts
             + software.filter { folder in !mounts.contains { $0.target == folder } }.map {
                 JobSpecification.Mount(source: $0, target: $0, isReadOnly: true)
@@ -85,16 +85,16 @@ package struct SubmountSearch: Sendable {
             words: job.command + job.arguments + streams,
             environment: job.environment
         )
-        var wanted = onNode(mentioned.all, roots)
-        if let hung = try await request(wanted, roots).first {
+        var wanted = pathsOnNode(mentioned.all, roots)
+        if let hung = try await triggerAutomounts(wanted, roots).first {
             let root = roots.first { $0.path.contains(NodePath(hung)) }
             throw Unresponsive(path: hung, source: root?.mount.source ?? hung)
         }
         var findings = Findings()
         if try readTable().contains(where: \.isAutomounter) {
             findings.failedAutomounts = try failedAutomounts(among: wanted)
-            let linked = try onNode(mentioned.folders.flatMap(linkTargets), roots)
-            _ = try await request(linked, roots)
+            let linked = try pathsOnNode(mentioned.folders.flatMap(linkTargets), roots)
+            _ = try await triggerAutomounts(linked, roots)
             wanted += linked
         }
         for root in roots { try await search(root, wanted: wanted, &findings) }
@@ -104,7 +104,7 @@ package struct SubmountSearch: Sendable {
 
     /// Has an automounter mount the file systems of a checkpoint, and throws if this node lacks one.
     package func require(_ submounts: Submounts) async throws {
-        try submounts.requireWithin(outer)
+        try submounts.requireWithin(jobMounts)
         let hung = try await unresponsive(among: submounts.sources)
         let mountPoints = try Set(readTable().map(\.mountPoint))
         for source in submounts.sources {
@@ -112,7 +112,7 @@ package struct SubmountSearch: Sendable {
             let isPresent =
                 try !hung.contains(source)
                 && user.withCredentials {
-                    guard let path = try? HeldFile(source).realPath else { return false }
+                    guard let path = try? PathDescriptor(source).realPath else { return false }
                     return mountPoints.contains(path) || (try? FileSystem.list(path, limit: 1))?.isEmpty == false
                 }
             guard isPresent else { throw Unresponsive(path: source, source: source) }
@@ -120,8 +120,8 @@ package struct SubmountSearch: Sendable {
     }
 
     private func rootsWithSubmounts() throws -> [Root] {
-        let roots = outer.compactMap { mount in
-            (try? user.withCredentials { try HeldFile(mount.source) })?.realPath.map {
+        let roots = jobMounts.compactMap { mount in
+            (try? user.withCredentials { try PathDescriptor(mount.source) })?.realPath.map {
                 Root(mount: mount, path: NodePath($0))
             }
         }
@@ -145,7 +145,7 @@ package struct SubmountSearch: Sendable {
     }
 
     /// Translates paths of the container, and drops those outside the roots.
-    private func onNode(_ paths: [NodePath], _ roots: [Root]) -> [NodePath] {
+    private func pathsOnNode(_ paths: [NodePath], _ roots: [Root]) -> [NodePath] {
         roots.flatMap { root in
             let target = NodePath(root.mount.target)
             return paths.filter(target.contains).map { $0.moved(from: target, to: root.path) }
@@ -154,7 +154,7 @@ package struct SubmountSearch: Sendable {
 
     /// The absolute targets of the symbolic links in a folder of the container, such as `scratch -> /scratch/ada`.
     private func linkTargets(in folder: NodePath) throws -> [NodePath] {
-        let enclosing = outer.filter { NodePath($0.target).contains(folder) }
+        let enclosing = jobMounts.filter { NodePath($0.target).contains(folder) }
         guard let mount = enclosing.max(by: { $0.target.count < $1.target.count }) else { return [] }
         let path = folder.moved(from: NodePath(mount.target), to: NodePath(mount.source)).text
         let mountPoints = try Set(readTable().map(\.mountPoint))
@@ -166,17 +166,19 @@ package struct SubmountSearch: Sendable {
     }
 
     /// Probes the submounts that hold the paths, which mounts automounted ones, and returns those that hang.
-    private func request(_ paths: [NodePath], _ roots: [Root]) async throws -> [String] {
+    private func triggerAutomounts(_ paths: [NodePath], _ roots: [Root]) async throws -> [String] {
         var seen: Set<String> = []
         var hung: [String] = []
         for _ in 0..<Self.automountDepth {
             let table = try readTable()
-            let points = roots.flatMap { mountPoints(in: $0, table) }.sorted { $0.names.count > $1.names.count }
+            let points = roots.flatMap { mountPoints(in: $0, table) }.sorted {
+                $0.components.count > $1.components.count
+            }
             var places: [String] = []
             for path in paths where places.count < Self.probeLimit {
                 guard var place = points.first(where: { $0.contains(path) }) else { continue }
                 if table.hasAutomounter(at: place.text) {
-                    place.names = Array(path.names.prefix(place.names.count + 1))
+                    place.components = Array(path.components.prefix(place.components.count + 1))
                 }
                 if seen.insert(place.text).inserted { places.append(place.text) }
             }
@@ -189,12 +191,12 @@ package struct SubmountSearch: Sendable {
     /// The automounters' entries that contain the paths, and that are not mounted although they were requested.
     private func failedAutomounts(among paths: [NodePath]) throws -> [String] {
         let table = try readTable()
-        let points = table.map { NodePath($0.mountPoint) }.sorted { $0.names.count > $1.names.count }
+        let points = table.map { NodePath($0.mountPoint) }.sorted { $0.components.count > $1.components.count }
         let entries = paths.compactMap { path -> String? in
             guard var entry = points.first(where: { $0.contains(path) }), table.hasAutomounter(at: entry.text),
                 entry != path
             else { return nil }
-            entry.names.append(path.names[entry.names.count])
+            entry.components.append(path.components[entry.components.count])
             // An entry may be only the parent folder of mounts.
             return points.contains { entry.contains($0) } ? nil : entry.text
         }
@@ -209,8 +211,8 @@ package struct SubmountSearch: Sendable {
     /// The mount points of a root that none of the job's other mounts hides.
     private func visibleMountPoints(in root: Root) throws -> [NodePath] {
         let target = NodePath(root.mount.target)
-        let targets: [String] = outer.map(\.target) + job.volumes.map(\.target) + (job.datasets ?? []).map(\.target)
-        let hidden = onNode(targets.map { NodePath($0) }.filter { $0 != target }, [root])
+        let targets: [String] = jobMounts.map(\.target) + job.volumes.map(\.target) + (job.datasets ?? []).map(\.target)
+        let hidden = pathsOnNode(targets.map { NodePath($0) }.filter { $0 != target }, [root])
         let points = try mountPoints(in: root, readTable()).filter { point in !hidden.contains { $0.contains(point) } }
         guard points.count > Self.mountLimit else { return points }
         throw ContainerError(
@@ -256,7 +258,7 @@ package struct SubmountSearch: Sendable {
 
     /// Whether both the job's user and runc, which is root, can reach a mount point from the enclosing one.
     private func isReachable(_ point: NodePath, from enclosing: NodePath, _ findings: inout Findings) throws -> Bool {
-        guard let top = try? user.withCredentials({ try HeldFile(enclosing.text) }) else { return false }
+        guard let top = try? user.withCredentials({ try PathDescriptor(enclosing.text) }) else { return false }
         defer { withExtendedLifetime(top) {} }
         let parent = FileSystem.parent(of: point.moved(from: enclosing, to: NodePath(top.path)).text) + "/."
         guard try user.withCredentials({ FileSystem.status(parent) }) != nil else { return false }
@@ -273,8 +275,8 @@ package struct SubmountSearch: Sendable {
         isOptional: Bool,
         _ table: [MountEntry]
     ) throws -> JobSpecification.Mount? {
-        let file: HeldFile
-        do { file = try user.withCredentials { try HeldFile(point.text) } } catch let error as SystemError {
+        let file: PathDescriptor
+        do { file = try user.withCredentials { try PathDescriptor(point.text) } } catch let error as SystemError {
             return error.isAbsent || isOptional ? nil : MountPlaceholder.mount(at: target)
         }
         // A later mount above this one may hide it.

@@ -16,21 +16,21 @@ struct FileHistory: Sendable {
     /// Paths that the job has created.
     private(set) var absentAtCheckpoint: Set<MountPath> = []
     /// The folders whose entries were all recorded.
-    private(set) var listed: Set<MountPath> = []
+    private(set) var listedFolders: Set<MountPath> = []
     /// The folders that were first listed after the job had resumed, with their modification times then.
     private(set) var lateListings: [MountPath: Int64] = [:]
     private(set) var workFolders: Set<MountPath> = []
     /// The files that the job wrote before the checkpoint.
     private(set) var writtenBeforeCheckpoint: [FileID: Ownership] = [:]
     /// The files that were open at the checkpoint, or were opened since.
-    private(set) var used: Set<FileID> = []
+    private(set) var usedFiles: Set<FileID> = []
     /// The files that were open at the checkpoint.
-    private(set) var open: Set<FileID> = []
+    private(set) var openAtCheckpoint: Set<FileID> = []
     /// The files that the job read before the checkpoint.
     private(set) var inputs: Set<FileID> = []
-    private(set) var created: Set<FileID> = []
+    private(set) var createdFiles: Set<FileID> = []
     private(set) var writes: [FileID: WriteAccess] = [:]
-    private(set) var appended: Set<FileID> = []
+    private(set) var appendedFiles: Set<FileID> = []
     private(set) var copies: [FileVersion: Copy] = [:]
     /// A hash of each version's last bytes, to check later that the file was only appended to.
     private(set) var tailHashes: [FileVersion: UInt64] = [:]
@@ -39,13 +39,13 @@ struct FileHistory: Sendable {
     /// The files that another process had open for writing.
     private(set) var openedByOtherWriters: Set<FileID> = []
     /// The files that another machine could have written unnoticed.
-    private(set) var unwatched: Set<FileID> = []
+    private(set) var unwatchedFiles: Set<FileID> = []
     private(set) var closedSizes: [FileID: Int64] = [:]
 
     /// The time of the checkpoint.
-    let began: Int64
+    let startTime: Int64
     /// When the last journaled container exited, if that was recorded.
-    let ended: Int64?
+    let endTime: Int64?
     /// Whether the journal recorded every file that was opened, by every container since the checkpoint.
     let isComplete: Bool
     /// False if the checkpoint stopped the job and no container has run since.
@@ -63,17 +63,18 @@ struct FileHistory: Sendable {
             && zip(containerSegments, containerSegments.dropFirst()).allSatisfy { earlier, later in
                 later.previous == (later.id.incarnation == earlier.id.incarnation ? earlier.id.number : 0)
             }
-        began = segments.first?.began ?? 0
+        startTime = segments.first?.startTime ?? 0
         hasRun = !(isStopped && isContiguous && containerSegments.count == 1)
         isComplete =
             isContiguous
             && containerSegments.dropFirst(isStopped ? 1 : 0).allSatisfy {
-                $0.ended != nil && !$0.records.contains(.gap)
+                $0.endTime != nil && !$0.records.contains(.gap)
             }
-        ended = containerSegments.last?.ended
+        endTime = containerSegments.last?.endTime
         let startsFromScratch = segments.first?.attempt != nil
         for (index, segment) in segments.enumerated() {
-            let successorStart = segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.began ?? .max
+            let successorStart =
+                segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.startTime ?? .max
             var hasResumed = index > 0
             for record in segment.records {
                 switch record {
@@ -84,16 +85,17 @@ struct FileHistory: Sendable {
                 case .owned(let path, let id, let ownership) where startsFromScratch && ownership.contains(.created):
                     add(.created(path, id), of: segment)
                     if ownership.contains(.shared) { writtenByOthers.insert(id) }
-                case .open(let id) where index == 0: open.insert(id)
+                case .open(let id) where index == 0: openAtCheckpoint.insert(id)
                 case .resumed: hasResumed = true
                 case .modified(let path, let time):
-                    if hasResumed, !listed.contains(path), !wasAbsent(path) { lateListings[path] = time }
+                    if hasResumed, !listedFolders.contains(path), !wasAbsent(path) { lateListings[path] = time }
                 default: add(record, of: segment)
                 }
             }
             if index == 0 {
                 coversMount =
-                    !originalEntries.isEmpty && originalEntries.allSatisfy { $1.kind != .folder || listed.contains($0) }
+                    !originalEntries.isEmpty
+                    && originalEntries.allSatisfy { $1.kind != .folder || listedFolders.contains($0) }
             }
         }
     }
@@ -101,32 +103,32 @@ struct FileHistory: Sendable {
     /// Whether the path is known not to have existed at the checkpoint.
     func wasAbsent(_ path: MountPath) -> Bool {
         guard originalEntries[path] == nil, let parent = path.parent else { return false }
-        if absentAtCheckpoint.contains(path) || listed.contains(parent) { return true }
+        if absentAtCheckpoint.contains(path) || listedFolders.contains(parent) { return true }
         return originalEntries[parent].map { $0.kind != .folder } ?? wasAbsent(parent)
     }
 
     /// Whether the job has ever written the file, or has had it open since the checkpoint.
-    func isUsedByJob(_ id: FileID) -> Bool { used.contains(id) || writtenBeforeCheckpoint[id] != nil }
+    func isUsedByJob(_ id: FileID) -> Bool { usedFiles.contains(id) || writtenBeforeCheckpoint[id] != nil }
 
     private mutating func add(_ record: JournalRecord, of segment: Segment) {
         switch record {
         case .seen(let path, let entry):
             guard originalEntries[path] == nil, !wasAbsent(path) else { return }
-            if created.contains(entry.id) {
+            if createdFiles.contains(entry.id) {
                 absentAtCheckpoint.insert(path)
             } else {
                 originalEntries[path] = entry
                 originalPaths[entry.id] = originalPaths[entry.id] ?? path
             }
-        case .listed(let path): listed.insert(path)
+        case .listed(let path): listedFolders.insert(path)
         case .worksIn(let path): workFolders.insert(path)
         case .owned(_, let id, let ownership): writtenBeforeCheckpoint[id] = writtenBeforeCheckpoint[id] ?? ownership
-        case .read(let id): used.insert(id)
+        case .read(let id): usedFiles.insert(id)
         case .input(let id): inputs.insert(id)
         case .created(let path, let id):
             guard originalPaths[id] == nil else { return }
-            created.insert(id)
-            used.insert(id)
+            createdFiles.insert(id)
+            usedFiles.insert(id)
             if originalEntries[path] == nil { absentAtCheckpoint.insert(path) }
         case .writes(_, let version, let access): addWrite(to: version, access, isRollback: segment.id.isRollback)
         case .copied(let version, let offset):
@@ -135,7 +137,7 @@ struct FileHistory: Sendable {
         case .sampled(let version, let hash): tailHashes[version] = tailHashes[version] ?? hash
         case .shared(let id, _): writtenByOthers.insert(id)
         case .exposed(let id): openedByOtherWriters.insert(id)
-        case .unwatched(let id): unwatched.insert(id)
+        case .unwatched(let id): unwatchedFiles.insert(id)
         case .closed(let id, let size): closedSizes[id] = size
         case .begin, .origin, .resumed, .modified, .open, .gap, .end: break
         }
@@ -152,8 +154,8 @@ struct FileHistory: Sendable {
                 writtenByOthers.insert(id)
             }
         }
-        used.insert(id)
+        usedFiles.insert(id)
         writes[id] = max(access, writes[id] ?? access)
-        if access == .appends { appended.insert(id) }
+        if access == .appends { appendedFiles.insert(id) }
     }
 }

@@ -26,7 +26,7 @@ struct MountPath: Hashable, Comparable, Sendable {
     var relativeBytes: [UInt8] { Self.decode(text.dropFirst()) }
 
     /// The path for display; it stays encoded if it has control characters or invalid UTF-8.
-    var readable: String {
+    var displayText: String {
         guard let plain = String(validating: Self.decode(text[...]), as: UTF8.self),
             !plain.unicodeScalars.contains(where: { [.control, .format].contains($0.properties.generalCategory) })
         else { return text }

@@ -2,13 +2,13 @@
 struct MountScan: Sendable {
     var entries: [MountPath: FileEntry] = [:]
     /// Folders that could not be listed.
-    var unreadable: Set<MountPath> = []
+    var unreadableFolders: Set<MountPath> = []
     /// The modification times of the folders whose contents were not recorded; nil if not all of them were examined.
     var unlistedFolders: [MountPath: Int64]? = [:]
     /// Files that appear to have only been appended to: the bytes before their former end are unchanged.
-    var extended: Set<FileID> = []
+    var extendedFiles: Set<FileID> = []
     /// Files that a process of this machine has open for writing.
-    var busy: Set<FileID> = []
+    var openForWriting: Set<FileID> = []
     /// SQLite databases and their journals, which support concurrent writers.
     var databases: Set<FileID> = []
     /// The files that other jobs have written; nil unless the journals of all of them could be read.
@@ -44,9 +44,9 @@ struct RollbackPlan: Equatable, Sendable {
     /// The job's own changes that cannot be undone.
     var conflicts: Set<MountPath> = []
     /// Open files that are recreated with a new inode number, which programs such as xz notice.
-    var renumbered: Set<MountPath> = []
+    var pathsWithNewInode: Set<MountPath> = []
     /// Files for which planning detected a writer outside the job.
-    var shared: Set<FileID> = []
+    var sharedFiles: Set<FileID> = []
 
     /// The paths that the steps change.
     var paths: Set<MountPath> {

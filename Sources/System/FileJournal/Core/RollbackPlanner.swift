@@ -5,7 +5,7 @@
 /// invariant is that no step touches a file that somebody else may have written.
 struct RollbackPlanner {
     private let history: FileHistory
-    private let now: MountScan
+    private let scanResult: MountScan
     /// Whether other jobs could write the mount since the checkpoint.
     private let hasOtherWriters: Bool
     /// The new path of each file that was created, renamed or linked since the checkpoint.
@@ -13,7 +13,7 @@ struct RollbackPlanner {
     private var plan = RollbackPlan()
 
     static func plan(_ history: FileHistory, now: MountScan, hasOtherWriters: Bool) -> RollbackPlan {
-        var planner = Self(history: history, now: now, hasOtherWriters: hasOtherWriters)
+        var planner = Self(history: history, scanResult: now, hasOtherWriters: hasOtherWriters)
         if history.hasRun { planner.planRollback() } else { planner.findChangesWhileStopped() }
         let uncertainPaths = planner.plan.uncertainPaths.filter { !planner.isLeftToOtherMember($0) }
         planner.plan.uncertainPaths = uncertainPaths
@@ -22,18 +22,22 @@ struct RollbackPlanner {
 
     private mutating func findChangesWhileStopped() {
         for (path, entry) in history.originalEntries where history.isUsedByJob(entry.id) {
-            if now.entries[path]?.version.hasSameSizeAndTime(entry.version) != true { plan.uncertainPaths.insert(path) }
+            if scanResult.entries[path]?.version.hasSameSizeAndTime(entry.version) != true {
+                plan.uncertainPaths.insert(path)
+            }
         }
-        plan.uncertainPaths.formUnion(history.absentAtCheckpoint.filter { now.entries[$0] != nil })
+        plan.uncertainPaths.formUnion(history.absentAtCheckpoint.filter { scanResult.entries[$0] != nil })
     }
 
     private mutating func planRollback() {
-        let newEntries = now.entries.filter { path, entry in
+        let newEntries = scanResult.entries.filter { path, entry in
             guard let old = history.originalEntries[path] else { return history.wasAbsent(path) }
             return !isSame(old, entry)
         }.sorted { $0.key < $1.key }
         for (path, entry) in newEntries { newPaths[entry.id] = path }
-        plan.shared = Set(now.entries.values.filter { history.writes[$0.id] != nil && isKnownShared($0) }.map(\.id))
+        plan.sharedFiles = Set(
+            scanResult.entries.values.filter { history.writes[$0.id] != nil && isKnownShared($0) }.map(\.id)
+        )
         let files = history.originalEntries.filter { $0.value.kind == .file }.sorted { $0.key < $1.key }
         for (path, old) in files { restoreFile(old, at: path) }
         let moved = Set(plan.moves.values)
@@ -53,36 +57,39 @@ struct RollbackPlanner {
         // Some file systems report a different file ID on each node.
         return old.id == current.id
             || old.version.hasSameSizeAndTime(current.version) && history.writes[old.id] != .maps
-                && !history.used.contains(current.id) && history.originalPaths[current.id] == nil
+                && !history.usedFiles.contains(current.id) && history.originalPaths[current.id] == nil
     }
 
     // MARK: Who wrote a file
 
     private func isLeftToOtherMember(_ path: MountPath) -> Bool {
-        let files = [history.originalEntries[path], now.entries[path]].compactMap { $0?.id }
+        let files = [history.originalEntries[path], scanResult.entries[path]].compactMap { $0?.id }
         return !files.isEmpty
             && files.allSatisfy { id in
                 let isOwn =
                     history.writes[id] != nil || history.writtenBeforeCheckpoint[id] != nil
-                    || history.created.contains(id)
-                return now.writtenByMembers.contains(id) && !isOwn
+                    || history.createdFiles.contains(id)
+                return scanResult.writtenByMembers.contains(id) && !isOwn
             }
     }
 
     private func isKnownShared(_ entry: FileEntry) -> Bool {
         history.writtenByOthers.contains(entry.id) || history.closedSizes[entry.id] ?? entry.size != entry.size
-            || history.ended.map { entry.version.modified > $0 &+ now.clockTolerance } ?? false
+            || history.endTime.map { entry.version.modified > $0 &+ scanResult.clockTolerance } ?? false
     }
 
     private func mayBeShared(_ entry: FileEntry) -> Bool {
         let id = entry.id
         if isKnownShared(entry) { return true }
-        if hasOtherWriters, history.openedByOtherWriters.contains(id) || now.busy.contains(id) { return true }
-        if history.isComplete, !history.unwatched.contains(id) { return false }
+        if hasOtherWriters, history.openedByOtherWriters.contains(id) || scanResult.openForWriting.contains(id) {
+            return true
+        }
+        if history.isComplete, !history.unwatchedFiles.contains(id) { return false }
         let ownership = history.writtenBeforeCheckpoint[id] ?? []
-        let isCreator = ownership.contains(.created) || history.created.contains(id)
-        let isLikelyShared = !isCreator || history.appended.contains(id) || now.databases.contains(id)
-        return ownership.contains(.shared) || hasOtherWriters && now.writtenByOtherJobs?.contains(id) ?? isLikelyShared
+        let isCreator = ownership.contains(.created) || history.createdFiles.contains(id)
+        let isLikelyShared = !isCreator || history.appendedFiles.contains(id) || scanResult.databases.contains(id)
+        return ownership.contains(.shared)
+            || hasOtherWriters && scanResult.writtenByOtherJobs?.contains(id) ?? isLikelyShared
     }
 
     /// How the job has written a file; nil if it has not.
@@ -98,27 +105,29 @@ struct RollbackPlanner {
     // MARK: Files
 
     private mutating func restoreFile(_ old: FileEntry, at path: MountPath) {
-        if let current = now.entries[path], isSame(old, current) {
+        if let current = scanResult.entries[path], isSame(old, current) {
             return restoreContent(old, of: current, at: path)
         }
         // Another task may have claimed this input by renaming or deleting it.
         let mayBeClaimed =
             hasOtherWriters && history.writtenBeforeCheckpoint[old.id] == nil && history.writes[old.id] == nil
-        if let source = newPaths.removeValue(forKey: old.id), let current = now.entries[source] {
+        if let source = newPaths.removeValue(forKey: old.id), let current = scanResult.entries[source] {
             let isKnown = history.isUsedByJob(old.id) || history.inputs.contains(old.id)
             guard isKnown, !mayBeClaimed, !mayBeShared(current) else { return markUncertain(path) }
             plan.moves[path] = source
             return restoreContent(old, of: current, at: path)
         }
-        if let occupant = now.entries[path], !history.isUsedByJob(occupant.id) {
+        if let occupant = scanResult.entries[path], !history.isUsedByJob(occupant.id) {
             if history.isUsedByJob(old.id) || !isForeign(occupant) { markUncertain(path) }
         } else if history.writtenByOthers.contains(old.id) || !history.isUsedByJob(old.id) {
             markUncertain(path)
         } else if let copy = history.copies[old.version] {
             plan.contents[path] = .recreated(copy)
             if mayBeClaimed { markUncertain(path) }
-            if history.open.contains(old.id), !path.isDatabaseJournal { plan.renumbered.insert(path) }
-        } else if history.used.contains(old.id) {
+            if history.openAtCheckpoint.contains(old.id), !path.isDatabaseJournal {
+                plan.pathsWithNewInode.insert(path)
+            }
+        } else if history.usedFiles.contains(old.id) {
             plan.conflicts.insert(path)
         } else {
             markUncertain(path)
@@ -141,7 +150,7 @@ struct RollbackPlanner {
         if let copy = history.copies[old.version] {
             // Rewrite even a file that looks unchanged, because some file systems store times in whole seconds.
             plan.contents[path] = .rewritten(copy)
-        } else if isChanged, access <= .probablyExtends, now.extended.contains(old.id) {
+        } else if isChanged, access <= .probablyExtends, scanResult.extendedFiles.contains(old.id) {
             plan.contents[path] = .truncated
             if access == .probablyExtends { markUncertain(path) }
         } else if isChanged, history.writes[old.id] == nil {
@@ -152,7 +161,9 @@ struct RollbackPlanner {
     }
 
     private mutating func removeNewFile(_ entry: FileEntry, at path: MountPath) {
-        let keepsName = history.originalPaths[entry.id].map { now.entries[$0]?.id == entry.id || plan.moves[$0] != nil }
+        let keepsName = history.originalPaths[entry.id].map {
+            scanResult.entries[$0]?.id == entry.id || plan.moves[$0] != nil
+        }
         let isNewLink = keepsName == true && history.isUsedByJob(entry.id)
         let replacesLostFile =
             history.originalEntries[path]?.kind == .file && plan.moves[path] == nil && plan.contents[path] == nil
@@ -160,9 +171,11 @@ struct RollbackPlanner {
         // empty file.
         let killWindowNanoseconds: Int64 = 2_000_000_000
         let isAbortedOpen =
-            entry.size == 0 && !hasOtherWriters && history.isComplete && !now.busy.contains(entry.id)
-            && history.ended.map { entry.version.modified > max(history.began, $0 &- killWindowNanoseconds) } == true
-        if history.created.contains(entry.id) || isNewLink || isAbortedOpen, !mayBeShared(entry), !replacesLostFile {
+            entry.size == 0 && !hasOtherWriters && history.isComplete && !scanResult.openForWriting.contains(entry.id)
+            && history.endTime.map { entry.version.modified > max(history.startTime, $0 &- killWindowNanoseconds) }
+                == true
+        if history.createdFiles.contains(entry.id) || isNewLink || isAbortedOpen, !mayBeShared(entry), !replacesLostFile
+        {
             plan.removals.insert(path)
         } else if !isForeign(entry) {
             markUncertain(path)
@@ -175,7 +188,7 @@ struct RollbackPlanner {
     /// may have been opening when it was killed.
     private func isForeign(_ entry: FileEntry) -> Bool {
         history.isComplete && entry.kind == .file && !history.isUsedByJob(entry.id) && entry.size > 0
-            && entry.version.modified > history.began
+            && entry.version.modified > history.startTime
     }
 
     // MARK: Folders and links
@@ -191,14 +204,17 @@ struct RollbackPlanner {
             let isInNewWorkFolder = ([path] + path.ancestors).contains {
                 history.wasAbsent($0) && (workFolders.contains($0) || vacatedFolders.contains($0))
             }
-            let base = path.ancestors.first { history.originalEntries[$0] != nil && now.entries[$0] != nil } ?? .top
+            let base =
+                path.ancestors.first { history.originalEntries[$0] != nil && scanResult.entries[$0] != nil } ?? .top
             return isOnlyWriter && (isInNewWorkFolder || base == .top || workFolders.contains(base))
         }
         var childCounts: [MountPath?: Int] = [:]
-        for path in now.entries.keys where !vacatedPaths.contains(path) { childCounts[path.parent, default: 0] += 1 }
+        for path in scanResult.entries.keys where !vacatedPaths.contains(path) {
+            childCounts[path.parent, default: 0] += 1
+        }
         for (path, entry) in newEntries.reversed() where childCounts[path, default: 0] == 0 {
             let isUsed = entry.kind == .folder && (workFolders.contains(path) || vacatedFolders.contains(path))
-            guard isUsed || isOwn(path), !now.unreadable.contains(path) else {
+            guard isUsed || isOwn(path), !scanResult.unreadableFolders.contains(path) else {
                 markUncertain(path)
                 continue
             }
@@ -207,11 +223,11 @@ struct RollbackPlanner {
         }
         let needed = workFolders.union((Array(plan.moves.keys) + plan.contents.keys).flatMap(\.ancestors))
         for (path, old) in history.originalEntries
-        where old.kind != .file && now.entries[path].map({ isSame(old, $0) }) != true {
+        where old.kind != .file && scanResult.entries[path].map({ isSame(old, $0) }) != true {
             switch old.kind {
             case .folder where needed.contains(path) || isOwn(path):
                 plan.missingFolders.insert(path)
-                if !history.listed.contains(path) { markUncertain(path) }
+                if !history.listedFolders.contains(path) { markUncertain(path) }
             case .link where isOwn(path): plan.missingLinks.insert(path)
             default: markUncertain(path)
             }
@@ -226,7 +242,7 @@ struct RollbackPlanner {
         for case (let path, .recreated) in plan.contents { targets.insert(path) }
         while true {
             let freed = plan.removals.union(plan.newFolders).union(plan.moves.values)
-            let blocked = targets.filter { now.entries[$0] != nil && !freed.contains($0) }
+            let blocked = targets.filter { scanResult.entries[$0] != nil && !freed.contains($0) }
             if blocked.isEmpty { return }
             targets.subtract(blocked)
             for path in blocked {
@@ -241,17 +257,17 @@ struct RollbackPlanner {
     }
 
     private mutating func reportUntrackedChanges() {
-        if !history.isComplete && !history.coversMount || now.unlistedFolders == nil { markUncertain(.top) }
-        plan.uncertainPaths.formUnion(now.unreadable)
+        if !history.isComplete && !history.coversMount || scanResult.unlistedFolders == nil { markUncertain(.top) }
+        plan.uncertainPaths.formUnion(scanResult.unreadableFolders)
         // chmod(2) causes no event, so a user may have changed the mode. Undoing that could expose the file.
         for (path, old) in history.originalEntries where !plan.modes.contains(path) {
-            guard let current = now.entries[plan.moves[path] ?? path], isSame(old, current) else { continue }
+            guard let current = scanResult.entries[plan.moves[path] ?? path], isSame(old, current) else { continue }
             if current.mode != old.mode { markUncertain(path) }
         }
         // Without an earlier listing, only a folder's modification time shows that something in it was made, renamed or
         // deleted.
-        for (path, modified) in history.lateListings.merging(now.unlistedFolders ?? [:], uniquingKeysWith: max) {
-            if modified > history.began &- now.clockTolerance { markUncertain(path) }
+        for (path, modified) in history.lateListings.merging(scanResult.unlistedFolders ?? [:], uniquingKeysWith: max) {
+            if modified > history.startTime &- scanResult.clockTolerance { markUncertain(path) }
         }
     }
 

@@ -40,8 +40,8 @@ struct Segment: Sendable {
     /// The size of the segment's data file, which may be truncated if it was imported from a checkpoint.
     var dataSize: Int64
 
-    var began: Int64? { if case .begin(let time, _) = records.first { time } else { nil } }
-    var ended: Int64? { if case .end(let time) = records.last { time } else { nil } }
+    var startTime: Int64? { if case .begin(let time, _) = records.first { time } else { nil } }
+    var endTime: Int64? { if case .end(let time) = records.last { time } else { nil } }
     var previous: UInt32? { if case .begin(_, let previous) = records.first { previous } else { nil } }
     var attempt: String? { if case .origin(let attempt) = records.dropFirst().first { attempt } else { nil } }
 }

@@ -16,7 +16,7 @@ struct MountTree: Sendable {
 
     /// Whether the mount is on a network file system, where other machines write without causing local events.
     var isNetwork: Bool {
-        (try? asUser { try OpenFolder(HeldFile("/proc/self/fd/\(top.descriptor)")).isShared }) ?? true
+        (try? asUser { try OpenFolder(PathDescriptor("/proc/self/fd/\(top.descriptor)")).isOnNetwork }) ?? true
     }
 
     /// Whether root may be refused here, also by a file system that is not known as a network file system.

@@ -87,7 +87,7 @@ final class OpenFile: Sendable {
     }
 
     /// A hash of the bytes before an offset.
-    func sample(before end: Int64) throws -> UInt64 {
+    func tailHash(before end: Int64) throws -> UInt64 {
         let count = min(end, Self.sampleSize)
         return stableHash(try read(at: end - count, count: count))
     }

@@ -11,7 +11,7 @@ final class SegmentWriter {
     private static let alignment: Int64 = 4096
 
     let id: SegmentID
-    let began = WallClock.now().rawValue
+    let startTime = WallClock.now().rawValue
     private(set) var failure: (any Error)?
     private let records: OpenFile
     private let data: OpenFile
@@ -25,7 +25,7 @@ final class SegmentWriter {
         records = try folder.open(id.recordsName, O_WRONLY | O_CREAT | O_APPEND)
         data = try folder.open(id.dataName, O_WRONLY | O_CREAT)
         budget = min(Self.byteLimit, storageBudget(in: folder.path))
-        add(.begin(time: began, previous: previous?.number ?? 0))
+        add(.begin(time: startTime, previous: previous?.number ?? 0))
     }
 
     func add(_ record: JournalRecord) { pending += record.line }

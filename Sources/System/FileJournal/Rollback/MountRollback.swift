@@ -39,7 +39,7 @@ package struct RollbackResult: Sendable {
     /// The reason for the first failure.
     package var failure: String?
     /// Open files that were recreated with a new inode number.
-    package var renumbered: [String] = []
+    package var pathsWithNewInode: [String] = []
     /// The folder on the node that keeps the removed bytes for a week.
     package var backupOnNode: String?
     /// The folder in the mount that keeps the removed bytes if the node lacks space.
@@ -97,7 +97,7 @@ package struct MountRollback: Sendable {
     package func apply() throws -> RollbackResult {
         guard let (history, scanResult) = comparison else { return RollbackResult() }
         let writer = try SegmentWriter(.rollback(of: incarnation), in: mount.journal)
-        for id in plan.shared { writer.add(.shared(id, time: writer.began)) }
+        for id in plan.sharedFiles { writer.add(.shared(id, time: writer.startTime)) }
         let backup = RollbackBackup(for: mount, bytes: backupSize(history, scanResult))
         var run = RollbackRun(
             mount: mount,
@@ -113,7 +113,7 @@ package struct MountRollback: Sendable {
             changed: names(run.changed.subtracting(run.failed)),
             failed: names(run.failed),
             failure: run.failure,
-            renumbered: names(plan.renumbered.intersection(run.changed)),
+            pathsWithNewInode: names(plan.pathsWithNewInode.intersection(run.changed)),
             backupOnNode: backup.isInMount ? nil : backup.displayPath,
             backupInMount: backup.isInMount ? backup.displayPath : nil
         )
@@ -134,7 +134,7 @@ package struct MountRollback: Sendable {
             let entry = comparison?.scanResult.entries[path] ?? comparison?.history.originalEntries[path]
             let isUnlisted = comparison?.scanResult.unlistedFolders?[path] != nil
             let isFolder = entry.map { $0.kind == .folder } ?? (path == .top || isUnlisted)
-            return mount.target + path.readable + (isFolder ? "/" : "")
+            return mount.target + path.displayText + (isFolder ? "/" : "")
         }
     }
 

@@ -11,18 +11,18 @@ extension MountTree {
     func scan(for history: FileHistory) throws -> MountScan {
         let isNetwork = isNetwork
         var scanResult = MountScan(clockTolerance: isNetwork ? Self.networkClockTolerance : 0)
-        var queue = history.listed.sorted()[...]
+        var queue = history.listedFolders.sorted()[...]
         while let folder = queue.popFirst() {
             do {
                 for (path, entry) in try list(folder, limit: Self.scanLimit - scanResult.entries.count) {
                     scanResult.entries[path] = entry
-                    let isNew = history.originalEntries[path]?.kind != .folder && !history.listed.contains(path)
+                    let isNew = history.originalEntries[path]?.kind != .folder && !history.listedFolders.contains(path)
                     if entry.kind == .folder, isNew { queue.append(path) }
                 }
             } catch let error as SystemError where [ENOENT, ENOTDIR, ELOOP].contains(error.code) {
                 continue
             } catch let error as SystemError where [E2BIG, EACCES, EXDEV].contains(error.code) {
-                scanResult.unreadable.insert(folder)
+                scanResult.unreadableFolders.insert(folder)
             }
         }
         for path in history.absentAtCheckpoint.union(history.originalEntries.keys) where scanResult.entries[path] == nil
@@ -30,19 +30,19 @@ extension MountTree {
             do { scanResult.entries[path] = try entry(path) } catch let error as SystemError where error.code == EACCES
             {
                 scanResult.entries[path] = history.originalEntries[path]
-                scanResult.unreadable.insert(path)
+                scanResult.unreadableFolders.insert(path)
             }
         }
         for (path, entry) in scanResult.entries
         where history.writes[entry.id] != nil || history.writtenBeforeCheckpoint[entry.id] != nil {
             guard let file = try? open(path, id: entry.id) else { continue }
-            if !isNetwork, file.hasWriter { scanResult.busy.insert(entry.id) }
+            if !isNetwork, file.hasWriter { scanResult.openForWriting.insert(entry.id) }
             if try Self.isDatabase(file, at: path) { scanResult.databases.insert(entry.id) }
             guard let old = history.originalPaths[entry.id].flatMap({ history.originalEntries[$0] }),
                 old.size <= entry.size
             else { continue }
-            if try history.tailHashes[old.version] == file.sample(before: old.size) {
-                scanResult.extended.insert(entry.id)
+            if try history.tailHashes[old.version] == file.tailHash(before: old.size) {
+                scanResult.extendedFiles.insert(entry.id)
             }
         }
         // Skip the search if the journal is incomplete: any unlisted folder then causes the whole mount to be reported
@@ -60,7 +60,8 @@ extension MountTree {
         var times: [MountPath: Int64] = [:]
         var stack = scanResult.entries.map { (path: $0, entry: $1) }
         while let (path, entry) = stack.popLast() {
-            guard entry.kind == .folder, times[path] == nil, !history.listed.contains(path), !history.wasAbsent(path)
+            guard entry.kind == .folder, times[path] == nil, !history.listedFolders.contains(path),
+                !history.wasAbsent(path)
             else { continue }
             guard times.count < limit.folders, MonotonicClock.nanoseconds() < deadline else { return nil }
             times[path] = entry.version.modified

@@ -23,21 +23,21 @@ final class SegmentRecorder {
     let writer: SegmentWriter
     private(set) var jobFiles: JobFiles
     /// Folders that were too large to list.
-    private var oversized: Set<MountPath>
+    private var oversizedFolders: Set<MountPath>
     private let tree: MountTree
     private let events: FileEvents?
     private var content: SavedContent
     private var sessions: WriteSessions?
-    private var seen: [MountPath: FileEntry] = [:]
+    private var seenEntries: [MountPath: FileEntry] = [:]
     private var firstVersions: [FileID: FileVersion] = [:]
     private var subfolders: [MountPath: [MountPath]] = [:]
     private var workFolders: Set<MountPath> = []
-    private var read: Set<FileID> = []
-    private var created: Set<FileID> = []
+    private var readFiles: Set<FileID> = []
+    private var createdFiles: Set<FileID> = []
     private var writes: [FileID: WriteAccess] = [:]
-    private var appended: Set<FileID> = []
-    private var shared: Set<FileID> = []
-    private var exposed: Set<FileID> = []
+    private var appendedFiles: Set<FileID> = []
+    private var writtenByOthers: Set<FileID> = []
+    private var openedByOtherWriters: Set<FileID> = []
     private var hasGap = false
     private var hasRun = false
 
@@ -49,7 +49,7 @@ final class SegmentRecorder {
         self.tree = tree
         self.events = events
         self.jobFiles = jobFiles
-        oversized = after?.oversized ?? []
+        oversizedFolders = after?.oversizedFolders ?? []
         sessions = tree.isNetwork ? WriteSessions() : nil
         content = SavedContent(writer, holdsFiles: sessions == nil)
     }
@@ -63,7 +63,7 @@ final class SegmentRecorder {
         for folder in folders { addWorkFolder(folder, isNew: false) }
         for (path, use) in open where use == .workingDirectory && observe(path) != nil { addWorkFolder(path) }
         scan()
-        for entry in seen.values where jobFiles.inputs.contains(entry.id) { add(.input(entry.id)) }
+        for entry in seenEntries.values where jobFiles.inputs.contains(entry.id) { add(.input(entry.id)) }
         let own = recordOwnFiles()
         jobFiles.prune(keeping: Set(own.map(\.entry.id)), folders: jobFiles.recentFolders.filter(workFolders.contains))
         var files: [MountPath: OpenFile] = [:]
@@ -87,7 +87,7 @@ final class SegmentRecorder {
         for (path, entry) in own.prefix(Limit.protectedFiles) where files[path] == nil {
             guard let file = try? tree.open(path, id: entry.id) else { continue }
             content.protect(file, as: entry.version, mayCopy: content.allowsCheckpointCopies)
-            sample(file, entry.version)
+            recordTailHash(file, entry.version)
             // On NFS, the file was already flushed when the job closed it.
             if sessions == nil { files[path] = file }
         }
@@ -114,26 +114,26 @@ final class SegmentRecorder {
     /// Lists folders breadth first, from the job's folders and then from the top, so that a small mount is fully known.
     private func scan() {
         var queue = workFolders.sorted()[...]
-        var rest: [MountPath] = seen[.top]?.kind == .folder ? [.top] : []
+        var rest: [MountPath] = seenEntries[.top]?.kind == .folder ? [.top] : []
         var visited: Set<MountPath> = []
         var remainingEntries = Limit.scan
         while remainingEntries > 0, let folder = queue.popFirst() ?? rest.popLast() {
             guard visited.insert(folder).inserted else { continue }
-            let count = seen.count
+            let count = seenEntries.count
             list(folder, limit: remainingEntries)
             // Charge a folder that was too large to list against the budget too.
-            remainingEntries -= subfolders[folder] == nil ? Limit.scan / 4 : max(1, seen.count - count)
+            remainingEntries -= subfolders[folder] == nil ? Limit.scan / 4 : max(1, seenEntries.count - count)
             queue += subfolders[folder] ?? []
         }
     }
 
     /// Records the job's files that still exist, and returns them, most recently written first.
     private func recordOwnFiles() -> [(path: MountPath, entry: FileEntry)] {
-        let paths = Dictionary(seen.map { ($1.id, $0) }) { first, _ in first }
+        let paths = Dictionary(seenEntries.map { ($1.id, $0) }) { first, _ in first }
         return jobFiles.recentFiles.compactMap { id, own in
             let path = paths[id] ?? own.path
             let isListed = path.parent.map { subfolders[$0] != nil } ?? false
-            guard let entry = isListed ? seen[path] : observe(path), entry.id == id else { return nil }
+            guard let entry = isListed ? seenEntries[path] : observe(path), entry.id == id else { return nil }
             add(.owned(path, id, own.ownership))
             return (path, entry)
         }
@@ -144,14 +144,16 @@ final class SegmentRecorder {
     /// Handles an open(2) in which the job is blocked.
     ///
     /// The call may have created the file, but has not truncated it yet.
-    func opening(_ file: OpenFile, at path: MountPath, flags: Int32?) {
+    func handleOpen(_ file: OpenFile, at path: MountPath, flags: Int32?) {
         hasRun = true
-        guard seen.count + created.count < Limit.paths, let entry = metadata(file) else { return recordGap() }
+        guard seenEntries.count + createdFiles.count < Limit.paths, let entry = metadata(file) else {
+            return recordGap()
+        }
         guard entry.kind == .file else { return list(path) }
         // Without flags, the job was killed during this open, so assume that it may have created the file.
         let flags = flags ?? O_RDONLY | O_CREAT
-        if flags & O_CREAT != 0, isNew(entry), created.insert(entry.id).inserted { add(.created(path, entry.id)) }
-        let isCreated = created.contains(entry.id)
+        if flags & O_CREAT != 0, isNew(entry), createdFiles.insert(entry.id).inserted { add(.created(path, entry.id)) }
+        let isCreated = createdFiles.contains(entry.id)
         if !isCreated { recordEntry(entry, at: path) }
         let access = WriteAccess(flags: flags)
         record(file, entry, at: path, access: access ?? (isCreated && writes[entry.id] == nil ? .extends : nil))
@@ -160,17 +162,19 @@ final class SegmentRecorder {
         }
     }
 
-    func closed(_ file: OpenFile) {
+    func handleClose(_ file: OpenFile) {
         guard let entry = metadata(file) else { return }
         sessions?.close(entry.version, at: MonotonicClock.nanoseconds())
     }
 
     func recordForeignWrite(to id: FileID) {
-        if jobFiles.files[id] != nil, shared.insert(id).inserted { add(.shared(id, time: WallClock.now().rawValue)) }
+        if jobFiles.files[id] != nil, writtenByOthers.insert(id).inserted {
+            add(.shared(id, time: WallClock.now().rawValue))
+        }
     }
 
     func recordForeignClose(of id: FileID) {
-        if jobFiles.files[id] != nil, exposed.insert(id).inserted { add(.exposed(id)) }
+        if jobFiles.files[id] != nil, openedByOtherWriters.insert(id).inserted { add(.exposed(id)) }
     }
 
     func recordGap() { if !exchange(&hasGap, with: true) { add(.gap) } }
@@ -205,10 +209,10 @@ final class SegmentRecorder {
         let id = entry.id
         let earlier = writes[id]
         guard let access else {
-            guard earlier == nil, read.insert(id).inserted else { return }
+            guard earlier == nil, readFiles.insert(id).inserted else { return }
             add(.read(id))
             // Jobs often write results beside their inputs, so list the folder before the first result appears.
-            if let folder = path.parent, seen.count < Limit.inputListings { list(folder) }
+            if let folder = path.parent, seenEntries.count < Limit.inputListings { list(folder) }
             if tree.mayRead(entry, at: path) { content.protect(file, as: entry.version) }
             return
         }
@@ -216,21 +220,21 @@ final class SegmentRecorder {
         guard earlier != access else { return }
         if let earlier, earlier > access {
             // Still record a first append, which matters if others append to the file too.
-            if access == .appends, appended.insert(id).inserted { add(.writes(path, entry.version, access)) }
+            if access == .appends, appendedFiles.insert(id).inserted { add(.writes(path, entry.version, access)) }
             return
         }
         writes[id] = access
         add(.writes(path, entry.version, access))
         if let folder = path.parent { addWorkFolder(folder) }
         // A file that has only grown still begins with its first version.
-        guard !created.contains(id), earlier ?? .appends <= .extends, tree.mayRead(entry, at: path) else { return }
+        guard !createdFiles.contains(id), earlier ?? .appends <= .extends, tree.mayRead(entry, at: path) else { return }
         let version = earlier == nil ? entry.version : firstVersions[id] ?? entry.version
         if access <= .extends { content.protect(file, as: version) } else { content.save(file, as: version) }
-        if access <= .probablyExtends { sample(file, version) }
+        if access <= .probablyExtends { recordTailHash(file, version) }
     }
 
-    private func sample(_ file: OpenFile, _ version: FileVersion) {
-        if let hash = try? file.sample(before: version.size) { add(.sampled(version, hash: hash)) }
+    private func recordTailHash(_ file: OpenFile, _ version: FileVersion) {
+        if let hash = try? file.tailHash(before: version.size) { add(.sampled(version, hash: hash)) }
     }
 
     // MARK: Listings
@@ -244,10 +248,14 @@ final class SegmentRecorder {
     }
 
     private func list(_ folder: MountPath, limit: Int? = nil) {
-        guard subfolders[folder] == nil, !oversized.contains(folder), seen.count < Limit.listings else { return }
+        guard subfolders[folder] == nil, !oversizedFolders.contains(folder), seenEntries.count < Limit.listings else {
+            return
+        }
         observe(folder)
         guard let entries = try? tree.list(folder, limit: limit ?? Limit.folder + jobFiles.files.count) else {
-            if limit == nil, seen[folder] != nil, oversized.count < Limit.folder { oversized.insert(folder) }
+            if limit == nil, seenEntries[folder] != nil, oversizedFolders.count < Limit.folder {
+                oversizedFolders.insert(folder)
+            }
             return
         }
         for (path, entry) in entries { recordEntry(entry, at: path, isListing: true) }
@@ -258,16 +266,16 @@ final class SegmentRecorder {
 
     @discardableResult
     private func observe(_ path: MountPath) -> FileEntry? {
-        if seen[path] == nil, let entry = try? tree.entry(path) { recordEntry(entry, at: path) }
-        return seen[path]
+        if seenEntries[path] == nil, let entry = try? tree.entry(path) { recordEntry(entry, at: path) }
+        return seenEntries[path]
     }
 
     private func recordEntry(_ entry: FileEntry, at path: MountPath, isListing: Bool = false) {
         // Skip entries that are newer than the segment: a new folder, or a file whose open is still queued.
-        if hasRun, entry.birthTime > writer.began, entry.kind != .file || isListing && entry.size == 0 { return }
+        if hasRun, entry.birthTime > writer.startTime, entry.kind != .file || isListing && entry.size == 0 { return }
         if firstVersions[entry.id] == nil { firstVersions[entry.id] = entry.version }
-        guard seen[path] == nil else { return }
-        seen[path] = entry
+        guard seenEntries[path] == nil else { return }
+        seenEntries[path] = entry
         writer.add(.seen(path, entry))
     }
 

@@ -76,7 +76,7 @@ package struct TrackerChannel: Sendable {
     }
 
     /// Waits until the tracker has carried out a request.
-    package func ask(_ request: TrackerRequest, timeout: Duration) async throws {
+    package func call(_ request: TrackerRequest, timeout: Duration) async throws {
         let number = MonotonicClock.nanoseconds()
         try write(Message(number: number, body: request), "request")
         // Opened for reading too, so that the write cannot raise SIGPIPE.

@@ -98,9 +98,9 @@ package final class TrackerProcess {
         switch event {
         case .opening(let flags):
             guard let (index, path) = file.path.flatMap(locate) else { return recordGap() }
-            mounts[index].recorder?.opening(file, at: path, flags: flags)
+            mounts[index].recorder?.handleOpen(file, at: path, flags: flags)
         case .closed:
-            if let (index, _) = file.path.flatMap(locate) { mounts[index].recorder?.closed(file) }
+            if let (index, _) = file.path.flatMap(locate) { mounts[index].recorder?.handleClose(file) }
         case .foreignWrite:
             guard let id = try? file.entry().id else { return recordGap() }
             for recorder in recorders { recorder.recordForeignWrite(to: id) }

@@ -13,7 +13,7 @@ struct UsedFile: Hashable {
     var path: [UInt8]
     var use: Use
 
-    /// Reads a process's files from /proc, keeping the paths that pass `isWanted`.
+    /// Reads a process's files from /proc, keeping the paths that pass `needsFile`.
     static func all(of process: Int32, where isWanted: ([UInt8]) -> Bool) throws -> [UsedFile] {
         let folder = "/proc/\(process)"
         var files: [UsedFile] = []

@@ -90,7 +90,7 @@ extension CUDADriver {
     /// `isMember` tells whether a process still belongs to the job, so that an exit does not count as a failure and a
     /// reused PID is left alone. `prepare` runs before each call, and can throw to prevent it.
     @discardableResult
-    package func carryOut(
+    package func perform(
         _ transition: GPUTransition,
         isMember: (Int32) throws -> Bool,
         prepare: (CUDARequest) async throws -> Void = { _ in }

@@ -31,7 +31,7 @@ package final class PreCopiedPages: Sendable {
                     guard region.rawOffset == UInt64(count * ImageIndex.pageBytes),
                         region.isValid(inFileOf: UInt64(byteLimit)), let pages = unsafe codec.decode(stored, of: region)
                     else { throw ImageStoreError(.damaged, "Pre-copied pages are corrupt, out of order or too many.") }
-                    try unsafe region.spread(pages, over: file)
+                    try unsafe region.scatter(pages, over: file)
                 }
                 totals.withLock {
                     $0.pages += Int(region.rawLength) / ImageIndex.pageBytes
@@ -50,7 +50,7 @@ package final class PreCopiedPages: Sendable {
         region.pages = piece.references.pages
         guard region.pages.nonzeroBitCount == numbers.count, numbers.allSatisfy({ $0 < count }),
             region.pages >> (Int(region.rawLength) / pageBytes) == 0
-        else { throw Self.missing }
+        else { throw Self.missingPagesError }
         var pages = [UInt8](repeating: 0, count: numbers.count * pageBytes)
         try unsafe pages.withUnsafeMutableBytes { pages in
             var first = 0
@@ -60,15 +60,15 @@ package final class PreCopiedPages: Sendable {
                     rebasing: pages[first * pageBytes..<(last + 1) * pageBytes]
                 )
                 guard try unsafe file.read(run, at: UInt64(numbers[first] * pageBytes)) == run.count else {
-                    throw Self.missing
+                    throw Self.missingPagesError
                 }
                 first = last + 1
             }
-            try unsafe region.spread(UnsafeRawBufferPointer(pages), over: target)
+            try unsafe region.scatter(UnsafeRawBufferPointer(pages), over: target)
         }
     }
 
-    static var missing: ImageStoreError {
+    static var missingPagesError: ImageStoreError {
         ImageStoreError(.damaged, "The source refers to pages that were not pre-copied.")
     }
 }

@@ -7,7 +7,7 @@ internal import Synchronization
 /// is therefore simply sent again, and the kernel need not track writes.
 package final class PreCopySender: Sendable {
     /// The pages that the destination has confirmed.
-    package struct Delivered: Sendable {
+    package struct DeliveredPages: Sendable {
         fileprivate let key: [UInt8]
         fileprivate let numbers: [UInt128: UInt32]
         fileprivate let count: Int
@@ -39,8 +39,8 @@ package final class PreCopySender: Sendable {
     /// Returns the first `count` pages, which the destination has confirmed.
     ///
     /// After an interrupted transfer, `count` may be less than the number of pages sent.
-    package func delivered(count: Int) -> Delivered {
-        Delivered(key: key, numbers: numbers.withLock { $0 }, count: count)
+    package func delivered(count: Int) -> DeliveredPages {
+        DeliveredPages(key: key, numbers: numbers.withLock { $0 }, count: count)
     }
 
     /// Reads and encodes up to `count` further regions; nil at the end.

@@ -4,9 +4,9 @@ internal import FoundationEssentials
 
 /// The options of a machine class (node pool), checked against the option names that the provider supports.
 struct ClassOptions {
-    private let launch: Launch
+    private let launch: LaunchParameters
 
-    init(_ launch: Launch, known: [String]) throws(ProviderError) {
+    init(_ launch: LaunchParameters, known: [String]) throws(ProviderError) {
         self.launch = launch
         guard let unknown = launch.options.keys.sorted().first(where: { !known.contains($0) }) else { return }
         let remedy =

@@ -33,7 +33,7 @@ struct EC2Client: Sendable {
                 if response.isSuccess, let root, root.name == "\(action)Response" { return root }
                 let code = root?.descendant("Code")?.text ?? ""
                 let isTransient = Self.transientCodes.contains(code) || response.status == 429
-                guard isTransient, try await configuration.timeouts.pause(after: attempt) else {
+                guard isTransient, try await configuration.timeouts.waitForRetry(after: attempt) else {
                     let message = root?.descendant("Message")?.text ?? ""
                     let detail = code.isEmpty ? "status \(response.status), not an EC2 response" : "\(code): \(message)"
                     let (kind, remedy) = Self.classify(code, status: response.status)

@@ -39,7 +39,7 @@ struct EC2Instance {
     }
 
     /// The instance's lifecycle state; nil once it is terminated.
-    var condition: FoundMachine.Condition? {
+    var condition: ProviderMachine.Condition? {
         switch state {
         case "terminated": nil
         case "stopping", "shutting-down": .stopping
@@ -60,7 +60,7 @@ struct RunInstancesRequest {
     ]
     let secrets: [String]
 
-    init(_ machine: MachineIdentity, _ launch: Launch, noticeAddress: String) throws(ProviderError) {
+    init(_ machine: MachineIdentity, _ launch: LaunchParameters, noticeAddress: String) throws(ProviderError) {
         let options = try ClassOptions(launch, known: EC2Provider.options)
         parameters["ImageId"] = try options.required("image", example: "the id of an image, ami-...")
         parameters["InstanceType"] = try options.required("type", example: "an instance type such as m7i.large")

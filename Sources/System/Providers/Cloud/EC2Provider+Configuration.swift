@@ -46,7 +46,7 @@ extension EC2Provider {
         let problemCount = reader.problems.count
         let region =
             reader.text("region", in: settings) ?? environment["AWS_REGION"] ?? environment["AWS_DEFAULT_REGION"] ?? ""
-        if !isLabel(region) { reader.report("region", in: settings, "expected a region such as eu-central-1") }
+        if !isDNSLabel(region) { reader.report("region", in: settings, "expected a region such as eu-central-1") }
         let file = reader.absolutePath("credentials", of: settings)
         var configuration = Configuration(
             region: region,

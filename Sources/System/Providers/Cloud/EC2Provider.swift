@@ -19,14 +19,14 @@ package struct EC2Provider: Provider {
         recentStarts = RecentStarts(configuration.timeouts)
     }
 
-    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError) {
         // Look for the instance before validating the options, which may have changed since an earlier call created it.
         let found = try await findExisting(machine)
         if let instance = found.first(where: { !$0.isTerminating }) {
-            do { return try await resume(instance) } catch { throw launch.isWaking ? error : error.asUncertain }
+            do { return try await resume(instance) } catch { throw launch.isResuming ? error : error.asUncertain }
         }
         if let instance = found.first { throw terminatedError(machine, instance) }
-        guard !launch.isWaking else {
+        guard !launch.isResuming else {
             try recentStarts.requireNotPending(machine)
             throw ProviderError(.refused, "machine \(machine.name) cannot be resumed because it does not exist")
         }
@@ -59,7 +59,7 @@ package struct EC2Provider: Provider {
         recentStarts.forget(machine)
     }
 
-    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
+    package func list(of clusterID: String) async throws(ProviderError) -> [ProviderMachine] {
         let states = ["pending", "running", "stopping", "stopped", "shutting-down"]
         let found = try await describe([
             ("tag:\(EC2Instance.clusterTag)", [clusterID]), ("instance-state-name", states),
@@ -69,11 +69,11 @@ package struct EC2Provider: Provider {
         // Of two instances with the same identity, the one that is not terminating is preferred.
         return (found.filter { !$0.isTerminating } + found.filter(\.isTerminating)).compactMap { instance in
             guard let condition = instance.condition, seen.insert(instance.identity).inserted else { return nil }
-            return FoundMachine(instance.identity, condition)
+            return ProviderMachine(instance.identity, condition)
         }
     }
 
-    package func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [FoundMachine] {
+    package func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [ProviderMachine] {
         guard let clusterID = machines.first?.clusterID else { return [] }
         let instances = Dictionary(
             grouping: try await describe([("tag:\(EC2Instance.clusterTag)", [clusterID])]),
@@ -82,11 +82,11 @@ package struct EC2Provider: Provider {
         return machines.compactMap { machine in
             let reasons = (instances[machine] ?? []).map(\.startFailure)
             guard !reasons.contains(nil), case let reason?? = reasons.first else { return nil }
-            return FoundMachine(machine, .failed(reason))
+            return ProviderMachine(machine, .failed(reason))
         }
     }
 
-    private func create(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
+    private func create(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError) {
         let request = try RunInstancesRequest(machine, launch, noticeAddress: client.configuration.noticeAddress)
         let response: XMLElement
         do { response = try await client.call("RunInstances", request.parameters, hiding: request.secrets) } catch {

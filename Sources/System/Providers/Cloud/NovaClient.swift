@@ -110,7 +110,7 @@ final class NovaClient: Sendable {
         var attempt = 0
         while true {
             let response = try await http.call(request)
-            guard response.status == 429, try await configuration.timeouts.pause(after: attempt) else {
+            guard response.status == 429, try await configuration.timeouts.waitForRetry(after: attempt) else {
                 return response
             }
             attempt += 1

@@ -49,7 +49,7 @@ struct NovaServer: Decodable {
         ][status]
     }
 
-    var condition: FoundMachine.Condition {
+    var condition: ProviderMachine.Condition {
         if isTerminating { return .stopping }
         if status == "ERROR" { return .failed(printable(fault?.message ?? "Nova gives no reason")) }
         switch task ?? "" {
@@ -68,7 +68,7 @@ struct CreateServerRequest {
     /// The request's fields, with JSON-encoded values.
     private var fields: [String: String] = [:]
 
-    init(_ machine: MachineIdentity, _ launch: Launch) throws(ProviderError) {
+    init(_ machine: MachineIdentity, _ launch: LaunchParameters) throws(ProviderError) {
         func objects(_ key: String, _ values: [String]) -> String {
             "[\(values.map { #"{"\#(key)":\#(jsonString($0))}"# }.joined(separator: ","))]"
         }

@@ -47,15 +47,17 @@ package struct OpenStackProvider: Provider {
         recentStarts = RecentStarts(configuration.timeouts)
     }
 
-    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError) {
         // Look for the server before validating the options, which may have changed since an earlier call created it.
         if let server = try await findExisting(machine) {
             guard !server.isTerminating else {
                 throw ProviderError(.refused, "machine \(machine.name) is being deleted")
             }
-            do { return try await resume(server, machine) } catch { throw launch.isWaking ? error : error.asUncertain }
+            do { return try await resume(server, machine) } catch {
+                throw launch.isResuming ? error : error.asUncertain
+            }
         }
-        guard !launch.isWaking else {
+        guard !launch.isResuming else {
             try recentStarts.requireNotPending(machine)
             try await requireCompleteList()
             throw ProviderError(.refused, "machine \(machine.name) cannot be resumed because it does not exist")
@@ -85,14 +87,14 @@ package struct OpenStackProvider: Provider {
         recentStarts.forget(machine)
     }
 
-    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
-        var found: [FoundMachine] = []
+    package func list(of clusterID: String) async throws(ProviderError) -> [ProviderMachine] {
+        var found: [ProviderMachine] = []
         for (identity, group) in Dictionary(
             grouping: try await servers(tagged: [NovaServer.clusterTag + clusterID]),
             by: \.identity
         ) {
             guard let identity, identity.clusterID == clusterID, let server = await deduplicate(group) else { continue }
-            found.append(FoundMachine(identity, server.condition))
+            found.append(ProviderMachine(identity, server.condition))
         }
         return found.sorted { ($0.identity.name, $0.identity.token) < ($1.identity.name, $1.identity.token) }
     }
@@ -114,7 +116,7 @@ package struct OpenStackProvider: Provider {
         )
     }
 
-    private func create(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
+    private func create(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError) {
         struct Created: Decodable {
             struct Server: Decodable { let id: String }
             let server: Server
@@ -137,7 +139,7 @@ package struct OpenStackProvider: Provider {
         _ = try? await findExisting(machine)
     }
 
-    private func flavorID(_ nameOrID: String, of launch: Launch) async throws(ProviderError) -> String {
+    private func flavorID(_ nameOrID: String, of launch: LaunchParameters) async throws(ProviderError) -> String {
         let flavors: [Flavor] = try await pages("/flavors?", id: \.id)
         if let flavor = flavors.first(where: { $0.id == nameOrID }) ?? flavors.first(where: { $0.name == nameOrID }) {
             return flavor.id
@@ -173,7 +175,7 @@ package struct OpenStackProvider: Provider {
             // server.
             if isInTargetState(try await findExisting(machine)) { return }
             attempt += 1
-        } while try await nova.configuration.timeouts.pause(after: attempt - 1)
+        } while try await nova.configuration.timeouts.waitForRetry(after: attempt - 1)
         throw ProviderError(
             .uncertain,
             "machine \(machine.name) is busy or locked in Nova; \(action) will be retried"
@@ -225,7 +227,7 @@ package struct OpenStackProvider: Provider {
         repeat {
             if let items = try await pagesOnce(path, id: id) { return items }
             attempt += 1
-        } while try await nova.configuration.timeouts.pause(after: attempt - 1)
+        } while try await nova.configuration.timeouts.waitForRetry(after: attempt - 1)
         throw ProviderError(.uncertain, "Nova: a list keeps changing while its pages are read")
     }
 

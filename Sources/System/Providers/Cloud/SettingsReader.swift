@@ -17,6 +17,6 @@ extension DocumentReader {
 
     /// Reports a problem at a key's value, or at the mapping if the key is missing.
     mutating func report(_ key: String, in settings: DocumentMapping, _ message: String) {
-        report(settings[key]?.place ?? settings.place, settings.path(key), message)
+        report(settings[key]?.position ?? settings.position, settings.path(key), message)
     }
 }

@@ -29,7 +29,7 @@ struct ExecCall {
     }
 
     /// Adds the variables that describe the machine.
-    mutating func add(_ launch: Launch, name: String) throws(ProviderError) {
+    mutating func add(_ launch: LaunchParameters, name: String) throws(ProviderError) {
         variables["CLASS"] = launch.className
         // Round up, because shell arithmetic supports only integers.
         variables["VCPUS"] = launch.vcpus.rounded(.up).documentText

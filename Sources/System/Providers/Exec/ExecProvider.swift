@@ -60,8 +60,8 @@ package struct ExecProvider: Provider {
 
     package var canList: Bool { listProgram != nil }
 
-    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
-        var call = try ExecCall(launch.isWaking ? "wake" : "start", machine)
+    package func start(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError) {
+        var call = try ExecCall(launch.isResuming ? "wake" : "start", machine)
         try call.add(launch, name: machine.name)
         _ = try await run(startProgram, call)
     }
@@ -74,7 +74,7 @@ package struct ExecProvider: Provider {
         _ = try await run(stopProgram, ExecCall("destroy", machine))
     }
 
-    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
+    package func list(of clusterID: String) async throws(ProviderError) -> [ProviderMachine] {
         // Throw instead of returning an empty list, which would mean that all machines are gone.
         guard let listProgram else { throw ProviderError(.refused, "there is no program `list`; name one") }
         let result = try await run(listProgram, ExecCall(listing: clusterID))
@@ -131,12 +131,12 @@ package struct ExecProvider: Provider {
         of clusterID: String,
         in output: [UInt8],
         from program: String
-    ) throws(ProviderError) -> [FoundMachine] {
-        let conditions: [Substring: FoundMachine.Condition] = [
+    ) throws(ProviderError) -> [ProviderMachine] {
+        let conditions: [Substring: ProviderMachine.Condition] = [
             "running": .running, "stopping": .stopping, "suspended": .suspended,
             "failed": .failed("\(program) lists it as failed"),
         ]
-        var (found, seen): ([FoundMachine], Set<MachineIdentity>) = ([], [])
+        var (found, seen): ([ProviderMachine], Set<MachineIdentity>) = ([], [])
         for (index, bytes) in output.split(separator: 10, omittingEmptySubsequences: false).enumerated() {
             let line = String(decoding: bytes, as: UTF8.self)
             let fields = line.split(whereSeparator: \.isWhitespace)
@@ -155,7 +155,7 @@ package struct ExecProvider: Provider {
             }
             let identity = MachineIdentity(clusterID: clusterID, name: String(fields[0]), token: String(token))
             guard seen.insert(identity).inserted else { throw parseError("print each machine once") }
-            found.append(FoundMachine(identity, condition))
+            found.append(ProviderMachine(identity, condition))
         }
         return found
     }

@@ -12,7 +12,7 @@ enum LocalLock {
     /// A caller that also needs a machine's lock must take the machine's lock first.
     static let network = "."
 
-    static func holding<Result>(
+    static func withLock<Result>(
         _ subject: String,
         in folder: String,
         _ body: () async throws -> Result

@@ -16,7 +16,12 @@ extension LocalMachine {
     private static let startScript = #"read -r delay || exit; [ "$delay" = 0 ] || sleep "$delay"; exec "$@" </dev/null"#
 
     /// Starts the machine's agent in its network namespace, which must already exist.
-    mutating func startAgent(_ program: String, _ launch: Launch, settings: [String], after delay: Duration) throws {
+    mutating func startAgent(
+        _ program: String,
+        _ launch: LaunchParameters,
+        settings: [String],
+        after delay: Duration
+    ) throws {
         let identityFile = "\(folder)/node.pem"
         let configuration = "\(folder)/agent.yaml"
         // Keep an existing identity file, because the agent replaces the initial key with a key of its own.
@@ -58,7 +63,7 @@ extension LocalMachine {
     }
 
     /// Simulates a power-off: kills the machine's agent, shims and containers, and removes its network.
-    func halt() async throws {
+    func powerOff() async throws {
         if let agent {
             Self.send(SIGTERM, to: agent)
             // Give the agent time to notify its peers.

@@ -37,7 +37,7 @@ struct LocalMachine: Sendable {
     var stateFolder: String { "\(folder)/state" }
     var log: String { "\(folder)/agent.log" }
 
-    var condition: FoundMachine.Condition {
+    var condition: ProviderMachine.Condition {
         switch record.phase {
         case .suspended: return .suspended
         case .stopping, .removing: return .stopping

@@ -26,7 +26,11 @@ extension LocalProvider {
             return isValid && (1...15).contains(name.count) ? name : nil
         }
         if let bridge, settings["subnet"] == nil {
-            reader.report(settings.place, settings.path("subnet"), "is missing; write the network that \(bridge) is in")
+            reader.report(
+                settings.position,
+                settings.path("subnet"),
+                "is missing; write the network that \(bridge) is in"
+            )
         }
         let program = reader.program("program", of: settings) ?? Self.ownProgram
         let agentSettings = reader.agentSettings(of: settings, except: LocalMachine.reservedSettings)

@@ -45,7 +45,7 @@ package struct LocalProvider: Provider {
         self.settings = settings
     }
 
-    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError) {
         let delay = try Self.bootDelay(of: launch)
         // The agent's own program needs no check: whoever can change it already controls the agent.
         if program != Self.ownProgram, let problem = Programs.securityProblem(ofProgram: program) {
@@ -60,12 +60,12 @@ package struct LocalProvider: Provider {
                     guard case .failed(let reason) = existing.condition else { return }
                     throw ProviderError(.refused, reason)
                 }
-            } else if launch.isWaking {
+            } else if launch.isResuming {
                 throw ProviderError(.refused, "machine \(machine.name) cannot be resumed because it does not exist")
             }
             var local = if let existing { existing } else { try await make(machine, in: folder) }
             do {
-                if existing != nil { try await local.halt() }
+                if existing != nil { try await local.powerOff() }
                 try await boot(&local, launch, after: delay, in: folder)
             } catch {
                 // Undo the failed start. If that fails as well, the caller gets an `uncertain` error.
@@ -91,11 +91,11 @@ package struct LocalProvider: Provider {
         }
     }
 
-    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
+    package func list(of clusterID: String) async throws(ProviderError) -> [ProviderMachine] {
         guard FileSystem.exists(folder) else { return [] }
         do {
             return try LocalMachine.all(in: folder).filter { $0.identity.clusterID == clusterID }.map {
-                FoundMachine($0.identity, $0.condition)
+                ProviderMachine($0.identity, $0.condition)
             }
         } catch {
             throw ProviderError(.uncertain, "\(error)")
@@ -119,7 +119,7 @@ package struct LocalProvider: Provider {
         let folder = try Programs.makeFolder(folder)
         // Use a separate task, so that cancellation cannot interrupt the change. Each of its steps has a timeout.
         let task = Task {
-            try await LocalLock.holding(machine.name, in: folder) {
+            try await LocalLock.withLock(machine.name, in: folder) {
                 try await body(LocalMachine(at: "\(folder)/\(machine.name)"), folder)
             }
         }
@@ -132,7 +132,7 @@ package struct LocalProvider: Provider {
 
     /// Gives a new machine its address and its folder.
     private func make(_ machine: MachineIdentity, in folder: String) async throws -> LocalMachine {
-        try await LocalLock.holding(LocalLock.network, in: folder) {
+        try await LocalLock.withLock(LocalLock.network, in: folder) {
             let used = try LocalMachine.all(in: folder).map(\.record.address) + network(in: folder).reserved
             guard let address = NodeNetwork(subnet: subnet, range: range).lowestFree(except: Set(used)) else {
                 throw ProviderError(.refused, "no address of \(range) is free; give the provider a larger `subnet`")
@@ -143,13 +143,13 @@ package struct LocalProvider: Provider {
 
     private func boot(
         _ machine: inout LocalMachine,
-        _ launch: Launch,
+        _ launch: LaunchParameters,
         after delay: Duration,
         in folder: String
     ) async throws {
         try machine.enter(.starting, process: .current)
         let network = network(in: folder)
-        try await LocalLock.holding(LocalLock.network, in: folder) { try await network.makeBridge() }
+        try await LocalLock.withLock(LocalLock.network, in: folder) { try await network.makeBridge() }
         try await network.connect(machine)
         try machine.startAgent(program, launch, settings: settings, after: delay)
     }
@@ -157,23 +157,23 @@ package struct LocalProvider: Provider {
     private func suspend(_ machine: LocalMachine) async throws {
         var machine = machine
         try machine.enter(.stopping, process: machine.agent)
-        try await machine.halt()
+        try await machine.powerOff()
         try machine.enter(.suspended, process: nil)
     }
 
     private func remove(_ machine: LocalMachine, from folder: String) async throws {
         var machine = machine
         try machine.enter(.removing, process: machine.agent)
-        try await machine.halt()
+        try await machine.powerOff()
         try await machine.removeContents()
-        try await LocalLock.holding(LocalLock.network, in: folder) {
+        try await LocalLock.withLock(LocalLock.network, in: folder) {
             // Remove the record last, so that a partly removed machine is still listed and the removal is retried.
             if try LocalMachine.all(in: folder).count == 1 { try await network(in: folder).removeBridge() }
             try FileSystem.removeAll(machine.folder)
         }
     }
 
-    private static func bootDelay(of launch: Launch) throws(ProviderError) -> Duration {
+    private static func bootDelay(of launch: LaunchParameters) throws(ProviderError) -> Duration {
         if let key = launch.options.keys.sorted().first(where: { $0 != bootDelayOption }) {
             let key = printable(key)
             throw ProviderError(.refused, "a local machine has no option '\(key)'; the only one is \(bootDelayOption)")

@@ -8,7 +8,7 @@ struct PilotRecord: Codable, Equatable, Sendable {
     /// A pilot's state and the required cleanup, derived from a listing of the batch queue.
     struct Verdict: Equatable {
         /// The pilot's state; nil if it has no batch job left.
-        var condition: FoundMachine.Condition?
+        var condition: ProviderMachine.Condition?
         /// The IDs of jobs to cancel.
         var cancellations: [String] = []
         /// Whether the pilot's record can be deleted.
@@ -27,10 +27,10 @@ struct PilotRecord: Codable, Equatable, Sendable {
 
     /// Determines the pilot's state.
     ///
-    /// `jobs` are the batch jobs with the pilot's token, from a listing that started at `listed`.
-    func verdict(on jobs: [BatchJob], listed: Timestamp) -> Verdict {
+    /// `jobs` are the batch jobs with the pilot's token, from a listing that started at `listedAt`.
+    func verdict(on jobs: [BatchJob], listedAt: Timestamp) -> Verdict {
         let activeJobs = jobs.filter { !$0.state.isFinal }
-        let isListConclusive = !jobs.isEmpty || listed > since + (id == nil ? Self.visibilityDelay : .zero)
+        let isListConclusive = !jobs.isEmpty || listedAt > since + (id == nil ? Self.visibilityDelay : .zero)
         if isCancelled {
             guard activeJobs.isEmpty else {
                 return Verdict(condition: .stopping, cancellations: activeJobs.filter { $0.state != .ending }.map(\.id))
@@ -46,7 +46,7 @@ struct PilotRecord: Codable, Equatable, Sendable {
             if job.state == .pending, Self.neverStarts(job.reason) {
                 return Verdict(condition: .failed("batch job \(job.id) can never start (\(job.reason))"))
             }
-            return Verdict(condition: job.preempted != nil || job.state == .ending ? .reclaimed : .running)
+            return Verdict(condition: job.preemptedAt != nil || job.state == .ending ? .reclaimed : .running)
         }
         guard let job = jobs.first else {
             let message =

@@ -47,7 +47,7 @@ package struct PilotScript: Sendable {
     }
 
     /// Builds the arguments for `sbatch`.
-    func options(for name: String, _ launch: Launch, timeLimit: Duration) throws(ProviderError) -> [String] {
+    func options(for name: String, _ launch: LaunchParameters, timeLimit: Duration) throws(ProviderError) -> [String] {
         let classValues = try ClassOptions(launch, known: Self.classOptions)
         // A pilot's initial identity can be used only once, so a requeued pilot could not join.
         var arguments = [
@@ -64,13 +64,13 @@ package struct PilotScript: Sendable {
     ///
     /// The agent is not started with `srun`. With `srun` it would be a job step, and Slurm sends SIGTERM to job steps
     /// when the grace time of a preemption begins. That signal would also reach the containers.
-    func text(_ launch: Launch, timeLimit: Duration, folder: String) -> String {
+    func text(_ launch: LaunchParameters, timeLimit: Duration, folder: String) -> String {
         var defaultSettings = [
             "cluster.voter=never", "listen.port=0", "metrics.enabled=false",
             "qos.capacity=\(launch.vcpus.documentText)",
             "limits.memory=\(launch.memory)",
         ]
-        if launch.isOwned { defaultSettings.append("listen.address=127.0.0.1") }
+        if launch.isUserOwned { defaultSettings.append("listen.address=127.0.0.1") }
         let arguments =
             launch.seeds.flatMap { ["--join", $0] } + (defaultSettings + settings).flatMap { ["--set", $0] }
         return #"""

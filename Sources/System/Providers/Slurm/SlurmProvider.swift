@@ -34,7 +34,7 @@ package actor SlurmProvider: Provider {
         self.now = now
     }
 
-    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError) {
         let pilotFolder = try folder(of: machine)
         guard let timeLimit = launch.timeLimit else {
             throw ProviderError(
@@ -97,7 +97,7 @@ package actor SlurmProvider: Provider {
         do { try await queue.commands.cancel(id) } catch { throw ProviderError(.uncertain, error.description) }
     }
 
-    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
+    package func list(of clusterID: String) async throws(ProviderError) -> [ProviderMachine] {
         guard !clustersWithoutPilots.contains(clusterID) else { return [] }
         let listing: BatchQueue.Listing
         do { listing = try await queue.listing() } catch { throw ProviderError(.uncertain, error.description) }
@@ -105,24 +105,24 @@ package actor SlurmProvider: Provider {
         let tokens = Set(((try? FileSystem.list(folder)) ?? []) + activeTokens).sorted()
         let identities = tokens.compactMap(MachineIdentity.init(batchToken:)).filter { $0.clusterID == clusterID }
         if identities.isEmpty { clustersWithoutPilots.insert(clusterID) }
-        var (found, cancellations): ([FoundMachine], [String]) = ([], [])
+        var (found, cancellations): ([ProviderMachine], [String]) = ([], [])
         for identity in identities {
             let verdict = (record(of: identity) ?? PilotRecord(since: .epoch)).verdict(
                 on: listing.jobs[identity.batchToken] ?? [],
-                listed: listing.began
+                listedAt: listing.startedAt
             )
             cancellations += verdict.cancellations
             if verdict.canDeleteRecord {
                 bestEffort("remove a pilot's folder") { try FileSystem.removeAll(folder(of: identity)) }
             }
             if case .failed(let reason) = verdict.condition {
-                found.append(FoundMachine(identity, .failed(reason + lastLogLine(of: identity))))
+                found.append(ProviderMachine(identity, .failed(reason + lastLogLine(of: identity))))
             } else if let condition = verdict.condition {
-                found.append(FoundMachine(identity, condition))
+                found.append(ProviderMachine(identity, condition))
             }
         }
-        guard !cancellations.isEmpty, lastHandledListing != listing.began else { return found }
-        lastHandledListing = listing.began
+        guard !cancellations.isEmpty, lastHandledListing != listing.startedAt else { return found }
+        lastHandledListing = listing.startedAt
         // A failed cancellation is retried after the next listing.
         for id in cancellations { await bestEffort("cancel a pilot") { try await queue.commands.cancel(id) } }
         return found

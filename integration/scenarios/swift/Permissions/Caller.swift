@@ -52,7 +52,7 @@ struct CallerIssuer {
         provider = try await StaticLoginProvider(cluster.run)
         let identity = try cluster.agents[0].credentials("operator", .admin).identity
         administrator = Caller(name: "the administrator", group: "admin", identity: identity)
-        for role in UserRight.roles {
+        for role in AccessRole.roles {
             _ = try await call(.accessLogin, as: administrator) {
                 $0.name = "lab"
                 $0.issuer = provider.issuer
@@ -66,10 +66,10 @@ struct CallerIssuer {
     /// For each role a certificate, a login, a session, and the tokens that it can create; and the token of a job.
     func users() async throws -> [Caller] {
         var callers = [try await jobToken()]
-        for role in UserRight.roles {
+        for role in AccessRole.roles {
             let holder = try certificate(of: "user-\(role)", role)
             callers += [holder, try await login(role), try await session(of: holder)]
-            for lesser in UserRight.roles where role.satisfies(lesser) {
+            for lesser in AccessRole.roles where role.satisfies(lesser) {
                 callers.append(try await token(lesser, of: holder))
             }
         }
@@ -111,12 +111,12 @@ struct CallerIssuer {
 
     // MARK: Kinds of credential
 
-    private func certificate(of user: String, _ role: UserRight) throws -> Caller {
+    private func certificate(of user: String, _ role: AccessRole) throws -> Caller {
         let identity = try leader.credentials(user, role).identity
         return Caller(name: "the certificate of \(user)", group: role.rawValue, identity: identity, web: .ownServer)
     }
 
-    private func token(_ role: UserRight, of maker: Caller) async throws -> Caller {
+    private func token(_ role: AccessRole, of maker: Caller) async throws -> Caller {
         let key = try TokenKey.random()
         let reply = try await call(.tokenCreate, as: maker) {
             $0.keyHash = key.hash
@@ -150,7 +150,7 @@ struct CallerIssuer {
         return Caller(name: "a person before a login", group: "newcomers", identity: identity)
     }
 
-    private func login(_ role: UserRight) async throws -> Caller {
+    private func login(_ role: AccessRole) async throws -> Caller {
         let key = try TokenKey.random()
         let token = try await provider.idToken(of: "person-\(role)", group: role.rawValue, nonce: key.hash)
         let reply = try await call(.login, as: visitor(key)) {
@@ -179,7 +179,12 @@ struct CallerIssuer {
         let identity = try PeerIdentity(uri: "spiffe://\(clusterID)/site/here/node/\(path)", organizationalUnit: unit)
         let pending = try PendingCertificate(of: administrator.identity, for: identity)
         let now = WallClock.now()
-        let answer = try leader.authority.answer(pending.request, from: identity, now: now, lifetime: .seconds(3600))
+        let answer = try leader.authority.signRequest(
+            pending.request,
+            from: identity,
+            now: now,
+            lifetime: .seconds(3600)
+        )
         return try pending.completed(with: answer.pem, now: now)
     }
 

@@ -106,7 +106,7 @@ struct RoutePermissions {
     }
 
     private func client(for caller: Caller) async throws -> Client? {
-        var client = Client(name: caller.name, role: UserRight(role: caller.group)?.rawValue, url: stranger.url)
+        var client = Client(name: caller.name, role: AccessRole(role: caller.group)?.rawValue, url: stranger.url)
         switch caller.web {
         case nil: return nil
         case .bearer(let token):

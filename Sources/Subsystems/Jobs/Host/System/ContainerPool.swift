@@ -5,12 +5,13 @@ import ResourceSamples
 
 /// Tracks the containers that are shared by the tasks of arrays with `reuse`.
 ///
-/// A container runs one task at a time, and only tasks of the same ``Shape``. A retired container takes no more tasks.
+/// A container runs one task at a time, and only tasks of the same ``ReuseKey``. A retired container takes no more
+/// tasks.
 struct ContainerPool {
     /// The settings that tasks must have in common to share a container.
     ///
     /// Other settings do not vary within an array.
-    struct Shape: Equatable {
+    struct ReuseKey: Equatable {
         var array: JobID?
         var image: ImageKey
         var program: String?
@@ -44,12 +45,12 @@ struct ContainerPool {
     struct Container {
         var channel: TaskChannel
         /// The common settings of the tasks that may run here; nil once the container is retired.
-        var shape: Shape?
+        var reuseKey: ReuseKey?
         /// The command line of the container's init process, which precedes each task's command.
         var prefix: [String] = []
         var environment: [JobSpecification.EnvironmentVariable] = []
         /// The cgroup's counters, which exclude the CPU time of earlier tasks.
-        var counters: SystemContainerHost.OpenContainer?
+        var counters: SystemContainerHost.ContainerCounters?
         var owner: UserID?
         /// The task that is running in the container.
         var task: ContainerKey?
@@ -79,28 +80,28 @@ struct ContainerPool {
     }
 
     /// Gives a task an idle container with matching settings.
-    mutating func claim(_ shape: Shape, for key: ContainerKey) -> Container? {
-        guard let id = containers.first(where: { $1.task == nil && $1.shape == shape })?.key else { return nil }
-        place(key, in: id)
+    mutating func claim(_ shape: ReuseKey, for key: ContainerKey) -> Container? {
+        guard let id = containers.first(where: { $1.task == nil && $1.reuseKey == shape })?.key else { return nil }
+        assign(key, in: id)
         return containers[id]
     }
 
-    mutating func place(_ key: ContainerKey, in id: ContainerID) {
+    mutating func assign(_ key: ContainerKey, in id: ContainerID) {
         containers[id]?.task = key
         containers[id]?.taskCount += 1
-        if containers[id]?.taskCount == Self.taskLimit { containers[id]?.shape = nil }
+        if containers[id]?.taskCount == Self.taskLimit { containers[id]?.reuseKey = nil }
         processes[key] = Process(container: id)
     }
 
     /// Retires the container in which a task is running.
     mutating func retire(containerOf key: ContainerKey) {
-        if let id = container(running: key) { containers[id]?.shape = nil }
+        if let id = container(running: key) { containers[id]?.reuseKey = nil }
     }
 
     /// Retires a container that has reached the idle limit, and returns whether it is retired and runs no task.
     mutating func isRetiredAndIdle(_ id: ContainerID) -> Bool {
         guard let container = containers[id], container.task == nil else { return false }
-        if container.lastUse + Self.idleLimit <= .now { containers[id]?.shape = nil }
-        return containers[id]?.shape == nil
+        if container.lastUse + Self.idleLimit <= .now { containers[id]?.reuseKey = nil }
+        return containers[id]?.reuseKey == nil
     }
 }

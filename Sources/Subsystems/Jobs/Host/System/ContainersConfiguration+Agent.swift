@@ -26,10 +26,10 @@ extension ContainersConfiguration {
         containers.logFileLimit = configuration.containerLogs.fileSize
         containers.logFileCount = configuration.containerLogs.fileCount
         containers.imageTimeout = configuration.images.pullTimeout
-        containers.routedBridge.holdLimit = configuration.network.holdBuffer
+        containers.routedBridge.frameBufferLimit = configuration.network.holdBuffer
         containers.bridge = configuration.network.bridge.map {
             var bridge = ContainerBridge(name: $0)
-            bridge.holdLimit = configuration.network.holdBuffer
+            bridge.frameBufferLimit = configuration.network.holdBuffer
             return bridge
         }
         return containers

@@ -30,13 +30,13 @@ final class JobImages: Sendable {
     var all: Set<ImageKey> { images.withLock { Set($0.values.map(\.key)) } }
 
     /// Whether some job has this image.
-    func needs(_ key: ImageKey) -> Bool { images.withLock { $0.values.contains { $0.key == key } } }
+    func isPinned(_ key: ImageKey) -> Bool { images.withLock { $0.values.contains { $0.key == key } } }
 
     /// The jobs that have a pinned image.
     var jobs: Set<JobID> { images.withLock { Set($0.keys) } }
 
     /// Pins a job's image; the pin is written to disk only if the image `isStored` in the cache.
-    func note(_ image: PinnedImage, of job: JobID, isStored: Bool) throws(SystemError) {
+    func pin(_ image: PinnedImage, of job: JobID, isStored: Bool) throws(SystemError) {
         guard images.withLock({ $0.updateValue(image, forKey: job) != image }), isStored else { return }
         // There is no fsync, because it would slow every start, and the image can be fetched again after a crash.
         let path = "\(folder)/\(job)"
@@ -45,7 +45,7 @@ final class JobImages: Sendable {
     }
 
     /// Unpins the image of a job that has ended.
-    func forget(_ job: JobID) throws(SystemError) {
+    func unpin(_ job: JobID) throws(SystemError) {
         images.withLock { $0[job] = nil }
         try FileSystem.removeAll("\(folder)/\(job)")
     }

@@ -73,7 +73,7 @@ package struct NodeFiles: Sendable {
 
     /// Records which image a job uses; if the write fails, the record lasts until the agent exits.
     func pin(_ image: PinnedImage, of job: JobID, isStored: Bool) {
-        do { try jobImages.note(image, of: job, isStored: isStored) } catch {
+        do { try jobImages.pin(image, of: job, isStored: isStored) } catch {
             logger.warning("image.note.failed", metadata: ["job": "\(job)", "error": "\(error)"])
         }
     }

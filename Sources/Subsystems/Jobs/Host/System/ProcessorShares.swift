@@ -16,7 +16,7 @@ enum ProcessorShares {
         let demands = claims.map { min($0.demand, Double(processors)) }
         var plan = claims.map { _ in Share() }
         guard demands.reduce(0, +) > Double(processors) + tolerance else { return plan }
-        let shares = FluidSchedule.share(Double(processors), weights: claims.map(\.weight), limits: demands)
+        let shares = FluidSchedule.maxMinShares(Double(processors), weights: claims.map(\.weight), limits: demands)
         var start = 0.0
         for index in claims.indices where demands[index] > shares[index] + tolerance {
             let end = start + shares[index]

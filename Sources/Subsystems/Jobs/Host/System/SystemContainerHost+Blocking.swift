@@ -18,7 +18,7 @@ extension SystemContainerHost {
     /// Disconnects and kills what a blocked start has created, so that its program does not run later.
     func disableBlockedStart(of key: ContainerKey) async {
         // Both fail if the start has not created the container yet.
-        try? await runtime.cutNetwork(of: id(key))
+        try? await runtime.blockNetwork(of: id(key))
         try? await runtime.kill(id(key))
     }
 
@@ -33,7 +33,7 @@ extension SystemContainerHost {
 
     /// Sets the memory limit on a separate thread, because the write blocks while the kernel reclaims memory.
     package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
-        guard let group = open.withLock({ $0[key] })?.group else { return }
+        guard let group = countersByContainer.withLock({ $0[key] })?.group else { return }
         try await tryOnThread { try group.setMemoryLimit(share) }
     }
 }

@@ -11,7 +11,7 @@ extension SystemContainerHost: CallHost {
         let plan: OutputPlan
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
-            plan = try await takeOut(paths.isEmpty ? [FunctionCall.outputFolder] : paths, of: key, for: call)
+            plan = try await extractFiles(paths.isEmpty ? [FunctionCall.outputFolder] : paths, of: key, for: call)
         } catch let error as SystemError {
             throw ContainerError(
                 .settingInvalid,

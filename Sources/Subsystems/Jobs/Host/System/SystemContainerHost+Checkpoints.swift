@@ -44,7 +44,7 @@ extension SystemContainerHost: CheckpointHost {
     }
 
     func makeFolders(_ key: ContainerKey, _ purpose: String) throws -> CheckpointFolders {
-        let root = "\(scratch)/\(key)-\(purpose)"
+        let root = "\(scratchFolder)/\(key)-\(purpose)"
         try FileSystem.removeAll(root)
         try FileSystem.createFolder(root, mode: 0o700)
         return CheckpointFolders(root: root)
@@ -102,8 +102,12 @@ extension SystemContainerHost: CheckpointHost {
         whenReady: @escaping DumpPause
     ) async throws {
         let keepsConnections = specification.checkpoint.tcpEstablished
-        var options = CheckpointOptions(folder: folders.root, afterwards: .stayFrozen, tcpEstablished: keepsConnections)
-        options.whenReady = whenReady
+        var options = CheckpointOptions(
+            folder: folders.root,
+            postDumpAction: .stayFrozen,
+            tcpEstablished: keepsConnections
+        )
+        options.beforeFreeze = whenReady
         _ = try await runtime.checkpoint(id(key), options)
         try await captureStreams(of: key, into: folders)
         try await completeImages(of: key, specification, in: folders)

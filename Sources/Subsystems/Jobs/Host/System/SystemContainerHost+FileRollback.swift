@@ -12,7 +12,7 @@ extension SystemContainerHost: FileRollbackHost {
     ///
     /// The marker has the job's ID in its name and contains the journal segment, so it is ignored once the checkpoint
     /// has been imported as another job.
-    private static func stopMark(of job: JobID, in images: String) -> String {
+    private static func stopMarker(of job: JobID, in images: String) -> String {
         "\(images)/godwit-stopped.\(job)"
     }
 
@@ -27,7 +27,7 @@ extension SystemContainerHost: FileRollbackHost {
     ) async throws {
         if stops {
             let text = String(decoding: try JSONEncoder().encode(segment), as: UTF8.self)
-            try FileSystem.replace(Self.stopMark(of: key.job, in: images), with: text)
+            try FileSystem.replace(Self.stopMarker(of: key.job, in: images), with: text)
         }
         guard try await runtime.recordFiles(of: id(key), as: segment) else { return }
         try await tryOnThread { [journals] in try journals[key.job.rawValue].export(segment, to: images, oldest: oldest)
@@ -46,7 +46,7 @@ extension SystemContainerHost: FileRollbackHost {
     }
 
     package func wasStopped(_ job: JobID, at segment: SegmentID, images: String) -> Bool {
-        guard let bytes = try? FileSystem.read(Self.stopMark(of: job, in: images)) else { return false }
+        guard let bytes = try? FileSystem.read(Self.stopMarker(of: job, in: images)) else { return false }
         return (try? JSONDecoder().decode(SegmentID.self, from: Data(bytes))) == segment
     }
 

@@ -17,7 +17,7 @@ extension SystemContainerHost {
         guard plan.specification.runsOnNodeFiles, let securityContext = plan.securityContext else { return jobMounts }
         // Skip an allowed folder that this node lacks or the user cannot reach, since the job did not ask for it.
         return jobMounts
-            + securityContext.openFolders(beside: jobMounts).filter { folder in
+            + securityContext.implicitMounts(inAdditionTo: jobMounts).filter { folder in
                 do { return try runtime.userFiles.hasSource(of: folder, under: securityContext) } catch {
                     logger.notice("job.folder.skipped", metadata: ["job": "\(plan.key.job)", "reason": "\(error)"])
                     return false
@@ -26,12 +26,12 @@ extension SystemContainerHost {
     }
 
     /// Fetches the job's inputs after checking its output folder, so that the job does not fail after hours of work.
-    package func supplies(for plan: ContainerPlan) async throws -> JobSupplies {
+    package func fetchInputs(for plan: ContainerPlan) async throws -> ContainerInputs {
         if let folder = plan.specification.outputFolder {
             try await runtime.userFiles.deliver(nil, to: folder, under: plan.securityContext)
         }
         if plan.specification.datasets != nil { try await datasets.fetchDatasets(of: plan.key.job) }
-        return try await supplier.supplies(of: plan.key.job, environment: plan.specification.environment)
+        return try await supplier.fetchInputs(of: plan.key.job, environment: plan.specification.environment)
     }
 
     func sharedFiles(of job: JobID, _ specification: JobSpecification) async throws -> [ContainerFile] {
@@ -68,8 +68,8 @@ extension SystemContainerHost {
             }
             // The only output of a task in a reused container is its stdout and stderr.
             let reusedLogFolder = reusedLogs(of: key)?.folder
-            let plan = reusedLogFolder == nil ? try await takeOut(files.outputPaths, of: key, for: job) : nil
-            report.missing = plan?.missing ?? []
+            let plan = reusedLogFolder == nil ? try await extractFiles(files.outputPaths, of: key, for: job) : nil
+            report.missingPaths = plan?.missing ?? []
             report.warnings = plan?.warnings ?? []
             // Check the file servers first: after a failure the output is kept, but a hanging copy cannot be cancelled.
             let stageOutPaths = files.stagedNodePaths.filter(\.isWritten).map(\.path)
@@ -88,7 +88,7 @@ extension SystemContainerHost {
                     try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
                 case .dataset:
                     // Refuse an incomplete version, because other jobs would read it at once.
-                    let lacksRequired = output.requiredPaths?.contains(where: report.missing.contains) == true
+                    let lacksRequired = output.requiredPaths?.contains(where: report.missingPaths.contains) == true
                     guard !lacksRequired, try !FileSystem.list(folder).isEmpty else {
                         throw ContainerError(.settingInvalid, "Files of `output.paths` are missing.", remedy: "")
                     }
@@ -123,7 +123,7 @@ extension SystemContainerHost {
                 $0.name = job.specification.name
                 $0.user = job.submitter.rawValue
                 $0.subfolders = names
-                $0.destination = job.outputPlace
+                $0.destination = job.outputLocation
                 $0.sites = job.specification.allowedSites?.map(\.rawValue) ?? []
                 $0.reason = String(reason.prefix(400))
                 $0.keptUnixSeconds = Date.now.timeIntervalSince1970

@@ -66,7 +66,7 @@ extension SystemContainerHost: GPUCheckpointHost {
         var suspension = GPUSuspension(snapshot: try await measure(), processes: [], helper: helper.process)
         var hasReservedMemory = false
         let transition = GPUTransition(processes, to: .suspended, timeouts: gpuTimeouts(suspension))
-        try await helper.carryOut(transition, isMember: { try group.processes().contains($0) }) { request in
+        try await helper.perform(transition, isMember: { try group.processes().contains($0) }) { request in
             if case .lock(let process, _) = request {
                 suspension.processes?.append(process)
                 try suspension.write(to: file)
@@ -151,7 +151,7 @@ extension SystemContainerHost: GPUCheckpointHost {
         var mapping: [String: String] = [:]
         if stored.processes == nil { mapping = try await gpuMapping(stored, onto: indexes, processes: processes) }
         let transition = GPUTransition(processes, to: .running(devices: mapping), timeouts: gpuTimeouts(stored))
-        let resumedCount = try await helper.carryOut(transition, isMember: { try group.processes().contains($0) }) {
+        let resumedCount = try await helper.perform(transition, isMember: { try group.processes().contains($0) }) {
             request in
             // Restoring onto a device without enough free memory would corrupt the process.
             if case .restore = request { _ = try await gpuMapping(stored, onto: indexes, processes: processes) }

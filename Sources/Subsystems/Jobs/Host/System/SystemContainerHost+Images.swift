@@ -63,7 +63,7 @@ extension SystemContainerHost {
     package func releaseImages(of jobs: [JobID]) async {
         // On a node that was cut off, the container of an ended job may still run.
         for job in Set(jobs).subtracting(jobsWithContainers) {
-            do { try jobImages.forget(job) } catch {
+            do { try jobImages.unpin(job) } catch {
                 logger.warning("image.release.failed", metadata: ["job": "\(job)", "error": "\(error)"])
             }
         }

@@ -39,7 +39,7 @@ extension SystemContainerHost: InstanceHost {
 
     private func run(_ arguments: [String], in key: ContainerKey, timeout: Duration) async throws -> String? {
         let command = try runtime.run(arguments, in: id(key), terminal: nil)
-        defer { command.end() }
+        defer { command.terminate() }
         command.program.closeInput()
         // Discard the command's output, which may hold secrets, but read it so that a full pipe cannot block.
         for case let stream? in [command.program.output, command.program.errors] {
@@ -47,7 +47,7 @@ extension SystemContainerHost: InstanceHost {
         }
         let timer = Task(name: "health.timeout") {
             try await Task.sleep(for: timeout)
-            command.end()
+            command.terminate()
         }
         let status = await command.status()
         timer.cancel()

@@ -11,16 +11,18 @@ extension SystemContainerHost: MigrationHost {
     /// The suffix of a migration's dump folder.
     static let migrationSuffix = "-migration"
     /// A file in the dump folder that marks a possible hand-over, and contains the migration's number.
-    private static let markName = "held"
+    private static let handoverMarkerName = "held"
     /// A file in the dump folder that marks a dump without memory.
-    private static let lazyName = "lazy"
+    private static let lazyMarkerName = "lazy"
 
     /// The containers that may have been handed over to another node, with the numbers of their migrations.
-    func heldMigrations() -> [ContainerID: UInt64] {
+    func interruptedMigrations() -> [ContainerID: UInt64] {
         var found: [ContainerID: UInt64] = [:]
-        for name in (try? FileSystem.list(scratch)) ?? [] where name.hasSuffix(Self.migrationSuffix) {
+        for name in (try? FileSystem.list(scratchFolder)) ?? [] where name.hasSuffix(Self.migrationSuffix) {
             let id = ContainerID(rawValue: String(name.dropLast(Self.migrationSuffix.count)))
-            guard id.parts != nil, let mark = try? FileSystem.readLine("\(scratch)/\(name)/\(Self.markName)") else {
+            guard id.parts != nil,
+                let mark = try? FileSystem.readLine("\(scratchFolder)/\(name)/\(Self.handoverMarkerName)")
+            else {
                 continue
             }
             // Treat a corrupt marker as migration 0, which matches no real migration. The container then stays frozen
@@ -46,7 +48,7 @@ extension SystemContainerHost: MigrationHost {
                 in: folders.root,
                 withMemory: !isLazy
             )
-            if isLazy { try FileSystem.writeAtomically("", to: "\(folders.root)/\(Self.lazyName)", mode: 0o600) }
+            if isLazy { try FileSystem.writeAtomically("", to: "\(folders.root)/\(Self.lazyMarkerName)", mode: 0o600) }
         } catch {
             await removeFolders(folders)
             throw error
@@ -59,7 +61,7 @@ extension SystemContainerHost: MigrationHost {
         into folders: CheckpointFolders,
         specification: JobSpecification,
         whenReady: @escaping DumpPause
-    ) async throws -> any HeldMemory {
+    ) async throws -> any FrozenPageSource {
         let (_, memory) = try await runtime.dumpLazily(
             id(key),
             folder: folders.root,
@@ -80,21 +82,21 @@ extension SystemContainerHost: MigrationHost {
     package var isolatedPostCopyBlocker: String? { runtime.isolatedPostCopyBlocker }
 
     package func lacksMemory(_ folders: CheckpointFolders) -> Bool {
-        FileSystem.exists("\(folders.root)/\(Self.lazyName)")
+        FileSystem.exists("\(folders.root)/\(Self.lazyMarkerName)")
     }
 
-    package func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws {
-        try FileSystem.writeAtomically("\(migration)\n", to: "\(folders.root)/\(Self.markName)", mode: 0o600)
+    package func markRetained(_ folders: CheckpointFolders, migration: UInt64) throws {
+        try FileSystem.writeAtomically("\(migration)\n", to: "\(folders.root)/\(Self.handoverMarkerName)", mode: 0o600)
     }
 
-    package func heldFolders(_ key: ContainerKey) -> CheckpointFolders? {
-        let folders = CheckpointFolders(root: "\(scratch)/\(key)\(Self.migrationSuffix)")
-        return FileSystem.exists("\(folders.root)/\(Self.markName)") ? folders : nil
+    package func retainedFolders(_ key: ContainerKey) -> CheckpointFolders? {
+        let folders = CheckpointFolders(root: "\(scratchFolder)/\(key)\(Self.migrationSuffix)")
+        return FileSystem.exists("\(folders.root)/\(Self.handoverMarkerName)") ? folders : nil
     }
 
-    package func heldDumpsWithLocks() -> [ContainerKey] {
-        heldMigrations().keys.compactMap(\.parts).map { ContainerKey(job: $0.job, incarnation: $0.incarnation) }
-            .filter { key in heldFolders(key).map { ContainerRuntime.hasLocks(images: $0.images) } ?? false }
+    package func retainedDumpsWithLocks() -> [ContainerKey] {
+        interruptedMigrations().keys.compactMap(\.parts).map { ContainerKey(job: $0.job, incarnation: $0.incarnation) }
+            .filter { key in retainedFolders(key).map { ContainerRuntime.hasLocks(images: $0.images) } ?? false }
     }
 
     package func holdsLocks(_ key: ContainerKey) -> Bool { runtime.holdsLocks(id(key)) }
@@ -147,11 +149,12 @@ extension SystemContainerHost: MigrationHost {
                 remedy: "Migrate the job only to nodes where its mounted folders are."
             )
         }
-        let space = try FileSystem.space(at: scratch).available
+        let space = try FileSystem.space(at: scratchFolder).available
         guard facts.requiredSpace <= space else {
             throw ContainerError(
                 .diskFull,
-                "The job uses \(facts.memory) of memory, \(scratch) has space for \(space), and \(facts.requiredSpace) are needed for the migration.",
+                "The job uses \(facts.memory) of memory, \(scratchFolder) has space for \(space), "
+                    + "and \(facts.requiredSpace) are needed for the migration.",
                 remedy: "Free memory, or give checkpoints.tmpfs more space."
             )
         }
@@ -173,4 +176,4 @@ extension SystemContainerHost: MigrationHost {
     }
 }
 
-extension FrozenMemory: HeldMemory {}
+extension FrozenMemory: FrozenPageSource {}

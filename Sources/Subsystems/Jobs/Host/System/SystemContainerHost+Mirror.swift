@@ -11,14 +11,14 @@ extension SystemContainerHost {
     }
 
     /// Collects the job's files at `paths` into ``outputFolder(of:)``, leaving out its secrets.
-    func takeOut(_ paths: [String], of key: ContainerKey, for job: JobRecord) async throws -> OutputPlan {
+    func extractFiles(_ paths: [String], of key: ContainerKey, for job: JobRecord) async throws -> OutputPlan {
         let secrets = (job.specification.files.secrets ?? []).compactMap(\.target)
         let target = outputFolder(of: key)
         let mirrored = mirrorFolder(of: key, for: job)
         let container = id(key)
         return try await tryOnThread { [runtime] in
             try mirrored?.copyOut(paths, withholding: secrets, to: target)
-                ?? runtime.output(of: container).takeOut(
+                ?? runtime.output(of: container).moveFiles(
                     paths,
                     withholding: secrets,
                     to: target,

@@ -8,13 +8,13 @@ extension SystemContainerHost: NetworkHost {
 
     package func lockNetwork(_ key: ContainerKey) async throws { try await runtime.lockNetwork(of: id(key)) }
 
-    package func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames {
+    package func handOverNetwork(_ key: ContainerKey) async throws -> BufferedFrames {
         try await runtime.handOverNetwork(of: id(key))
     }
 
-    package func cutNetwork(_ key: ContainerKey) async throws { try await runtime.cutNetwork(of: id(key)) }
+    package func dropOutgoingFrames(_ key: ContainerKey) async throws { try await runtime.blockNetwork(of: id(key)) }
 
-    package func inject(_ held: HeldFrames, into key: ContainerKey) async throws {
+    package func inject(_ held: BufferedFrames, into key: ContainerKey) async throws {
         try await runtime.inject(held, into: id(key))
     }
 

@@ -19,7 +19,7 @@ extension SystemContainerHost {
         // An IP address that belongs to one task is freed when the task ends, so its container cannot be reused.
         let hasOwnAddress = plan.network != nil && !plan.isAddressLeased
         let canShare = runtime.hasInit && commandSize < TaskChannel.byteLimit / 2 && !hasOwnAddress
-        let shape = ContainerPool.Shape(plan, image: image.key)
+        let shape = ContainerPool.ReuseKey(plan, image: image.key)
         if canShare, let idle = pool.withLock({ $0.claim(shape, for: plan.key) }), send(plan, to: idle) { return true }
         if plan.isAddressLeased, let network = plan.network { try await retireContainers(at: network.address.address) }
         guard canShare else { return false }
@@ -30,18 +30,18 @@ extension SystemContainerHost {
     private func retireContainers(at address: IPv4Address) async throws {
         for (id, other) in try await runtime.addresses() where other == address {
             let isIdle = pool.withLock { pool in
-                pool.containers[id]?.shape = nil
+                pool.containers[id]?.reuseKey = nil
                 return pool.isRetiredAndIdle(id)
             }
             if isIdle { await kill(id) }
             await runtime.lingerNetwork(of: id)
-            await bestEffort("disconnect a container", of: id) { try await runtime.cutNetwork(of: id) }
+            await bestEffort("disconnect a container", of: id) { try await runtime.blockNetwork(of: id) }
         }
     }
 
     private func makeContainer(
         for plan: ContainerPlan,
-        _ shape: ContainerPool.Shape,
+        _ shape: ContainerPool.ReuseKey,
         image: PreparedImage
     ) async throws -> ContainerPool.Container {
         var sharedPlan = plan
@@ -57,7 +57,7 @@ extension SystemContainerHost {
         // The ID is taken if a previous agent created the container but stopped before it started this task.
         if pool.withLock({ $0.containers[request.id] != nil }) { request.id = request.id.reused }
         let id = request.id
-        var container = ContainerPool.Container(channel: try runtime.tasks(of: id), shape: shape)
+        var container = ContainerPool.Container(channel: try runtime.tasks(of: id), reuseKey: shape)
         try await start(request)
         do {
             container.prefix = try container.channel.arguments().dropLast(
@@ -72,7 +72,7 @@ extension SystemContainerHost {
         container.owner = plan.isolation?.owner
         pool.withLock { pool in
             pool.containers[id] = container
-            pool.place(plan.key, in: id)
+            pool.assign(plan.key, in: id)
         }
         removeWhenRetired(id)
         return container
@@ -112,7 +112,7 @@ extension SystemContainerHost {
     }
 
     private func watch(_ key: ContainerKey, in container: ContainerPool.Container) {
-        open.withLock { $0[key] = container.counters }
+        countersByContainer.withLock { $0[key] = container.counters }
         let exit = Task(name: "task.exit") { [channel = container.channel] in await end(of: key, through: channel) }
         pool.withLock { $0.processes[key]?.exit = exit }
     }
@@ -127,7 +127,7 @@ extension SystemContainerHost {
         }
         let finalSample = sample(key)
         taskExit?.memoryKillCount = Int(finalSample?.memoryKills ?? 0)
-        open.withLock { $0[key] = nil }
+        countersByContainer.withLock { $0[key] = nil }
         // Retire the container after an OOM kill, since the kernel counts kills per container and not per task.
         let isReusable = taskExit?.memoryKillCount == 0
         let isRetiredAndIdle = pool.withLock { pool in
@@ -204,7 +204,7 @@ extension SystemContainerHost {
             if isUnfinished, case .running = adopted.state {
                 container.counters = try counters(of: id)
                 container.counters?.unchargedCPUTime = entry.earlierCPUTime
-                pool.withLock { $0.place(key, in: id) }
+                pool.withLock { $0.assign(key, in: id) }
                 watch(key, in: container)
                 found.devices = adopted.devices
                 return found

@@ -14,11 +14,13 @@ extension SystemContainerHost {
         }
         guard isDue else { return }
         let trees = openContainers.sorted().compactMap { key in
-            (try? runtime.group(of: id(key)) as? ProcessTree).flatMap { tree in (try? tree.claim()).map { (tree, $0) } }
+            (try? runtime.group(of: id(key)) as? ProcessTree).flatMap { tree in
+                (try? tree.cpuDemand()).map { (tree, $0) }
+            }
         }
         for (tree, share) in zip(trees, ProcessorShares.plan(trees.map(\.1), processors: Machine.processorCount)) {
             // The container may just have been removed.
-            try? tree.0.confine(to: share.limit.map { VCPUCount($0) }, on: share.processors)
+            try? tree.0.restrictCPU(to: share.limit.map { VCPUCount($0) }, on: share.processors)
         }
     }
 }

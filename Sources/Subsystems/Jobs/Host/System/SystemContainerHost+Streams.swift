@@ -48,7 +48,7 @@ extension SystemContainerHost {
         guard streams.size <= free else {
             throw ContainerError(
                 .diskFull,
-                "The job has printed \(streams.size) for its `output`, and \(scratch) has space for \(free).",
+                "The job has printed \(streams.size) for its `output`, and \(scratchFolder) has space for \(free).",
                 remedy: "Give checkpoints.tmpfs more space, or let the job write to a file in a mount."
             )
         }
@@ -78,12 +78,12 @@ extension SystemContainerHost {
         let causes = "they exceeded \(runtime.streamLimit), or a disk was full"
         if let reused = reusedLogs(of: key)?.folder {
             try await writeLog(of: key.job, only: key.incarnation, into: folder)
-            return LogArchive.isWhole(reused) ? nil : "\(incomplete)its log exceeded \(runtime.streamLimit)."
+            return LogArchive.isComplete(reused) ? nil : "\(incomplete)its log exceeded \(runtime.streamLimit)."
         }
         let logs = runtime.logsFolder(of: id(key))
         guard let streams = runtime.recordedStreams(of: id(key)) else {
             try await writeLog(of: key.job, only: nil, into: folder)
-            if key.incarnation.rawValue == 1, LogArchive.isWhole(logs) { return nil }
+            if key.incarnation.rawValue == 1, LogArchive.isComplete(logs) { return nil }
             return "Its stored stdout and stderr may lack or repeat lines, because the job began under an older "
                 + "release or without `output`. Compare them with `godwit job logs`."
         }

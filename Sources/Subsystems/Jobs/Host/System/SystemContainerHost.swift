@@ -25,11 +25,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     let logQuota: LogQuota
     /// The DNS domains of users on this node.
     package let userDomains: UserDomains
-    let scratch: String
+    let scratchFolder: String
     let cacheLimit: ByteCount
     package let gpus: GPUMonitor
     let logger: Logger
-    let open = Mutex<[ContainerKey: OpenContainer]>([:])
+    let countersByContainer = Mutex<[ContainerKey: ContainerCounters]>([:])
     let pool = Mutex(ContainerPool())
     /// When the CPUs were last divided among containers without a cgroup.
     let lastRebalance = Mutex<Int64>(0)
@@ -38,7 +38,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     var images: ImageCache { nodeFiles.images }
     var jobImages: JobImages { nodeFiles.jobImages }
 
-    struct OpenContainer {
+    struct ContainerCounters {
         let group: any ProcessGroup
         let read: @Sendable () throws -> CgroupSample
         /// The cgroup's CPU time that is not charged to the job: that of CRIU's restore, or of earlier tasks.
@@ -81,7 +81,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         archive = LogArchive(folder: configuration.folders.state + "/logs")
         logQuota = LogQuota(archive, limit: configuration.containerLogs.userLimit)
         userDomains = UserDomains(runtimeFolder: configuration.folders.runtime)
-        scratch = configuration.checkpoints.tmpfs
+        scratchFolder = configuration.checkpoints.tmpfs
         cacheLimit = configuration.images.cacheLimit
         gpus = GPUMonitor(inventory, configuration, logger: logger)
         self.logger = logger
@@ -106,18 +106,19 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func adopt() async throws -> [FoundContainer] {
-        let migrationNumbers = heldMigrations()
+        let migrationNumbers = interruptedMigrations()
         let adopted = try await runtime.adopt(holding: Set(migrationNumbers.keys))
         let frozenContainers = adopted.filter {
             if case .running = $0.state { migrationNumbers[$0.id] != nil } else { false }
         }
         let keptFolders = Set(
-            (frozenContainers.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" }
+            (frozenContainers.map(\.id) + retainedDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" }
         )
         // Adoption has ended the previous agent's dumps and restores, so their folders can be removed. Only dumps that
         // may have been handed over are still needed.
-        for name in (try? FileSystem.list(scratch)) ?? [] where Self.isFolderName(name) && !keptFolders.contains(name) {
-            bestEffort("remove a dump folder") { try FileSystem.removeAll("\(scratch)/\(name)") }
+        for name in (try? FileSystem.list(scratchFolder)) ?? []
+        where Self.isFolderName(name) && !keptFolders.contains(name) {
+            bestEffort("remove a dump folder") { try FileSystem.removeAll("\(scratchFolder)/\(name)") }
         }
         var found: [FoundContainer] = []
         for container in adopted {
@@ -133,7 +134,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 try openCounters(key)
                 let devices = container.devices
                 if let number = migrationNumbers[container.id] {
-                    found.append(FoundContainer(key: key, state: .running, devices: devices, heldMigration: number))
+                    found.append(
+                        FoundContainer(key: key, state: .running, devices: devices, interruptedMigration: number)
+                    )
                     continue
                 }
                 // The runtime thaws only the containers that it was dumping. Also thaw a container that the previous
@@ -155,7 +158,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         return found
     }
 
-    package func missing(of paths: [String]) async -> String? { await PathProbe.shared.firstMissing(of: paths) }
+    package func firstMissingPath(of paths: [String]) async -> String? {
+        await PathProbe.shared.firstMissing(of: paths)
+    }
 
     package func start(_ plan: ContainerPlan) async throws {
         try await offloadingBlockingIO(of: plan.specification) { try await self.startContainer(plan) }
@@ -188,7 +193,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.cpuLimit = plan.cpuLimit
         request.memoryLimit = plan.hardMemoryLimit ?? plan.memoryShare
         request.memoryReservation = plan.memoryReservation
-        request.killOrder = OOMPriority(plan.specification, memoryLimit: plan.memoryLimit)
+        request.oomPriority = OOMPriority(plan.specification, memoryLimit: plan.memoryLimit)
         request.network = try network(of: plan)
         request.isolation = plan.isolation
         request.isFenced = plan.isFenced
@@ -196,7 +201,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let submounts = try await submounts(of: plan, images: nil)
         request.mounts = submounts.added(to: mounts(of: plan))
         request.submounts = submounts
-        request.member = plan.member
+        request.member = plan.gangMember
         request.hosts = plan.hosts
         request.addsUserEntries = plan.addsUserEntries
         request.files = plan.files
@@ -270,18 +275,18 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.cpuLimit = plan.cpuLimit
         request.memoryLimit = plan.hardMemoryLimit
         request.memoryReservation = plan.memoryReservation
-        request.killOrder = OOMPriority(plan.specification, memoryLimit: plan.memoryLimit)
+        request.oomPriority = OOMPriority(plan.specification, memoryLimit: plan.memoryLimit)
         request.stopSignal = plan.specification.container.stopSignal
         request.network = try network(of: plan)
         request.isolation = plan.isolation
-        request.staysLocked = plan.staysLocked
+        request.keepsNetworkLocked = plan.keepsNetworkLocked
         request.devices = containerDevices(of: plan)
         // A service instance needs its frames buffered only in a migration, which keeps its connections. While it wakes
         // from sleep, requests wait in the proxy.
-        request.holdsFrames = plan.staysLocked || !plan.specification.type.servesRequests
+        request.buffersFrames = plan.keepsNetworkLocked || !plan.specification.type.servesRequests
         request.isFenced = plan.isFenced
         request.pages = pages
-        request.member = plan.member
+        request.member = plan.gangMember
         request.securityContext = plan.securityContext
         request.mounts = submounts.added(to: mounts(of: plan))
         request.files = files
@@ -307,7 +312,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult? {
         guard let server = runtime.postCopyServer(of: id(key)) else { return nil }
         let pageWait = await runtime.pageWait(of: id(key))
-        let (result, duration) = await server.end()
+        let (result, duration) = await server.waitForEnd()
         let end: PostCopyResult.End =
             switch result {
             case .complete: .complete
@@ -362,7 +367,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             } else {
                 // The job may have been restored elsewhere, and killing this container would reset its connections.
                 if frozenForLease().contains(key) {
-                    await bestEffort("disconnect a container", of: key) { try await runtime.cutNetwork(of: id(key)) }
+                    await bestEffort("disconnect a container", of: key) { try await runtime.blockNetwork(of: id(key)) }
                 }
                 try await runtime.kill(id(key))
                 // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
@@ -378,7 +383,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func remove(_ key: ContainerKey) async throws {
-        open.withLock { $0[key] = nil }
+        countersByContainer.withLock { $0[key] = nil }
         // A task that was killed may not have left its container yet.
         _ = await pool.withLock { $0.processes[key]?.exit }?.value
         let reused = reusedLogs(of: key)
@@ -400,35 +405,35 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try await tryOnThread { [logQuota] in try logQuota.charge(key, to: owner) }
     }
 
-    package func forget(_ job: JobID) async throws {
+    package func deleteJobData(_ job: JobID) async throws {
         let image = jobImages.image(of: job)?.key
-        try jobImages.forget(job)
+        try jobImages.unpin(job)
         try archive.remove(job)
         try await removeJournals(of: job)
-        if let image, !jobImages.needs(image) { await collectImages() }
+        if let image, !jobImages.isPinned(image) { await collectImages() }
     }
 
     // MARK: Counters and limits
 
-    var jobsWithContainers: [JobID] { open.withLock { $0.keys.map(\.job) } }
+    var jobsWithContainers: [JobID] { countersByContainer.withLock { $0.keys.map(\.job) } }
 
     private func openCounters(_ key: ContainerKey) throws {
-        if let container = try counters(of: id(key)) { open.withLock { $0[key] = container } }
+        if let container = try counters(of: id(key)) { countersByContainer.withLock { $0[key] = container } }
     }
 
-    func counters(of id: ContainerID) throws -> OpenContainer? {
+    func counters(of id: ContainerID) throws -> ContainerCounters? {
         let group = try runtime.group(of: id)
         // A container that has already ended may have no cgroup.
         guard let read = try? group.makeReader() else { return nil }
-        return OpenContainer(group: group, read: read, unchargedCPUTime: runtime.restoreTime(of: id))
+        return ContainerCounters(group: group, read: read, unchargedCPUTime: runtime.restoreTime(of: id))
     }
 
     /// Containers whose counters can be read.
-    var openContainers: [ContainerKey] { open.withLock { Array($0.keys) } }
+    var openContainers: [ContainerKey] { countersByContainer.withLock { Array($0.keys) } }
 
     /// The processes of a job's container; empty if the job has no container on this node.
     package func processes(of job: JobID) -> [Int32] {
-        let groups = open.withLock { $0.filter { $0.key.job == job }.map(\.value.group) }
+        let groups = countersByContainer.withLock { $0.filter { $0.key.job == job }.map(\.value.group) }
         return groups.flatMap { (try? $0.processes()) ?? [] }
     }
 
@@ -440,7 +445,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func sample(_ key: ContainerKey) -> CgroupSample? {
-        guard let container = open.withLock({ $0[key] }) else { return pool.withLock { $0.processes[key]?.lastSample } }
+        guard let container = countersByContainer.withLock({ $0[key] }) else {
+            return pool.withLock { $0.processes[key]?.lastSample }
+        }
         if container.group is ProcessTree { rebalanceProcessors() }
         guard var sample = try? container.read() else { return nil }
         sample.cpuTime = max(.zero, sample.cpuTime - container.unchargedCPUTime)
@@ -448,17 +455,17 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func setAllocation(_ allocation: VCPUCount, of key: ContainerKey) throws {
-        try open.withLock { $0[key] }?.group.setCPUWeight(allocation)
+        try countersByContainer.withLock { $0[key] }?.group.setCPUWeight(allocation)
     }
 
     package func setCPULimit(_ limit: VCPUCount?, of key: ContainerKey) throws {
         pool.withLock { $0.retire(containerOf: key) }
-        try open.withLock { $0[key] }?.group.setCPULimit(limit)
+        try countersByContainer.withLock { $0[key] }?.group.setCPULimit(limit)
     }
 
     package func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws {
         pool.withLock { $0.retire(containerOf: key) }
-        guard open.withLock({ $0[key] != nil }) else { return }
+        guard countersByContainer.withLock({ $0[key] != nil }) else { return }
         do { try runtime.setMemoryLimit(limit, of: id(key)) } catch let error as SystemError where !error.isAbsent {
             let inUse = limit.map { "more than \($0) is in use and cannot be given back" }
             throw MemoryLimitRefused(description: error.code == EBUSY ? inUse ?? "\(error)" : "\(error)")

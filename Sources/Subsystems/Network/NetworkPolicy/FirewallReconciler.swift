@@ -1,0 +1,37 @@
+import ClusterModel
+package import ClusterState
+import LinuxSystem
+package import Tunnels
+
+/// Writes the cluster's firewall rules into this node's packet filter.
+package actor FirewallReconciler: NetworkReconciler {
+    private static let name = "rules"
+    private let filter: any PacketFilter
+    private let context: NetworkContext
+    private let tunnelPort: Int
+    private var lastApplied: (firewall: Firewall, text: String)?
+
+    package init(_ context: NetworkContext, filter: any PacketFilter, tunnelPort: Int) {
+        self.context = context
+        self.filter = filter
+        self.tunnelPort = tunnelPort
+    }
+
+    package func reconcile(_ plan: NetworkPlan, _ state: ClusterState) async throws {
+        let machine = Firewall.Machine(
+            interfaces: [
+                WireGuardNames.tunnelPrefix + "*", NetworkNames.site, NetworkNames.bridge, VPNReconciler.prefix + "*",
+            ],
+            sitePort: Int(NetworkNames.port),
+            tunnelPort: tunnelPort,
+            nonForwardingFamilies: context.familiesWithoutForwarding
+        )
+        let expected = state.activeJobs(on: plan.localMember.node).compactMap(\.routedAddress)
+        let firewall = Firewall(plan, rules: state.networkPolicy.rules, incomingAddresses: expected, on: machine)
+        let text = lastApplied.flatMap { $0.firewall == firewall ? $0.text : nil } ?? firewall.text
+        lastApplied = (firewall, text)
+        try await filter.replace(FilterTable(Self.name, text))
+    }
+
+    package func remove() async { await bestEffort("remove the firewall rules") { try await filter.remove(Self.name) } }
+}
