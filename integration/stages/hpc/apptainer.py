@@ -113,6 +113,9 @@ def control(world: World) -> None:
     expect(job.do("exec", "--", "sh", "-c", "cat /tmp/mark; exit 4", status=4) == "up\n", "`job exec` sees other files")
     said = NODE[0].run("job", "exec", "-it", job.id, "--", "sh", "-c", "read -r a </dev/tty; echo got $a", text="b\r")
     expect("got b" in said, f"the terminal gave {said!r}")
+    # The command of `scancel --full --signal`, with a signal that does nothing.
+    said = job.do("exec", "--", "/bin/sh", "-c", "kill -0 -1", status=None)
+    expect("cannot be sent" in said, f"a signal to all of the user's processes gave {said!r}")
     job.do("cancel")
     job.ended("cancelled")
     expect("bye" in job.do("logs", status=None), "the stop signal did not arrive")

@@ -4,11 +4,13 @@ import json
 import os
 import re
 import signal
+import subprocess
 import time
 
 from apptainer import NODE, control, datasets, files, limits, reuse
 from expectations import eventually, expect
 from machine import Machine, start_alone
+from paths import REPOSITORY
 from rootless_node import COUNTER, make_image, processes
 from world import USER, World
 
@@ -19,6 +21,23 @@ echo 1 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
 """
 SITE = "ip link set lo up; echo 0 >/proc/sys/user/max_user_namespaces"
 ONCE = {"limit": 0}
+# Makes godwit-init see the Landlock version of Linux 6.1, so that it does not ask the kernel to restrict truncation.
+OLD_LANDLOCK = """
+#include <asm/unistd.h>
+long __real_system_call(long, long, long, long, long, long);
+long __wrap_system_call(long number, long a, long b, long c, long d, long e) {
+    return number == __NR_landlock_create_ruleset && !a ? 2 : __real_system_call(number, a, b, c, d, e);
+}
+"""
+TRUNCATE = """
+import contextlib, os
+with contextlib.suppress(PermissionError):
+    os.truncate("kept", 0)
+for mode in range(4):
+    with contextlib.suppress(PermissionError):
+        os.open("kept", mode | os.O_TRUNC)
+open("/dev/shm/own", "w").truncate(3)
+"""
 
 
 def prepare(world: World) -> None:
@@ -76,6 +95,28 @@ def refusals(world: World) -> None:
         expect(words in said, f"the failure is not explained: {said}")
 
 
+def read_only(world: World) -> None:
+    """A job with a read-only mount is told what PRoot does not protect."""
+    mounts = [{"source": str(world.write("protected/file", "").parent), "target": "/a", "readOnly": True}]
+    job = NODE[0].start("warned", "true", mounts=mounts)
+    job.ended()
+    expect("mode and times" in " ".join(job.do("show").split()), f"there is no warning: {job.do('show')}")
+
+
+def old_kernel(world: World) -> None:
+    """Before Linux 6.2, too, a job can truncate only the files that it may write."""
+    kept, own = world.write("old/kept", "data"), world.write("old/shm/own", "")
+    sources = [world.write("old/landlock.c", OLD_LANDLOCK), *REPOSITORY.glob("Sources/Programs/godwit-init/*.c")]
+    init = kept.with_name("init")
+    options = ["-ffreestanding", "-fno-stack-protector", "-nostdlib", "-static", "-Wl,--wrap=system_call"]
+    subprocess.run(["cc", *options, "-o", init, *sources], check=True)
+    init.chmod(0o755)
+    traced = [init, "--traced", kept.parent, "/dev/shm", "--", "--search", "/usr/bin/python3", "-c", TRUNCATE]
+    NODE[0].host.run("env", "PROOT_NO_SECCOMP=1", "proot", "-b", f"{own.parent}:/dev/shm", *traced)
+    expect(kept.read_text() == "data", "a read-only file was truncated")
+    expect(own.stat().st_size == 3, "a writable file was not truncated")
+
+
 def stop_all(_: World) -> None:
     """`stop.allProcesses` reaches the job's processes, and not those of another job."""
     neighbour = NODE[0].start("neighbour", COUNTER)
@@ -113,4 +154,5 @@ def throttled(_: World) -> None:
     eventually("the progress", lambda: re.search(r"\b30 ?%", job.do("show")))
 
 
-CHECKS = [ubuntu, containers, files, refusals, control, stop_all, killed, throttled, reuse, datasets, limits, node_programs]
+CHECKS = [ubuntu, containers, files, refusals, read_only, old_kernel, control, stop_all, killed, throttled]
+CHECKS += [reuse, datasets, limits, node_programs]

@@ -41,6 +41,7 @@ def prepare(world: World) -> None:
     world.home.run("mount", "-t", "tmpfs", "tmpfs", "/dev/shm", root=True)
     # As on a machine where root uses Podman.
     world.home.run("sh", "-c", "mount -t tmpfs tmpfs /run && mkdir -m 700 /run/containers", root=True)
+    world.home.run("mount", "-t", "tmpfs", "tmpfs", "/usr/src", root=True)
     world.login.run("godwitd", "init", "--name", "mine")
     world.login.start("agent", "godwitd", "run")
     eventually("the agent", lambda: client(world).ask("status"))
@@ -109,10 +110,10 @@ def foreign_folder(world: World) -> None:
 
 
 def node_programs(world: World) -> None:
-    """A job can run among the node's own programs."""
+    """A job can run among the node's own programs, and cannot write to a file system below them."""
     client(world).run("access", "unix-users", "set", "admin", "{0.pw_uid}:{0.pw_gid}".format(pwd.getpwnam(USER)))
     client(world).run("access", "scripts", "--on-nodes")
-    job = client(world).start("native", "uname", image={"rootfs": "/"})
+    job = client(world).start("native", "uname && ! touch /usr/src/file", image={"rootfs": "/"})
     job.ended()
     expect(job.do("logs") == "Linux\n", f"the job printed {job.do('logs')!r}")
 

@@ -7,7 +7,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, USER, Cluster
 from engines import lab
 from engines.slurm_commands import Shell
 from expectations import eventually, expect, note
@@ -20,6 +20,16 @@ nxf_launch() {
         ../tool.sif /bin/sh -c "cd $PWD; /bin/sh -ue .command.sh"
 }
 nxf_launch
+"""
+PYTHON = "#GODWIT nestedContainers=true\nunshare -r --mount /usr/bin/python3 .command.sh"
+# No single file exceeds the limit. Python's own mmap would keep a descriptor.
+MAP_FILES = """
+import ctypes, mmap, tempfile, time
+for _ in range(16):
+    with tempfile.TemporaryFile(dir="/tmp") as file:
+        file.write(bytes(4 << 20))
+        ctypes.CDLL(None).mmap(None, 4096, mmap.PROT_READ, mmap.MAP_SHARED, file.fileno(), None)
+time.sleep(600)
 """
 
 
@@ -54,6 +64,14 @@ def start(shell: Shell) -> str:
 
 def await_output(shell: Shell, text: str) -> None:
     eventually("the output", lambda: expect(text in (said := shell("cat out")), said) or True)
+
+
+def await_state(cluster: Cluster, job: str, state: str) -> dict:
+    return eventually(
+        f"the state {state}",
+        lambda: (found := cluster.ask("job", "show", job, user="ada")["job"])["state"] == state and found,
+        90,
+    )
 
 
 def refused(cluster: Cluster) -> None:
@@ -99,31 +117,47 @@ def never_entered(cluster: Cluster) -> None:
 
 
 def bounds(cluster: Cluster) -> None:
-    """The job gets no network or cgroup namespace, and a job that would run as root does not start."""
+    """The job gets no network or cgroup namespace, and a job that would run as root is refused."""
     prepare(cluster)
     loop = "for kind in mount net cgroup; do unshare -r --$kind true 2>/dev/null; printf '%s ' $kind $?; done"
     shell = script(cluster, f"#GODWIT nestedContainers=true\n{loop}")
     start(shell)
     await_output(shell, "mount 0 net 1 cgroup 1")
-    cluster.submit("as-root", "serve", nestedContainers=True)
-    eventually("the failure", lambda: "and not as root" in json.dumps(cluster.ask("job", "show", "as-root")))
+    document = {"name": "as-root", "image": cluster.image(), "command": ["/web"], "nestedContainers": True}
+    for user in (USER, ADMINISTRATOR):
+        done = cluster.attempt("job", "submit", "-", text=json.dumps(document), user=user)
+        expect(done.returncode != 0 and "and not as root" in done.stderr, done.stdout + done.stderr)
+
+
+def stuck_server(cluster: Cluster) -> None:
+    """A job whose own FUSE server is stuck ends with its script, and a new agent can cancel it."""
+    prepare(cluster)
+    program = Path(__file__).with_name("stuck_fuse.py").read_text()
+    shell = script(cluster, PYTHON, program)
+    waiting = start(shell)
+    await_output(shell, "stuck")
+    ending = script(cluster, PYTHON + " detach &\nuntil grep -qx stuck out; do sleep 0.2; done", program)
+    await_state(cluster, start(ending), "completed")
+    # The connection of the job that still runs is left alone.
+    shell.expect("cat out", "stuck")
+    cluster.ingress.kill()
+    cluster.ingress.start()
+    eventually("the request", lambda: cluster.godwit("job", "cancel", waiting, "--grace", "1s", user="ada") or True)
+    await_state(cluster, waiting, "cancelled")
 
 
 def disk_limit(cluster: Cluster) -> None:
-    """A deleted file that a nested container keeps open counts against the job's disk limit."""
+    """A deleted file that a nested container keeps open or mapped counts against the job's disk limit."""
     prepare(cluster)
     step = "exec 3>/tmp/large; rm /tmp/large; head -c 64M /dev/zero >&3; sleep 600"
-    job = start(script(cluster, "#GODWIT resources.disk=16MiB" + LAUNCH, step))
-    ended = eventually(
-        "the kill",
-        lambda: (found := cluster.ask("job", "show", job, user="ada")["job"])["state"] == "failed" and found,
-        90,
-    )
-    expect("disk" in ended["message"], ended["message"])
+    for launch, program in ((LAUNCH, step), (PYTHON, MAP_FILES)):
+        job = start(script(cluster, "#GODWIT resources.disk=16MiB\n" + launch, program))
+        message = await_state(cluster, job, "failed")["message"]
+        expect("disk" in message, message)
 
 
 CHECKS = [refused]
 if APPTAINER.exists():
-    CHECKS += [nextflow_step, never_entered, bounds, disk_limit]
+    CHECKS += [nextflow_step, never_entered, bounds, stuck_server, disk_limit]
 else:
     note("not tried: Apptainer (install micromamba, and run integration/scenarios/python/isolation/install-apptainer)")
