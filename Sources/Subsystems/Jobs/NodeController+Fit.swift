@@ -11,11 +11,7 @@ extension NodeController {
         let savesSeveralGPUs = job.resources.gpus > 1 && !job.resources.hasUnsavableGPUs
         let gpus =
             savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; test a restore early" : nil
-        let freezes = job.resources.maxMemory.map { _ in
-            "\(job.name) is frozen whenever its memory limit grows, which can shorten a read from a device or pipe, "
-                + "so give `dd` the option `iflag=fullblock`"
-        }
-        let shortReads = freezes ?? ShortReads.warning(for: job)
+        let shortReads = ShortReads.warning(for: job)
         let warnings = [cpuWarning(job, state), network, gpus, job.needsHostAccess ? checkpoints : nil, shortReads]
             .compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")

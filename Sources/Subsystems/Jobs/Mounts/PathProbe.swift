@@ -143,7 +143,7 @@ package final class PathProbe: Sendable {
         else { return nil }
         guard mount.superOptions.contains("indirect") else { return mount.mountPoint }
         var entry = NodePath(path)
-        entry.names = Array(entry.names.prefix(NodePath(mount.mountPoint).names.count + 1))
+        entry.components = Array(entry.components.prefix(NodePath(mount.mountPoint).components.count + 1))
         return entry.text
     }
 
