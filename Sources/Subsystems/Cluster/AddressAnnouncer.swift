@@ -69,13 +69,14 @@ struct AddressAnnouncer: Sendable {
 extension ClusterNode {
     /// Reports that this node has a new address and no leader, which announcements alone may not fix.
     func addressProblem() async -> Problem? {
-        guard let current = registrar.advertised?.text(), let record = await replica.state.node(facts.node),
+        guard let current = registrar.advertised?.text(), let record = await replica.state.node(localNode.node),
             record.owner == nil,
             record.address != current, await router.leaderlessTime() != nil
         else { return nil }
         return Problem(
-            Reason(.networkProblem, node: facts.node),
-            message: "The address of node \(facts.node) has changed from \(record.address) to \(current), and it hears "
+            Reason(.networkProblem, node: localNode.node),
+            message:
+                "The address of node \(localNode.node) has changed from \(record.address) to \(current), and it hears "
                 + "no leader. If the voters' addresses have changed too, put the new ones into cluster.join on every "
                 + "node, and restart the agents."
         )

@@ -9,7 +9,7 @@ import Transport
 
 /// Tells `RoutingHandler` which agent answers a call, from this node's replica and from gossip.
 package struct CallRouter: CallRouting {
-    let facts: LocalNodeInfo
+    let localNode: LocalNodeInfo
     let replica: Replica
     let directory: PeerDirectory
     let gossip: GossipService
@@ -32,7 +32,7 @@ package struct CallRouter: CallRouting {
         guard await replica.leader != replica.member else { return nil }
         let status = await replica.status
         guard !status.isAlone, !status.hasLeaderContact(at: replica.clock()) else { return nil }
-        return (status.lastLeaderContact ?? facts.startedAt).duration(to: replica.clock())
+        return (status.lastLeaderContact ?? localNode.startedAt).duration(to: replica.clock())
     }
 
     package func isUpToDate() async -> Bool { await replica.isUpToDate() }
@@ -43,7 +43,7 @@ package struct CallRouter: CallRouting {
 
     package func isPartitioned(_ node: NodeID) async -> Bool {
         let state = await replica.state
-        return state.node(node).map { $0.site != facts.site && state.sites[$0.site].cutOffSince != nil } ?? false
+        return state.node(node).map { $0.site != localNode.site && state.sites[$0.site].cutOffSince != nil } ?? false
     }
 
     package func requestRate() async -> Int? {
@@ -57,6 +57,6 @@ package struct CallRouter: CallRouting {
         // A user-owned node lacks the job's history and may not query other nodes, so the leader handles the call and
         // fetches what it needs from that node.
         guard await replica.state.node(holder)?.owner == nil else { return .nobody }
-        return holder == facts.node ? .here : .at(holder)
+        return holder == localNode.node ? .here : .at(holder)
     }
 }

@@ -69,8 +69,8 @@ extension ClusterNode: PeerDelegate {
         // late over a slow link.
         if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
         // The joining node needs this node's record, which may be missing if a full disk blocked its registration.
-        if await replica.state.node(facts.node) == nil { await registrar.register() }
-        guard await replica.state.node(facts.node) != nil else {
+        if await replica.state.node(localNode.node) == nil { await registrar.register() }
+        guard await replica.state.node(localNode.node) != nil else {
             throw RPCFailure(.unavailable, "this agent has not registered yet; try again")
         }
         try await commit(
@@ -117,7 +117,7 @@ extension ClusterNode: PeerDelegate {
                     isVoter: status.membership.isVoter(member)
                 )
             },
-            leader: facts.node,
+            leader: localNode.node,
             keyring: [],
             index: status.lastIndex,
             lineage: await replica.state.lineage

@@ -20,17 +20,19 @@ package final class ClusterNode: Service {
     package let registrar: NodeRegistrar
     /// Finds the agent that answers a call.
     package let router: CallRouter
-    let facts: LocalNodeInfo
+    let localNode: LocalNodeInfo
     private let seeds: [PeerAddress]
     let replica: Replica
     private let hub: ChangeHub
     let leadership: Leadership
+    /// This node's lease to run containers.
     let fence: LeaderFence
     let directory: PeerDirectory
     let peers: any PeerLink
+    /// The resources and labels that this node offers to jobs.
     private let offer: NodeOffer
     /// The source of the state on a user-owned node, which has no Raft log; nil on other nodes.
-    private let follower: ViewFollower?
+    private let viewFollower: ViewFollower?
     private let voterVerifier: VoterVerifier
     private let logger: Logger
     let now: @Sendable () -> Timestamp
@@ -44,7 +46,9 @@ package final class ClusterNode: Service {
         var cachedStatus: PeerRuntimeStatus?
         var isSingleNode = true
         var joinProblem: String?
-        /// Whether a second member is being admitted; this node's lease must become finite before that happens.
+        /// Whether a second member is being admitted.
+        ///
+        /// A single node's lease never expires, so it must first switch to one that does.
         var isAdmittingSecondMember = false
         /// Members that are to become learners.
         var joiningMembers: Set<RaftMemberID> = []
@@ -59,7 +63,7 @@ package final class ClusterNode: Service {
     private static let inboxLimit = 4096
 
     package init(
-        facts: LocalNodeInfo,
+        localNode: LocalNodeInfo,
         seeds: [PeerAddress],
         replica: Replica,
         hub: ChangeHub,
@@ -69,11 +73,11 @@ package final class ClusterNode: Service {
         peers: any PeerLink,
         gossip: GossipService,
         offer: NodeOffer,
-        follower: ViewFollower? = nil,
+        viewFollower: ViewFollower? = nil,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        self.facts = facts
+        self.localNode = localNode
         self.seeds = seeds
         self.replica = replica
         self.hub = hub
@@ -82,21 +86,21 @@ package final class ClusterNode: Service {
         self.directory = directory
         self.peers = peers
         self.offer = offer
-        self.follower = follower
+        self.viewFollower = viewFollower
         self.logger = logger
         self.now = now
         registrar = NodeRegistrar(
-            facts: facts,
+            localNode: localNode,
             replica: replica,
             fence: fence,
             directory: directory,
             gossip: gossip,
             offer: offer,
-            follower: follower,
+            viewFollower: viewFollower,
             logger: logger,
             now: now
         )
-        router = CallRouter(facts: facts, replica: replica, directory: directory, gossip: gossip)
+        router = CallRouter(localNode: localNode, replica: replica, directory: directory, gossip: gossip)
         voterVerifier = VoterVerifier(replica: replica, directory: directory, peers: peers, logger: logger)
         (inbox, inboxContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(Self.inboxLimit))
     }
@@ -106,9 +110,9 @@ package final class ClusterNode: Service {
     /// Joins or rejoins the cluster, and catches up with its log.
     ///
     /// A member stops waiting after `limit`, because its containers need supervision in any case. A new node never
-    /// stops waiting, because it does not know the revocations yet.
+    /// stops waiting, because it does not yet know which certificates are revoked.
     package func joinAndCatchUp(within limit: Duration) async throws {
-        let isNewcomer = await replica.state.node(facts.node)?.member != replica.member.rawValue
+        let isNewcomer = await replica.state.node(localNode.node)?.member != replica.member.rawValue
         try await join()
         let reason = await addressProblem()?.message ?? Self.notCaughtUpMessage
         cache.withLock { $0.joinProblem = reason }
@@ -147,7 +151,7 @@ package final class ClusterNode: Service {
     }
 
     /// Why this agent cannot join its cluster; nil if nothing prevents it.
-    package var joinProblem: String? { follower?.problem ?? cache.withLock(\.joinProblem) }
+    package var joinProblem: String? { viewFollower?.problem ?? cache.withLock(\.joinProblem) }
 
     private static let notCaughtUpMessage =
         "It has not caught up with a leader: a quorum of the voters must answer, and the leader must reach it "
@@ -169,7 +173,7 @@ package final class ClusterNode: Service {
     ///
     /// Retries until it succeeds or is cancelled.
     func join() async throws {
-        guard follower == nil, await replica.status.membership.isEmpty else { return }
+        guard viewFollower == nil, await replica.status.membership.isEmpty else { return }
         guard let address = registrar.advertised else { preconditionFailure("an agent joins after it listens") }
         var backoff = Backoff(first: .milliseconds(200), maximum: .seconds(10))
         while true {
@@ -208,7 +212,7 @@ package final class ClusterNode: Service {
 
     /// Feeds incoming Raft messages to the replica; it starts before the join.
     package func receiveMessages() async {
-        if let follower { return await follower.follow(into: replica) { await self.updateDirectory() } }
+        if let viewFollower { return await viewFollower.follow(into: replica) { await self.updateDirectory() } }
         let announcer = AddressAnnouncer(seeds: seeds, replica: replica, directory: directory, peers: peers)
         let announcing = Task(name: "cluster.announce") { await announcer.run() }
         defer { announcing.cancel() }
@@ -232,16 +236,17 @@ package final class ClusterNode: Service {
             }
         }
         await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
-            let isPausing = await self.reconcile()
+            let mayRenewLater = await self.reconcile()
             await self.registrar.registerInBackground()
-            return await self.replica.state.isStandalone ? .cluster : isPausing ? .jobs : nil
+            // The result is the kind of change that ends the idle backoff; nil keeps the normal period.
+            return await self.replica.state.isStandalone ? .cluster : mayRenewLater ? .jobs : nil
         }
         inboxContinuation.finish()
     }
 
     /// One reconcile pass: updates the directory and the cached status, and renews the lease.
     ///
-    /// - Returns: whether the leader knows that the next pass may be delayed while the cluster is idle.
+    /// - Returns: whether the leader has accepted a longer renewal interval, because the cluster is idle.
     @discardableResult
     func reconcile() async -> Bool {
         let status = await replica.status
@@ -258,34 +263,35 @@ package final class ClusterNode: Service {
             return false
         }
         let revision = await applySiteTimeout()
-        let pause = await leaseRenewalDelay(
-            under: status.isLeader ? facts.node : status.leader.flatMap(directory.node(of:))
+        let delay = await leaseRenewalDelay(
+            under: status.isLeader ? localNode.node : status.leader.flatMap(directory.node(of:))
         )
         let sent = replica.clock()
-        var answer: LogIndex?
+        var leaderIndex: LogIndex?
         let grantor = await replica.leaseGrantor
         if grantor == replica.member {
-            answer = await leadership.renew(facts.node, confirmedRevision: revision, pause: pause)
+            leaderIndex = await leadership.renew(localNode.node, confirmedRevision: revision, pause: delay)
         } else if let member = grantor, let leader = directory.node(of: member) {
-            answer = try? await peers.renewLease(
+            leaderIndex = try? await peers.renewLease(
                 from: leader,
                 keeping: revision,
-                pause: pause,
+                pause: delay,
                 timeout: .seconds(2)
             )
-            if answer != nil { await replica.recordLeaseGrant(by: member, pause: pause) }
+            if leaderIndex != nil { await replica.recordLeaseGrant(by: member, pause: delay) }
         }
         let applied = await replica.status.applied
         _ = await applySiteTimeout()
-        fence.update(isSingleNode: false, applied: applied, answer: answer.map { ($0, sent) })
-        return answer != nil && pause > .zero
+        fence.update(isSingleNode: false, applied: applied, answer: leaderIndex.map { ($0, sent) })
+        return leaderIndex != nil && delay > .zero
     }
 
     /// By how much the next lease request may be delayed.
     private func leaseRenewalDelay(under leader: NodeID?) async -> Duration {
         let idleBackoff = replica.idleBackoff
         let state = await replica.state
-        guard let leader, idleBackoff.isIdle(wakingOn: .jobs), state.mayRenewLessOften(facts.node, under: leader) else {
+        guard let leader, idleBackoff.isIdle(wakingOn: .jobs), state.mayRenewLessOften(localNode.node, under: leader)
+        else {
             return .zero
         }
         return fence.configuration.extraRenewalDelay(renewingEvery: idleBackoff.period)
@@ -296,7 +302,11 @@ package final class ClusterNode: Service {
     /// Returns the revision of the site settings to confirm to the leader, or 0 if the timeout is not in effect yet.
     private func applySiteTimeout() async -> UInt64 {
         let state = await replica.state
-        let timeout = state.partitionTimeout(usedBy: facts.node, member: replica.member.rawValue, at: facts.site)
+        let timeout = state.partitionTimeout(
+            usedBy: localNode.node,
+            member: replica.member.rawValue,
+            at: localNode.site
+        )
         return fence.applySiteTimeout(timeout) ? state.sites.revision : 0
     }
 
@@ -305,10 +315,11 @@ package final class ClusterNode: Service {
     /// It must run before the agent's port opens, or any node could claim any Raft member ID.
     package func updateDirectory() async {
         let voters = await replica.status.membership
-        // The lineage tells this cluster's log from the log before a recovery. Only a user-owned node updates it here.
+        // The lineage is the ID of the cluster's history, and a disaster recovery changes it.
+        // Only a user-owned node updates it here.
         // A Raft member keeps the lineage from its start or join, because its state has no lineage until the first
         // snapshot is applied.
-        if follower != nil, let lineage = await replica.lineage { directory.lineage = lineage }
+        if viewFollower != nil, let lineage = await replica.lineage { directory.lineage = lineage }
         // Nodes that have left are included, because their votes are needed until they are removed from the Raft group.
         let nodeRecords = await replica.state.nodes
         // This runs after every change, but comparing an unchanged list is cheap.
@@ -341,7 +352,7 @@ package final class ClusterNode: Service {
             member: status.membership.contains(status.member) ? status.member : nil,
             term: status.term.rawValue,
             isLeader: status.isLeader,
-            leader: status.leader.flatMap { $0 == status.member ? facts.node : directory.node(of: $0) },
+            leader: status.leader.flatMap { $0 == status.member ? localNode.node : directory.node(of: $0) },
             appliedIndex: status.applied,
             version: productVersion,
             time: now()

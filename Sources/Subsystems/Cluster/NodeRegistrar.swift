@@ -11,13 +11,14 @@ import Synchronization
 
 /// Keeps this node's advertised address, and its record in the replicated state, up to date.
 package final class NodeRegistrar: Sendable {
-    private let facts: LocalNodeInfo
+    private let localNode: LocalNodeInfo
     private let replica: Replica
     private let fence: LeaderFence
     private let directory: PeerDirectory
     private let gossip: GossipService
     private let offer: NodeOffer
-    private let follower: ViewFollower?
+    /// Set only on a user-owned node, which gets a view of the state instead of the Raft log.
+    private let viewFollower: ViewFollower?
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
 
@@ -26,23 +27,23 @@ package final class NodeRegistrar: Sendable {
     private let gatewayAddress = Mutex<GatewayAddress?>(nil)
 
     init(
-        facts: LocalNodeInfo,
+        localNode: LocalNodeInfo,
         replica: Replica,
         fence: LeaderFence,
         directory: PeerDirectory,
         gossip: GossipService,
         offer: NodeOffer,
-        follower: ViewFollower?,
+        viewFollower: ViewFollower?,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        self.facts = facts
+        self.localNode = localNode
         self.replica = replica
         self.fence = fence
         self.directory = directory
         self.gossip = gossip
         self.offer = offer
-        self.follower = follower
+        self.viewFollower = viewFollower
         self.logger = logger
         self.now = now
     }
@@ -51,7 +52,7 @@ package final class NodeRegistrar: Sendable {
 
     /// Sets the address at which other agents reach this one.
     ///
-    /// With `choice`, a gateway later switches to whichever address faces its site's workers.
+    /// With `choice`, a gateway later switches to its address on the network of its site's workers.
     package func setAdvertisedAddress(_ address: PeerAddress, choice: GatewayAddress? = nil) {
         gatewayAddress.withLock { $0 = choice }
         directory.ownAddress = address
@@ -70,7 +71,7 @@ package final class NodeRegistrar: Sendable {
     private func reviewAddress() async {
         let records = await replica.state.members
         guard let current = advertised else { return }
-        let newAddress = gatewayAddress.withLock { $0?.replacement(for: current, at: facts.site, among: records) }
+        let newAddress = gatewayAddress.withLock { $0?.replacement(for: current, at: localNode.site, among: records) }
         if let newAddress { changeAddress(to: newAddress) }
     }
 
@@ -107,26 +108,28 @@ package final class NodeRegistrar: Sendable {
         directory.ownAddress = nil
     }
 
-    /// The registration to propose if the node's record is out of date, as after a join, a new address or a loss.
+    /// The registration to propose if the node's record is out of date, for example after it was marked as lost.
     private func pendingRegistration() async -> NodeRegistration? {
         await reviewAddress()
-        guard fence.mayRun, follower == nil || follower?.uplink() != nil else { return nil }
+        guard fence.mayRun, viewFollower == nil || viewFollower?.uplink() != nil else { return nil }
         let state = await replica.state
         let desired = registration(in: state)
-        if let record = state.node(facts.node), record.state == .active, record.member == desired.member,
+        if let record = state.node(localNode.node), record.state == .active, record.member == desired.member,
             record.address == desired.address, record.site == desired.site, record.role == desired.role,
             record.vcpus == desired.vcpus, record.memory == desired.memory,
             record.deviceCount == desired.deviceCount, record.version == desired.version,
             record.speaks == desired.speaks,
             record.takesJobs == desired.takesJobs, record.labels == desired.labels, record.gpus == desired.gpus,
             record.gpuDevices == desired.gpuDevices,
-            record.network == desired.network ?? state.network.offer(of: facts.node),
+            record.network == desired.network ?? state.network.offer(of: localNode.node),
             record.platform == desired.platform
         {
             return nil
         }
         // A node that has left must not register again with the same member ID. Its agent exits instead.
-        if let record = state.node(facts.node), record.state == .left, record.member == desired.member { return nil }
+        if let record = state.node(localNode.node), record.state == .left, record.member == desired.member {
+            return nil
+        }
         return desired
     }
 
@@ -135,8 +138,9 @@ package final class NodeRegistrar: Sendable {
         guard let desired = await pendingRegistration() else { return }
         do {
             let state = await replica.state
-            let isRenamed = state.nodes.allSatisfy { $0.member == desired.member } && state.needsRename(to: facts.node)
-            let rename: [Command] = isRenamed ? [.node(.renameNode(to: facts.node, time: now()))] : []
+            let isRenamed =
+                state.nodes.allSatisfy { $0.member == desired.member } && state.needsRename(to: localNode.node)
+            let rename: [Command] = isRenamed ? [.node(.renameNode(to: localNode.node, time: now()))] : []
             if let refusal = try await replica.propose(rename + [.node(.registerNode(desired))]).last?.refusal {
                 logger.error("node.registration.refused", metadata: ["reason": "\(refusal)"])
             }
@@ -147,14 +151,14 @@ package final class NodeRegistrar: Sendable {
 
     /// This node's registration, without the fields that the oldest member could not read.
     func registration(in state: ClusterState) -> NodeRegistration {
-        // A standalone node never reports itself full. Its jobs have no other node to go to, and it reports the lack of
-        // disk space on each job instead.
+        // A standalone node never reports its disk as full. Its jobs have no other node to go to, and it reports the
+        // lack of disk space on each job instead.
         let isFull = !state.isStandalone && !offer.hasDiskSpace()
         var registration = NodeRegistration(
-            node: facts.node,
+            node: localNode.node,
             member: replica.member.rawValue,
-            site: facts.site,
-            role: facts.role,
+            site: localNode.site,
+            role: localNode.role,
             address: address,
             vcpus: offer.vcpus,
             memory: offer.memory,
@@ -173,7 +177,7 @@ package final class NodeRegistrar: Sendable {
             registration.gpuDevices = devices.isEmpty ? nil : devices
             registration.gpus = registration.gpuDevices?.map(\.kind)
         }
-        if let user = facts.owner, let uplink = follower?.uplink() {
+        if let user = localNode.owner, let uplink = viewFollower?.uplink() {
             registration = registration.owned(by: NodeOwner(user: user), through: uplink)
         }
         return registration.reduced(to: state.usableStateVersion)

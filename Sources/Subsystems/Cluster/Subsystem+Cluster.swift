@@ -18,7 +18,7 @@ extension Subsystem {
             routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.noteContact(from: $0) }.routes,
             controllers: [
                 AnnouncementController(), NodeLossController(),
-                VoterController(cluster: node.facts.cluster, plan: voters, keys: keys, raft: node.replica.raft),
+                VoterController(cluster: node.localNode.cluster, plan: voters, keys: keys, raft: node.replica.raft),
             ],
             services: [node, departure],
             problems: { await refusals.problems + [node.addressProblem()].compactMap(\.self) }

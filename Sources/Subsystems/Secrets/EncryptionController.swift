@@ -7,17 +7,17 @@ package import Replication
 import TLS
 import Transport
 
-/// Keeps the checkpoint keys encrypted for the current voters, and job secrets encrypted with the newest key.
+/// Manages the data keys (`checkpointKeys`), which encrypt checkpoints and job secrets.
 ///
-/// A share is a copy of a key that is encrypted for one node. Each pass adds the shares that voters lack. When a node
-/// is no longer a voter, its shares are removed and a new key is generated. Later passes re-encrypt job environments
-/// and secrets with that key.
+/// Each key is wrapped with the public key of every voter, and the state calls such a wrapped copy a share. Each pass
+/// adds the shares that voters lack. When a node is no longer a voter, its shares are removed and a new key is
+/// generated. Later passes re-encrypt job environments and secrets with that key.
 struct EncryptionController: LeaderController {
     let name = "secrets"
     let period = Duration.seconds(1)
     private let plan: EncryptionPlan
     /// The number of consecutive passes in which a node that is not a voter had a share.
-    private var surplusPasses = 0
+    private var passesWithNonVoters = 0
     /// The number of passes for which a non-voter keeps its shares, because a new voter gets them before its promotion.
     private static let surplusPassLimit = 3
 
@@ -32,18 +32,26 @@ struct EncryptionController: LeaderController {
         guard recipients.contains(plan.keys.publicKey), state.encryptsSecrets || !voters.contains(nil) else {
             return []
         }
-        surplusPasses = plan.hasSurplusShares(state, recipients) ? surplusPasses + 1 : 0
-        let withdraws = surplusPasses > Self.surplusPassLimit
-        if withdraws { surplusPasses = 0 }
-        let next = try plan.nextKey(state, for: recipients, isForced: withdraws, at: view.now, secret: view.randomBytes)
+        passesWithNonVoters = plan.hasSurplusShares(state, recipients) ? passesWithNonVoters + 1 : 0
+        let revokesOthers = passesWithNonVoters > Self.surplusPassLimit
+        if revokesOthers { passesWithNonVoters = 0 }
+        let next = try plan.nextKey(
+            state,
+            for: recipients,
+            isForced: revokesOthers,
+            at: view.now,
+            secret: view.randomBytes
+        )
         var commands: [SealingCommand] = []
         // Existing plaintext is encrypted only in the pass after the first key is created, so that the submissions that
         // were in flight are included.
-        if state.encryptsSecrets { commands = try plan.shareCommands(state, for: recipients, withdraws: withdraws) }
+        if state.encryptsSecrets {
+            commands = try plan.shareCommands(state, for: recipients, revokesOthers: revokesOthers)
+        }
         if next == nil { commands += try plan.environmentCommands(state) }
         let newKeySteps = next.map { [LeaderStep.propose(.sealing($0), notice: "checkpoint.key.made")] } ?? []
-        let resealed = next == nil ? try plan.secretCommands(state) : []
-        return newKeySteps + commands.map { .propose(.sealing($0)) } + resealed.map { .propose(.secret($0)) }
+        let reencrypted = next == nil ? try plan.secretCommands(state) : []
+        return newKeySteps + commands.map { .propose(.sealing($0)) } + reencrypted.map { .propose(.secret($0)) }
     }
 }
 
@@ -60,7 +68,7 @@ struct EncryptionPlan: Sendable {
         state.checkpointKeys.contains { keys.canDecrypt($0) && !$0.recipients.isSubset(of: recipients) }
     }
 
-    /// Generates a key if this leader has no usable encrypted one, or if the gossip key was rotated.
+    /// Generates a key if this leader cannot unwrap the newest one, or if the gossip key was rotated.
     func nextKey(
         _ state: ClusterState,
         for recipients: Set<String>,
@@ -68,8 +76,8 @@ struct EncryptionPlan: Sendable {
         at time: Timestamp,
         secret: (Int) throws -> [UInt8]
     ) throws -> SealingCommand? {
-        let sending = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
-        let gossipKey = sending ?? GossipKeyring.firstNumber
+        let activeGossipKey = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
+        let gossipKey = activeGossipKey ?? GossipKeyring.firstNumber
         let newest = state.checkpointKeys.last
         if let newest, state.encryptsSecrets, keys.canDecrypt(newest), newest.gossipKey == gossipKey, !isForced {
             return nil
@@ -86,16 +94,20 @@ struct EncryptionPlan: Sendable {
         )
     }
 
-    /// Gives the recipients a share of every key; `withdraws` also removes all other shares.
-    func shareCommands(_ state: ClusterState, for recipients: Set<String>, withdraws: Bool) throws -> [SealingCommand] {
+    /// Gives the recipients a share of every key; `revokesOthers` also removes all other shares.
+    func shareCommands(
+        _ state: ClusterState,
+        for recipients: Set<String>,
+        revokesOthers: Bool
+    ) throws -> [SealingCommand] {
         try state.checkpointKeys.compactMap { key in
-            let wanted = withdraws ? recipients : recipients.union(key.recipients)
-            guard wanted != key.recipients, let open = keys.decrypt(key) else { return nil }
-            return .shareKey(number: key.number, shares: try open.shares(for: wanted))
+            let wanted = revokesOthers ? recipients : recipients.union(key.recipients)
+            guard wanted != key.recipients, let decrypted = keys.decrypt(key) else { return nil }
+            return .shareKey(number: key.number, shares: try decrypted.shares(for: wanted))
         }
     }
 
-    /// Encrypts the next batch of job environments and private fields that are plaintext or use an older key.
+    /// Encrypts the next batch of job environments and sensitive fields that are plaintext or use an older key.
     func environmentCommands(_ state: ClusterState) throws -> [SealingCommand] {
         guard let newest = state.checkpointKeys.last else { return [] }
         var jobs = state.jobs(notEncryptedWith: newest.number)
@@ -108,17 +120,17 @@ struct EncryptionPlan: Sendable {
         var byteCount = 0
         for job in jobs where byteCount < Self.byteLimit && commands.count < Self.jobsPerPass {
             guard let values = keys.decryptValues(of: job, in: state), !Self.isTooLong(values) else { continue }
-            var parts =
+            var fields =
                 state.encryptsSensitiveFields && !job.hasEncryptedFields ? job.specification.sensitiveFields : []
-            if Self.isTooLong(values + parts) { parts = [] }
-            guard !parts.isEmpty || !values.isEmpty && job.sealedEnvironment?.key != key.number else { continue }
-            let sealed = try key.encrypt(
-                values + parts,
+            if Self.isTooLong(values + fields) { fields = [] }
+            guard !fields.isEmpty || !values.isEmpty && job.sealedEnvironment?.key != key.number else { continue }
+            let encrypted = try key.encrypt(
+                values + fields,
                 of: job.id,
-                hasSensitiveFields: job.hasEncryptedFields || !parts.isEmpty
+                hasSensitiveFields: job.hasEncryptedFields || !fields.isEmpty
             )
-            byteCount += sealed.box.utf8.count
-            commands.append(.sealEnvironment(job: job.id, environment: sealed))
+            byteCount += encrypted.box.utf8.count
+            commands.append(.sealEnvironment(job: job.id, environment: encrypted))
         }
         return commands
     }
@@ -134,11 +146,11 @@ extension NodeKeyring {
         try commands(sharingWith: Set(members.compactMap(state.publicEncryptionKey(of:))), in: state)
     }
 
-    /// The commands that add shares for these public keys to every key that this node can open.
+    /// The commands that add shares for these public keys to every key that this node can decrypt.
     func commands(sharingWith recipients: Set<String>, in state: ClusterState) throws -> [Command] {
         guard state.encryptsSecrets else { return [] }
         // Skip unencrypted keys, which the controller encrypts for all voters at once.
-        return try EncryptionPlan(keys: self).shareCommands(state, for: recipients, withdraws: false).compactMap {
+        return try EncryptionPlan(keys: self).shareCommands(state, for: recipients, revokesOthers: false).compactMap {
             command in
             guard case .shareKey(let number, _) = command, state.checkpointKey(number)?.shares != nil else {
                 return nil

@@ -163,7 +163,7 @@ struct ComponentFactory: Sendable {
         offer.gpus = node.gpus
         offer.gpuDevices = { dependencies.systemHost?.gpus.records }
         return ClusterNode(
-            facts: settings.nodeInfo,
+            localNode: settings.nodeInfo,
             seeds: settings.seeds,
             replica: base.replica,
             hub: base.hub,
@@ -173,7 +173,7 @@ struct ComponentFactory: Sendable {
             peers: dependencies.link,
             gossip: gossip,
             offer: offer,
-            follower: follower,
+            viewFollower: follower,
             logger: base.logger,
             now: base.now
         )

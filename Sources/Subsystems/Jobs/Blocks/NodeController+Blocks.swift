@@ -2,6 +2,7 @@ import JobModel
 import ClusterState
 
 // Leases blocks (batches of short array tasks) to this node, and requeues unstarted tasks; see `BlockTaskDriver`.
+// A block's ID is that of its first task. Its holder is the task that currently occupies the block's resources.
 extension NodeController {
     /// The command that leases more tasks to run after `record`; empty unless the array's tasks are known to be short.
     func leaseCommands(after record: JobRecord, _ state: ClusterState) -> [Command] {
@@ -27,49 +28,55 @@ extension NodeController {
         let returnableTasks = state.jobs(in: .leased(to: node)).filter {
             runners[$0.id]?.isIdle != false && !mayStart(leased: $0, state)
         }
-        guard let write = returnTasks(returnableTasks) else { return }
+        guard let pendingReport = returnTasks(returnableTasks) else { return }
         // A placeholder operation keeps the tasks from starting, and from being returned twice.
         let ids = returnableTasks.map(\.id)
         for id in ids { runner(for: id).operation = .init(kind: .report) }
         Task(name: "tasks.return") {
-            await waitUntilApplied(write)
+            await waitUntilApplied(pendingReport)
             for id in ids { runners[id]?.operation = nil }
             await reconcile(ids)
         }
     }
 
     private func returnTasks(_ tasks: [JobRecord]) -> TaskReporter.Write? {
-        var write: TaskReporter.Write?
+        var pendingReport: TaskReporter.Write?
         for case (let block?, let tasks) in Dictionary(grouping: tasks, by: { $0.lease?.first }) {
-            write = taskReporter.returnTasks(tasks.map(\.id), of: block)
+            pendingReport = taskReporter.returnTasks(tasks.map(\.id), of: block)
         }
-        return write
+        return pendingReport
     }
 
     /// Waits until a batch of reports is durable and visible to every later reconcile pass.
     @discardableResult
-    func waitUntilApplied(_ write: TaskReporter.Write) async -> Bool {
-        guard await write.value else { return false }
+    func waitUntilApplied(_ pendingReport: TaskReporter.Write) async -> Bool {
+        guard await pendingReport.value else { return false }
         _ = await newestState
         return true
     }
 
-    /// After an agent restart, reports the tasks that had started unreported, and requeues the other leased tasks.
+    /// After an agent restart, reports the starts that were not recorded yet, and requeues the other leased tasks.
     func adoptBlocks(among found: [FoundContainer]) async {
         let state = await newestState
         var started: Set<JobID> = []
-        var write: TaskReporter.Write?
+        var pendingReport: TaskReporter.Write?
         for container in found where container.mayHaveRun {
             let key = container.key
             guard let record = state.job(key.job), let block = record.lease ?? record.heldBlock, block.node == node,
                 block.incarnation == key.incarnation, record.incarnationStarted == nil
             else { continue }
             started.insert(key.job)
-            write = taskReporter.add(TaskRun(job: key.job, incarnation: key.incarnation, started: container.startedAt))
+            pendingReport = taskReporter.add(
+                TaskRun(job: key.job, incarnation: key.incarnation, started: container.startedAt)
+            )
         }
-        write = returnTasks(state.jobs(in: .leased(to: node)).filter { !started.contains($0.id) }) ?? write
+        pendingReport =
+            returnTasks(state.jobs(in: .leased(to: node)).filter { !started.contains($0.id) }) ?? pendingReport
         taskReporter.flushSoon()
-        guard let write else { return }
-        _ = await withTaskCancellationHandler(operation: { await write.value }, onCancel: { write.cancel() })
+        guard let pendingReport else { return }
+        _ = await withTaskCancellationHandler(
+            operation: { await pendingReport.value },
+            onCancel: { pendingReport.cancel() }
+        )
     }
 }
