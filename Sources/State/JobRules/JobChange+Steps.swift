@@ -2,7 +2,7 @@ package import JobModel
 
 /// A step that has begun in a job's current attempt.
 package struct StepRun: Sendable, Codable, Equatable {
-    /// The step's first container; restores and migrations add later ones.
+    /// The number of the container in which the step began; each restore or migration gets a higher one.
     package var incarnation: Incarnation
     package var began: Timestamp
     /// Set once the next step has begun; a signal counts as 128 plus its number.
@@ -12,7 +12,8 @@ package struct StepRun: Sendable, Codable, Equatable {
 extension JobRecord {
     /// The position of the current step.
     ///
-    /// Steps are counted as iterations, so that a checkpoint is restored only in the step that it was taken in.
+    /// It is stored in `completedIterations`. A checkpoint is valid only for its own iteration, so it cannot be
+    /// restored into another step.
     package var stepIndex: Int { specification.steps == nil ? 0 : completedIterations }
 
     /// Whether an exit completes the current step, and another step follows.
@@ -39,7 +40,7 @@ extension ContainerExit {
 }
 
 extension JobChange {
-    /// Returns a queued job to its first step unless it has a checkpoint, which alone holds the earlier steps' files.
+    /// Restarts a queued job from its first step if it has no checkpoint, because the earlier steps' files are lost.
     mutating func rewindSteps() {
         guard record.specification.steps != nil, record.resumption == nil else { return }
         if record.stepIndex > 0 {

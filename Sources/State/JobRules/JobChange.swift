@@ -17,12 +17,15 @@ struct JobChange {
     let shares: ShareTable
     /// Whether a job waits and retries when an external problem blocks its restore; false in old state formats.
     let retriesBlockedRestores: Bool
+    /// Whether the CPU time of jobs is added to their accounts' usage.
     let countsUsage: Bool
     /// The state format that every node supports.
     ///
     /// Rules check it through `has(_:)`.
     let stateVersion: Int
+    /// Whether the cluster enforces the security setting `privacy`.
     let isPrivate: Bool
+    /// When the cluster last went through a disaster recovery.
     let recoveryTime: Timestamp?
     /// The cause of this transition, which is the default reason of its events.
     var trigger: Reason?
@@ -250,7 +253,9 @@ extension JobChange {
         if state == .completed { recordDeadlineOutcome(cpuTime: nil) }
     }
 
-    /// Records the deadline's outcome once the job has had its objective's CPU time; the job may keep running.
+    /// Records whether the deadline was met, once the job has used the CPU time that it asked for.
+    ///
+    /// The job may keep running.
     mutating func checkObjective() {
         guard case .cpuTime(let amount, _) = record.specification.objective, record.metDeadline == nil,
             record.ledger.total >= amount, !record.specification.hasFixedCPUs
@@ -267,7 +272,7 @@ extension JobChange {
         emit(.deadlineOutcome(slack: slack, cpuTime: cpuTime))
     }
 
-    /// Rolls the CPU ledger back to `consumed`, and counts the difference as lost work.
+    /// Resets the job's CPU time to a checkpoint's value, and counts the difference as lost work.
     mutating func fallBack(to consumed: Duration) {
         let lost = record.ledger.total - consumed
         // Moving forward to a newer checkpoint makes `lost` negative. That reduces the total of lost work only if the

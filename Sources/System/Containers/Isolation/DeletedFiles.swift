@@ -10,7 +10,7 @@ struct DeletedFiles {
 
     var size: ByteCount { .bytes(blocks.values.reduce(0, +) * Self.blockSize) }
 
-    /// Adds the open and mapped files in the mount at `target`, which is empty for the root.
+    /// Adds the deleted files that are open or mapped on the mount at `target`; an empty string stands for `/`.
     mutating func add(heldBy processes: [Int32], in target: String) {
         for process in processes {
             guard let mount = try? PathDescriptor("/proc/\(process)/root\(target)").mount else { continue }
@@ -20,10 +20,11 @@ struct DeletedFiles {
 
     /// Adds the files of a job with ``NestedContainers``, whose namespaces have their own copies of the mount.
     ///
-    /// It follows none of the job's paths, but can block; see ``DeletedFileScans``.
-    mutating func add(heldBy processes: [Int32], inCopiesOf target: String, of first: Int32) {
+    /// It reads mountinfo instead of resolving paths that the job controls, but can still block; see
+    /// ``DeletedFileScans``.
+    mutating func add(heldBy processes: [Int32], inCopiesOf target: String, of initProcess: Int32) {
         let mountPoint = target.isEmpty ? "/" : target
-        guard let original = Self.mounts(of: first).first(where: { $0.mountPoint == mountPoint }) else { return }
+        guard let original = Self.mounts(of: initProcess).first(where: { $0.mountPoint == mountPoint }) else { return }
         var copies: Set<UInt64> = []
         var namespaces: Set<String?> = []
         for process in processes where namespaces.insert(FileSystem.linkTarget("/proc/\(process)/ns/mnt")).inserted {
