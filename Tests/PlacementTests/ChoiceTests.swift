@@ -135,6 +135,18 @@ struct ChoiceTests {
         #expect(bench.state.job(Bench.id(1))?.message.contains("the only node that has its checkpoint") == true)
     }
 
+    @Test(arguments: [(false, 2), (true, 1)])
+    func `After an early crash, only a job that writes files returns to its busy node`(isReadOnly: Bool, node: Int) {
+        var bench = Bench()
+        for number in 1...2 { bench.node(number) }
+        bench.runningJob(1, on: 2) { $0.mounts = [.init(source: "/data", target: "/data", isReadOnly: isReadOnly)] }
+        bench.runningJob(2, on: 2)
+        let first = Incarnation(rawValue: 1)
+        bench.apply(.job(.exited(job: Bench.id(1), incarnation: first, exit: .lost, consumed: nil, time: Bench.at(90))))
+        bench.plan(at: 100)
+        #expect(bench.place(of: 1) == Bench.node(node))
+    }
+
     // MARK: Deadlines
 
     @Test func aJobGoesWhereItMeetsItsDeadline() {

@@ -160,7 +160,7 @@ private struct NodeScore {
     let index: Int
     let load: Double
     let tieBreaker: UInt64
-    /// The cost of restoring the job's checkpoint here; see `CheckpointLocation.restoreCost(on:)`.
+    /// The cost of recovering the job here; see `PlacementCandidate.restoreCost(on:)`.
     private let restoreCost: Double
     /// The site's score, if the job ranks sites: the number of similar jobs there, and then the site's rank.
     ///
@@ -186,7 +186,7 @@ private struct NodeScore {
         load = capacity.load(for: job)
         // A job with dedicated vCPUs takes the first of equally good nodes, to match the queue's simulation.
         tieBreaker = job.needsDedicatedCPUs ? 0 : TieBreak.mix(job.seed, capacity.seed)
-        restoreCost = job.checkpoint?.restoreCost(on: nodes[index].record) ?? 0
+        restoreCost = job.restoreCost(on: nodes[index].record)
         let similarJobCount = job.spreadKey.isEmpty ? 0 : Double(nodes[index].spreadCounts[job.spreadKey] ?? 0)
         let wanted = job.isBestEffort ? job.parallelism : job.rate
         let vcpus = max(0.01, capacity.vcpus)
@@ -242,6 +242,8 @@ extension Placement {
                 checkpoint.holders.contains(record.node)
                 ? "which has its checkpoint"
                 : "which fetches its checkpoint, since no node that has it can take the job"
+        } else if job.rollbackNode == record.node, selection.meetsDeadline {
+            why = "where it wrote its files before the crash"
         } else if count == 1 {
             why = "the only node that can run it now"
         } else if !selection.meetsDeadline {

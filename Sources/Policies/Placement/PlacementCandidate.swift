@@ -28,6 +28,8 @@ package struct PlacementCandidate: Sendable {
     private(set) var hasAdmittedDeadline = false
     /// The location of the checkpoint to restore, or nil if the job starts from the beginning.
     package let checkpoint: CheckpointLocation?
+    /// The node that can undo the file writes of a job that has crashed before its first checkpoint.
+    private(set) var rollbackNode: NodeID?
     /// The platform of the memory image, if the job is restored or migrated.
     private(set) var platform: NodePlatform?
     /// Whether the job is running, in which case it may move only to a node that is certain to be compatible.
@@ -84,6 +86,12 @@ package struct PlacementCandidate: Sendable {
             // A migration that is only planned has no devices at its destination yet.
             for node in record.occupiedNodes where node != record.migration?.destination || record.gpus(on: node) != nil
             { heldGPUs[node] = record.gpuClaims(on: node) }
+        }
+        if record.state == .queued, checkpoint == nil, record.lastExit.map(ExitDiagnosis.isLoss) == true,
+            specification.checkpoint.recovery == .restore, !specification.type.servesRequests,
+            specification.hasWritableStorage || specification.runsOnNodeFiles
+        {
+            rollbackNode = record.node
         }
         role = record.role
         mountFaultOwner = record.mountFaultOwner
@@ -193,6 +201,12 @@ package struct PlacementCandidate: Sendable {
 
     /// Whether the job has no claim to CPU, and uses what other jobs leave.
     var isBestEffort: Bool { pinnedVCPUs == nil && demand == nil && !role.hasCPUGuarantee }
+
+    /// Ranks a node by what it lacks for the job's recovery: its checkpoint, or else the journal of its file writes.
+    func restoreCost(on node: NodeRecord) -> Double {
+        if let checkpoint { return checkpoint.restoreCost(on: node) }
+        return rollbackNode == nil || rollbackNode == node.node ? 0 : 1
+    }
 }
 
 /// Where the checkpoint that a job will restore is stored.

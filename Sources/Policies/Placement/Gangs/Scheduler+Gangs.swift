@@ -124,7 +124,7 @@ extension Scheduler {
                 let isBusy =
                     prefersIdleNodes
                     && capacity.committedVCPUs + capacity.bestEffortVCPUs + member.parallelism > capacity.vcpus + 1e-9
-                let distance = member.checkpoint?.restoreCost(on: views[view].record) ?? 0
+                let distance = member.restoreCost(on: views[view].record)
                 return (views[view].jobCount - nodeCache.views[view].jobCount, distance, isBusy ? 1 : 0)
             }
             let ranks = free.map(rank)
