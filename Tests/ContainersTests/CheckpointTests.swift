@@ -199,6 +199,16 @@ struct CheckpointTests {
         }
     }
 
+    @Test func `A checkpoint waits for a connection that is about to be accepted`() async throws {
+        try await TestNode.run { node in
+            let running = try await node.runtime.start(node.request("a-1", ["/probe", "tcp", "late"]))
+            _ = try await node.line(of: running.id) { $0 == "ready" }
+            let folder = try node.memoryFolder()
+            _ = try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: folder))
+            #expect(ContainerRuntime.tcpSockets(in: "\(folder)/images").count == 2)
+        }
+    }
+
     @Test(arguments: ["node", "node, ended by CRIU", "address", "isolated"])
     func `A connection within the container is kept with the data in its queues`(network: String) async throws {
         try await TestBridges.run { bridges in

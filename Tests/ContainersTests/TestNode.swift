@@ -385,6 +385,7 @@ enum ProbeProgram {
                 connect(out, (struct sockaddr *)&address, size);
                 // Without "both", no process of the container holds the other end.
                 if (count < 3) { say("ready"); for (;;) pause(); }
+                if (!strcmp(arguments[2], "late")) { say("ready"); usleep(500000); }
                 // Sends more than it reads, in both directions, so that data always waits to be sent.
                 int ends[2] = {out, accept(listening, NULL, NULL)};
                 long sent[2] = {0}, received[2] = {0};

@@ -7,6 +7,9 @@ internal import ResourceSamples
 internal import Synchronization
 
 extension ContainerRuntime {
+    /// The pauses between searches while a TCP connection is the only blocker.
+    private static let connectionRetryDelays: [Duration] = [.milliseconds(200), .milliseconds(600), .seconds(1)]
+
     /// Returns the known blockers for a checkpoint of the container.
     package func checkpointBlockers(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointBlocker] {
         let specification = try existingFolder(of: id).readSpecification()
@@ -57,6 +60,11 @@ extension ContainerRuntime {
         try await requireReopenable(files, of: id)
         _ = try await PreservedInodes.find(among: files, in: self.folder(of: id))
         var blockers = try await checkpointBlockers(of: id, tcpEstablished: tcpEstablished)
+        // A connection within the job has only one known end while it is being opened or closed.
+        for delay in Self.connectionRetryDelays where blockers.map(\.kind) == [.establishedTCP] {
+            try await Task.sleep(for: delay)
+            blockers = try await checkpointBlockers(of: id, tcpEstablished: tcpEstablished)
+        }
         if withMemory { blockers += try spaceBlockers(for: group(of: id), in: folder) }
         guard let first = blockers.first else { return }
         throw ContainerError(
