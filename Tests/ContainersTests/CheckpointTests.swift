@@ -1,8 +1,9 @@
 import JobModel
-import Containers
 import Glibc
 import LinuxSystem
 import Testing
+
+@testable import Containers
 
 @Suite(.timeLimit(.minutes(5)))
 struct CheckpointTests {
