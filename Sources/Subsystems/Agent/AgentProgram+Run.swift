@@ -92,6 +92,15 @@ extension AgentProgram {
         do { try StartedMarker(configuration).mark() } catch {
             logger.warning("node.marker.failed", metadata: ["error": "\(error)"])
         }
+        if configuration.limits.nestedContainers {
+            logger.warning(
+                "node.nesting.allowed",
+                metadata: [
+                    "cost": "a job can use more of the kernel, and hide deleted files from its disk limit",
+                    "remedy": "set `limits.nestedContainers` only for users whom you would give a login on this node",
+                ]
+            )
+        }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))
         let agent = try await SystemAgent(
             configuration,

@@ -154,6 +154,8 @@ def disk_limit(cluster: Cluster) -> None:
         job = start(script(cluster, "#GODWIT resources.disk=16MiB\n" + launch, program))
         message = await_state(cluster, job, "failed")["message"]
         expect("disk" in message, message)
+    logs = "".join((node.folder / "agent.log").read_text() for node in cluster.nodes.values())
+    expect("hide deleted files" in logs, "no agent has warned of what nested containers allow")
 
 
 CHECKS = [refused]
