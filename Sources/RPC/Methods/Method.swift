@@ -26,14 +26,14 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     ///
     /// - Parameters:
     ///   - number: its number in `proto/methods.proto`.
-    ///   - place: the node that serves it.
-    ///   - right: the role or kind of identity that the caller needs.
+    ///   - routing: the node that serves it.
+    ///   - permission: the role or kind of identity that the caller needs.
     ///   - scope: the kind of resource that it accesses.
     ///   - effect: defaults to `write` for unary, leader-only methods that are not restricted to nodes, and otherwise
     ///     to `read`.
-    ///   - flow: unary or streaming.
+    ///   - streaming: unary or streaming.
     ///   - lane: the connection that carries it between agents.
-    ///   - since: the state format version that all nodes must support before it is served; nil for no minimum.
+    ///   - minimumFormat: the state format that all nodes must support before it is served; nil for no minimum.
     ///   - lineage: the request field that is checked to reject callers from another cluster lineage.
     ///   - subject: extracts the job or node name by which a request is routed.
     ///   - idempotentForm: returns the request in a form that is safe to retry; nil if retries are unsafe.

@@ -215,7 +215,7 @@ actor MembershipShell {
     /// Monotonic counters.
     var statistics: MembershipStatistics { membership.statistics }
 
-    /// Datagrams that were dropped, by reason: `GossipRefusal`, or `malformed`.
+    /// Datagrams that were dropped, by reason: `GossipDropReason`, or `malformed`.
     var refusedCounts: [String: UInt64] { refusals }
 
     /// Probes and exchanges over streams that are under way.

@@ -34,7 +34,7 @@ package struct JobSecrets: Sendable {
         try await secretManager?.specification(of: record, within: .seconds(2)) ?? record.specification
     }
 
-    /// Decrypts a user's secret on the leader; nil if this agent has no `SecretKeeper`.
+    /// Decrypts a user's secret on the leader; nil if this agent has no `SecretManager`.
     func secret(_ name: String, of owner: UserID) async throws -> [UInt8]? {
         try await secretManager?.secret(name, of: owner)
     }

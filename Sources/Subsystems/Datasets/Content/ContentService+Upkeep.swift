@@ -123,7 +123,8 @@ extension ContentService: Service {
 
     private func replicate(_ version: DatasetVersion) async {
         do {
-            try await fetch(version, for: nil, Progress(), retries: TransferRetries(delays: [.seconds(1), .seconds(4)]))
+            let retries = TransferRetries(delays: [.seconds(1), .seconds(4)])
+            try await fetch(version, for: nil, Progress(), retries: retries)
         } catch {
             if Task.isCancelled { return }
             logger.warning("dataset.replica.failed", metadata: ["version": "\(version.id)", "error": "\(error)"])

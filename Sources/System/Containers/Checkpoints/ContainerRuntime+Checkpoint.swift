@@ -174,7 +174,7 @@ extension ContainerRuntime {
             try FileSystem.writePlain(Array(marker.utf8), to: folder.freezeMarker)
             try await lockNetwork(of: id)
             // If the container's traffic is blocked at the bridge, no TCP reset can reach a peer, so CRIU need not kill
-            // the container itself. See `cutNetwork(of:)`.
+            // the container itself. See `blockNetwork(of:)`.
             let isKilledByCRIU = options.isKilledByCRIU && !isNetworkLocked(of: id) && !isPortable
             // With `link-remap`, CRIU makes temporary links to deleted files. Such dumps are rejected afterwards, which
             // is too late if CRIU has killed the container.
