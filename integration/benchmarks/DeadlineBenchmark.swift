@@ -24,7 +24,8 @@ struct DeadlineBenchmark: Benchmark {
         shape.capacity = Double(Self.processors)
         shape.work = 4...20
         // Waits and start overheads of the generator are not scaled with the work.
-        (shape.iterative, shape.uneven) = (0, 0)
+        shape.iterativeFraction = 0
+        shape.unevenFraction = 0
         let mix = JobMix(seed: Self.seed, shape: shape)
         let ours = try await run(mix, .deadline, context)
         let paper = try await run(mix, .paper, context)

@@ -52,7 +52,7 @@ struct MachinesBenchmark: Benchmark {
     /// Writes the providers; gives the agent's settings.
     private func prepare(_ context: BenchmarkContext, _ agents: BenchmarkAgents) throws -> [String] {
         let (folder, program) = (context.folder, context.folder + "/provider")
-        try agents.authority.delegate(now: WallClock.now()).save(to: folder + "/issuer")
+        try agents.authority.issueIntermediate(now: WallClock.now()).save(to: folder + "/issuer")
         try FileSystem.createFolder(folder + "/providers")
         let script = """
             #!/bin/sh -e

@@ -153,9 +153,9 @@ struct ImageStoreBenchmark: Benchmark {
                 job: job,
                 incarnation: Incarnation(rawValue: 1),
                 generation: generation,
-                taken: .epoch,
-                ledger: .zero,
-                frozen: .zero,
+                takenAt: .epoch,
+                cpuTime: .zero,
+                frozenTime: .zero,
                 elapsed: .zero,
                 imagesFolder: folder + "/images",
                 layerArchive: nil
