@@ -49,6 +49,8 @@ struct MaintenanceService: Service {
     ///
     /// Their logs are kept. The result is nil until these jobs have been determined.
     var unknownJobs: @Sendable () async -> Set<JobID>? = { [] }
+    /// Moves the small logs of ended containers into a database.
+    var packLogs: @Sendable () async throws -> Void = {}
 
     func run() async throws {
         await cancelWhenGracefulShutdown {
@@ -83,6 +85,9 @@ struct MaintenanceService: Service {
         } catch {
             logger.warning("maintenance.failed", metadata: ["error": "\(error)"])
         }
+        // Release 0.5.0 cannot read packed logs, and a node may be rolled back to it until the state format rises.
+        guard await replica.state.mayUse(.workerViews) else { return }
+        do { try await packLogs() } catch { logger.warning("maintenance.failed", metadata: ["error": "\(error)"]) }
     }
 
     /// Whether pruning could change anything; proposing a useless log entry would wake an idle cluster.

@@ -307,7 +307,8 @@ struct ComponentFactory: Sendable {
             logger: base.logger,
             now: base.now,
             archivedJobs: base.settings.archivedJobs,
-            unknownJobs: { await keeper.unknownJobs.all }
+            unknownJobs: { await keeper.unknownJobs.all },
+            packLogs: { [host = dependencies.systemHost] in try await host?.packLogs() }
         )
         return Subsystem("upkeep", services: [maintenance, dependencies.monitor])
     }

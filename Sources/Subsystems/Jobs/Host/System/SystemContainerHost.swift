@@ -405,6 +405,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try await tryOnThread { [logQuota] in try logQuota.charge(key, to: owner) }
     }
 
+    /// Moves the small archived logs into a database.
+    package func packLogs() async throws { try await archive.packer.pack(now: WallClock.now()) }
+
     package func deleteJobData(_ job: JobID) async throws {
         let image = jobImages.image(of: job)?.key
         try jobImages.unpin(job)
