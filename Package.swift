@@ -174,7 +174,13 @@ let layers: [[Target]] = [
                 "Replication",
                 ["JobModel", "ClusterState", "Raft", "Storage", "Transport", "Telemetry", logging, metrics]
             ),
-            module("SubsystemCore", ["ClusterState", "Raft", "TLS", "Methods", "Replication", lifecycle, logging]),
+            module(
+                "SubsystemCore",
+                [
+                    "ClusterState", "Raft", "TLS", "ControlMessages", "Methods", "Replication", lifecycle, logging,
+                    protobuf,
+                ]
+            ),
             module(
                 "Peers",
                 [

@@ -8,6 +8,7 @@ import LinuxSystem
 import NIO
 import Raft
 import SwiftProtobuf
+import SubsystemCore
 import Synchronization
 import TLS
 import Testing
@@ -269,8 +270,8 @@ final class RecordingDelegate: PeerDelegate {
 
     func receive(_ messages: [[UInt8]], from member: RaftMemberID) { continuation.yield((messages, member)) }
 
-    func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
-        node.rawValue == "a" ? 42 + LogIndex(pause.components.seconds) : nil
+    func renewLease(of node: NodeID, _ request: LeaseRequest) async -> LeaseGrant? {
+        node.rawValue == "a" ? LeaseGrant(index: 42 + LogIndex(request.pause.components.seconds)) : nil
     }
 
     func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async -> ProposeReply {

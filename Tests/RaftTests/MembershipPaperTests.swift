@@ -278,6 +278,7 @@ struct MembershipPaperTests {
         group.elect(1)
         for context in UInt64(0)..<2 { try group[1].requestRead(context, mode: .quorum, now: group.now) }
         #expect(throws: ReadError.busy) { try group[1].requestRead(9, mode: .quorum, now: group.now) }
+        try group[1].requestRead(10, mode: .nextHeartbeat, now: group.now)
         var alone = Group(1)
         alone.pass(.milliseconds(20))
         try alone[1].requestRead(7, mode: .quorum, now: alone.now)

@@ -16,7 +16,7 @@ package struct SitePlan: Sendable {
 
     package init() {}
 
-    /// A site is cut off when none of its nodes has renewed its lease for this long; each renews once a second.
+    /// A site is cut off when all its nodes are silent for this long, beyond the pauses that they announced.
     package static func partitionThreshold(_ fencing: FencingConfiguration) -> Duration {
         min(.seconds(5), fencing.partitionTimeout)
     }
@@ -59,7 +59,9 @@ package struct SitePlan: Sendable {
                 let event = JobEvent.siteReconnected(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))
                 commands += Self.historyCommands(jobs.sorted().compactMap(state.job), now) { _ in event }
-            } else if timeSinceContact >= limit, nodes.contains(where: { $0.state != .joining }) {
+            } else if nodes.allSatisfy({ liveness.silence(of: $0.node, at: moment) >= limit }),
+                nodes.contains(where: { $0.state != .joining })
+            {
                 let jobs = Self.jobs(at: site, state)
                 let partition = PartitionedSite(site, since: now - timeSinceContact, state, liveness.configuration)
                 notifiedJobs[site] = Set(jobs.map(\.id))

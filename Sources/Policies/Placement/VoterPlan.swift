@@ -1,6 +1,6 @@
 package import JobModel
 
-/// A member of the Raft group, as its leader knows it.
+/// A member of the Raft group or a candidate for it, as its leader knows it.
 package struct VoterMember: Sendable, Equatable {
     /// A member's health, with durations measured on the leader's clock.
     package enum Health: Sendable, Equatable {
@@ -30,6 +30,12 @@ package struct VoterMember: Sendable, Equatable {
     package var isResponding: Bool
     /// Whether the node is eligible to be a voter.
     package var mayVote: Bool
+    /// Whether the node is in the Raft group.
+    package var hasLog = true
+    /// Whether the node is eligible to be a full replica.
+    package var mayHoldLog = true
+    /// Whether the member has the whole archive and all records.
+    package var hasHistory = true
 
     package init(
         node: NodeID,
@@ -85,6 +91,8 @@ package struct VoterPlan: Sendable, Equatable {
     package var stabilizationTime: Duration
     /// How long a voter may be silent before it is replaced.
     package var replaceAfter: Duration
+    /// The number of full replicas beside the voters.
+    package var standbys = 2
 
     package init(stabilizationTime: Duration = .seconds(60), replaceAfter: Duration = .seconds(300)) {
         self.stabilizationTime = stabilizationTime
@@ -144,7 +152,7 @@ package struct VoterPlan: Sendable, Equatable {
     /// Whether a member is reliable enough to vote.
     ///
     /// A silent voter stays stable until `replaceAfter`, so a brief outage changes nothing.
-    private func isStable(_ member: VoterMember, _ leader: UInt64) -> Bool {
+    func isStable(_ member: VoterMember, _ leader: UInt64) -> Bool {
         if member.member == leader { return true }
         return switch member.health {
         case .live(let time): member.isVoter || time >= stabilizationTime
@@ -153,11 +161,15 @@ package struct VoterPlan: Sendable, Equatable {
         }
     }
 
-    /// The desired voters: the leader, and then repeatedly a member from the site that has the fewest so far.
-    ///
-    /// Ties go to gateways, then to current voters.
     private func desiredVoters(_ members: [VoterMember], leader: UInt64) -> Set<UInt64> {
-        var candidates = members.filter { isStable($0, leader) && ($0.mayVote || $0.member == leader) }
+        voters(among: members.filter { isStable($0, leader) }, leader: leader)
+    }
+
+    /// The best voters: the leader, and then repeatedly a member from the site that has the fewest so far.
+    ///
+    /// Ties go to gateways, then to current voters, then to learners.
+    func voters(among members: [VoterMember], leader: UInt64) -> Set<UInt64> {
+        var candidates = members.filter { $0.mayVote || $0.member == leader }
         var chosen: Set<UInt64> = []
         var sites: [SiteID: Int] = [:]
         let count = Self.desiredVoterCount(at: candidates.map(\.site))
@@ -182,7 +194,7 @@ package struct VoterPlan: Sendable, Equatable {
             member.member == leader ? 0 : 1,
             sites[member.site] ?? 0,
             member.role == .gateway ? 0 : 1,
-            member.isVoter ? 0 : 1,
+            member.isVoter ? 0 : member.hasLog ? 1 : 2,
             member.member
         )
     }

@@ -9,6 +9,8 @@ package enum ReadMode: Sendable, Equatable, CaseIterable {
     /// Clock drift must stay within `RaftConfiguration.leaseMargin`.
     case lease
     /// Like `lease`, but an idle (quiescent) leader waits for its next regular heartbeat instead of sending one early.
+    ///
+    /// It is for the leader's own periodic work, which has a reserve beyond `RaftConfiguration.readLimit`.
     case nextHeartbeat
 }
 
@@ -29,6 +31,9 @@ package enum ReadError: Error, Sendable, Equatable, CustomStringConvertible {
 }
 
 extension RaftNode {
+    /// The number of `ReadMode.nextHeartbeat` reads that may wait beyond the limit.
+    private static let reservedReads = 16
+
     /// Requests the read index for a linearizable read, which arrives in `Ready.reads`.
     ///
     /// - Parameters:
@@ -48,7 +53,8 @@ extension RaftNode {
             reads.append(ReadIndexResult(context: context, index: commitIndex))
             return
         }
-        guard asLeader.reads.count < configuration.readLimit else { throw .busy }
+        let reserve = mode == .nextHeartbeat ? Self.reservedReads : 0
+        guard asLeader.reads.count - reserve < configuration.readLimit else { throw .busy }
         // All reads that arrive before the next call of `ready()` share one round of heartbeats.
         if mode != .nextHeartbeat || !asLeader.quiescence.isQuiescent { asLeader.needsRound = true }
         let index = knowsCommit ? commitIndex : nil

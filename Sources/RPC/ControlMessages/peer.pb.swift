@@ -110,9 +110,57 @@ package nonisolated struct WireProposeRequest: Sendable {
   /// without commands: by so much the caller's next request comes later than usual; more than 5000 counts as that
   package var pauseMilliseconds: UInt32 = 0
 
+  /// without commands: up to this index the caller has the archive and the records; 0 if it lacks some
+  package var historyIndex: UInt64 = 0
+
+  /// without commands, with more than 16 nodes; ignored if the request exceeds 64 KiB
+  package var report: WireNodeReport {
+    get {_report ?? WireNodeReport()}
+    set {_report = newValue}
+  }
+  /// Returns true if `report` has been explicitly set.
+  package var hasReport: Bool {self._report != nil}
+  /// Clears the value of `report`. Subsequent reads from it will return its default value.
+  package mutating func clearReport() {self._report = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _report: WireNodeReport? = nil
+}
+
+/// What only a node knows about itself. The leader keeps it in memory, for `godwit status` and `godwit node list`.
+package nonisolated struct WireNodeReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// changes with the problems; not 0
+  package var problemsRevision: UInt64 = 0
+
+  package var problems: [WireProblem] = []
+
+  /// they are left out, because the leader has confirmed this revision
+  package var omitsProblems: Bool = false
+
+  package var jobsAtRisk: UInt32 = 0
+
+  /// only the measurements
+  package var usage: WireNode {
+    get {_usage ?? WireNode()}
+    set {_usage = newValue}
+  }
+  /// Returns true if `usage` has been explicitly set.
+  package var hasUsage: Bool {self._usage != nil}
+  /// Clears the value of `usage`. Subsequent reads from it will return its default value.
+  package mutating func clearUsage() {self._usage = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _usage: WireNode? = nil
 }
 
 package nonisolated struct WireProposeReply: Sendable {
@@ -134,6 +182,12 @@ package nonisolated struct WireProposeReply: Sendable {
 
   /// of the last command in the log: whoever has applied it knows what came of them
   package var index: UInt64 = 0
+
+  /// with a lease: the live nodes, which set the caller's periods; 0 until state format 11
+  package var nodeCount: UInt32 = 0
+
+  /// with a lease: that of the caller's problems which the leader has
+  package var problemsRevision: UInt64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1145,7 +1199,7 @@ nonisolated extension WireRaftReceipt: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ProposeRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0\u{3}site_revision\0\u{3}pause_milliseconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0\u{3}site_revision\0\u{3}pause_milliseconds\0\u{3}history_index\0\u{1}report\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1157,12 +1211,18 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.lineage) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.siteRevision) }()
       case 4: try { try decoder.decodeSingularUInt32Field(value: &self.pauseMilliseconds) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.historyIndex) }()
+      case 6: try { try decoder.decodeSingularMessageField(value: &self._report) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if !self.commands.isEmpty {
       try visitor.visitRepeatedBytesField(value: self.commands, fieldNumber: 1)
     }
@@ -1175,6 +1235,12 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.pauseMilliseconds != 0 {
       try visitor.visitSingularUInt32Field(value: self.pauseMilliseconds, fieldNumber: 4)
     }
+    if self.historyIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.historyIndex, fieldNumber: 5)
+    }
+    try { if let v = self._report {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1183,6 +1249,62 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.lineage != rhs.lineage {return false}
     if lhs.siteRevision != rhs.siteRevision {return false}
     if lhs.pauseMilliseconds != rhs.pauseMilliseconds {return false}
+    if lhs.historyIndex != rhs.historyIndex {return false}
+    if lhs._report != rhs._report {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireNodeReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".NodeReport"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}problems_revision\0\u{1}problems\0\u{3}omits_problems\0\u{3}jobs_at_risk\0\u{1}usage\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularFixed64Field(value: &self.problemsRevision) }()
+      case 2: try { try decoder.decodeRepeatedMessageField(value: &self.problems) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.omitsProblems) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.jobsAtRisk) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._usage) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.problemsRevision != 0 {
+      try visitor.visitSingularFixed64Field(value: self.problemsRevision, fieldNumber: 1)
+    }
+    if !self.problems.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.problems, fieldNumber: 2)
+    }
+    if self.omitsProblems != false {
+      try visitor.visitSingularBoolField(value: self.omitsProblems, fieldNumber: 3)
+    }
+    if self.jobsAtRisk != 0 {
+      try visitor.visitSingularUInt32Field(value: self.jobsAtRisk, fieldNumber: 4)
+    }
+    try { if let v = self._usage {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireNodeReport, rhs: WireNodeReport) -> Bool {
+    if lhs.problemsRevision != rhs.problemsRevision {return false}
+    if lhs.problems != rhs.problems {return false}
+    if lhs.omitsProblems != rhs.omitsProblems {return false}
+    if lhs.jobsAtRisk != rhs.jobsAtRisk {return false}
+    if lhs._usage != rhs._usage {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1190,7 +1312,7 @@ nonisolated extension WireProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ProposeReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}not_leader\0\u{1}leader\0\u{3}leader_address\0\u{1}terms\0\u{1}index\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}not_leader\0\u{1}leader\0\u{3}leader_address\0\u{1}terms\0\u{1}index\0\u{3}node_count\0\u{3}problems_revision\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1203,6 +1325,8 @@ nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 3: try { try decoder.decodeSingularStringField(value: &self.leaderAddress) }()
       case 4: try { try decoder.decodeRepeatedBytesField(value: &self.terms) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      case 6: try { try decoder.decodeSingularUInt32Field(value: &self.nodeCount) }()
+      case 7: try { try decoder.decodeSingularFixed64Field(value: &self.problemsRevision) }()
       default: break
       }
     }
@@ -1224,6 +1348,12 @@ nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.index != 0 {
       try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 5)
     }
+    if self.nodeCount != 0 {
+      try visitor.visitSingularUInt32Field(value: self.nodeCount, fieldNumber: 6)
+    }
+    if self.problemsRevision != 0 {
+      try visitor.visitSingularFixed64Field(value: self.problemsRevision, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1233,6 +1363,8 @@ nonisolated extension WireProposeReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.leaderAddress != rhs.leaderAddress {return false}
     if lhs.terms != rhs.terms {return false}
     if lhs.index != rhs.index {return false}
+    if lhs.nodeCount != rhs.nodeCount {return false}
+    if lhs.problemsRevision != rhs.problemsRevision {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -1,10 +1,12 @@
 package import AgentConfiguration
 package import ClusterModel
+import ClusterState
 import ControlMessages
 import FoundationEssentials
 import Methods
 import NIO
 package import Raft
+package import SubsystemCore
 import SwiftProtobuf
 import Transport
 
@@ -69,13 +71,26 @@ extension PeerLink {
         pause: Duration = .zero,
         timeout: Duration
     ) async throws -> LogIndex? {
+        let request = LeaseRequest(confirmedRevision: revision, pause: pause)
+        return try await requestLease(request, from: leader, timeout: timeout)?.index
+    }
+
+    /// Sends a lease request to the leader; nil if it is refused.
+    package func requestLease(_ lease: LeaseRequest, from leader: NodeID, timeout: Duration) async throws -> LeaseGrant?
+    {
         // Every release treats a proposal without commands as a lease request.
-        let request = WireProposeRequest.with {
-            $0.siteRevision = revision
-            $0.pauseMilliseconds = UInt32(pause / .milliseconds(1))
-        }
+        var request = WireProposeRequest()
+        request.siteRevision = lease.confirmedRevision
+        request.pauseMilliseconds = UInt32(lease.pause / .milliseconds(1))
+        request.historyIndex = lease.historyIndex
+        if let report = lease.report { request.report = report }
         let reply = try await call(.propose, request, on: leader, timeout: timeout)
-        return reply.notLeader ? nil : reply.index
+        guard !reply.notLeader else { return nil }
+        return LeaseGrant(
+            index: reply.index,
+            scale: ClusterScale(nodeCount: Int(reply.nodeCount)),
+            problemsRevision: reply.problemsRevision
+        )
     }
 
     /// Asks the agent at an address to add this agent to the cluster.

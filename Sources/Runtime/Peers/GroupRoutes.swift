@@ -1,10 +1,12 @@
 import AgentConfiguration
 package import ClusterModel
+import ClusterState
 import ControlMessages
 import FoundationEssentials
 package import Methods
 import NIO
 package import Raft
+package import SubsystemCore
 import SwiftProtobuf
 package import TLS
 import Transport
@@ -20,8 +22,8 @@ package protocol PeerDelegate: Sendable {
     /// Appends a node's commands to the log if this agent leads; throws if that node may not propose them.
     func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeReply
 
-    /// Confirms leadership and renews a node's lease; returns the last log index, or nil if the lease is refused.
-    func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex?
+    /// Confirms leadership and renews a node's lease; nil if the lease is refused.
+    func renewLease(of node: NodeID, _ request: LeaseRequest) async -> LeaseGrant?
 
     /// Adds a member; called only while this agent believes that it leads.
     ///
@@ -69,16 +71,28 @@ package struct GroupRoutes: Sendable {
     }
 
     private func propose(_ request: WireProposeRequest, _ call: RPCCall) async throws -> WireProposeReply {
-        guard !request.commands.isEmpty else {
-            let index = await delegate.renewLease(
-                of: try call.request.callingNode(),
-                keeping: request.siteRevision,
-                pause: .milliseconds(min(request.pauseMilliseconds, 5000))
-            )
-            return .with { ($0.notLeader, $0.index) = (index == nil, index ?? 0) }
-        }
+        guard !request.commands.isEmpty else { return try await renewLease(request, call) }
         let answer = try await delegate.propose(request.commands.map { [UInt8]($0) }, of: call.peer)
         return answer.wire(commandCount: request.commands.count)
+    }
+
+    private func renewLease(_ request: WireProposeRequest, _ call: RPCCall) async throws -> WireProposeReply {
+        var lease = LeaseRequest(
+            confirmedRevision: request.siteRevision,
+            pause: .milliseconds(min(request.pauseMilliseconds, 5000))
+        )
+        lease.historyIndex = request.historyIndex
+        if request.hasReport, call.request.payload.readableBytes <= NodeReports.byteLimit {
+            lease.report = request.report
+        }
+        guard let grant = await delegate.renewLease(of: try call.request.callingNode(), lease) else {
+            return .with { $0.notLeader = true }
+        }
+        var reply = WireProposeReply()
+        reply.index = grant.index
+        reply.nodeCount = UInt32(clamping: grant.scale.nodeCount)
+        reply.problemsRevision = grant.problemsRevision
+        return reply
     }
 
     private func deliver(_ delivery: WireRaftDelivery, _ request: RPCRequest) throws -> WireRaftReceipt {

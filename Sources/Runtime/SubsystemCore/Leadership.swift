@@ -1,5 +1,6 @@
 package import ClusterModel
 package import ClusterState
+import ControlMessages
 package import Logging
 package import Raft
 package import Replication
@@ -9,6 +10,21 @@ import TLS
 ///
 /// Renewing a node's lease and declaring it lost are mutually exclusive here, which is why no job runs twice.
 package actor Leadership {
+    /// A lease request that waits for a quorum check.
+    private struct Renewal {
+        var node: NodeID
+        var request: LeaseRequest
+        var arrival: ContinuousClock.Instant
+        var continuation: CheckedContinuation<LeaseGrant?, Never>
+    }
+
+    /// The most requests that wait for one quorum check; further ones are refused.
+    private static let renewalLimit = 65_536
+    /// The size from which a cluster's nodes are checked once per tick, and not for every pass of the controllers.
+    private static let cachedScanNodeCount = 200
+
+    /// The problems and usage that nodes send with their lease requests.
+    package nonisolated let reports = NodeReports()
     /// Yields when the controllers should run at once.
     nonisolated let passRequests = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     private let node: NodeID
@@ -26,10 +42,13 @@ package actor Leadership {
     private var pendingLosses: Set<NodeID> = []
     /// Members whose certificates are being revoked, each with the time by which the revocation will have replicated.
     private var membersBeingRevoked: [RaftMemberID: ContinuousClock.Instant] = [:]
+    private var waitingRenewals: [Renewal] = []
+    private var isGranting = false
+    /// The nodes whose lease requests were overdue at the last scan, and have not arrived since.
+    private var overdue: Set<NodeID> = []
+    private var lastScan: ContinuousClock.Instant?
 
-    /// No new jobs are placed on a node that has been silent for this long.
-    ///
-    /// Nodes renew their leases once a second.
+    /// No new jobs are placed on a node that has been silent for this long, beyond the pause that it announced.
     private let silenceLimit: Duration = .seconds(4)
 
     package init(
@@ -60,33 +79,93 @@ package actor Leadership {
         confirmedRevision revision: UInt64 = 0,
         pause: Duration = .zero
     ) async -> LogIndex? {
-        let requestTime = monotonicNow()
-        await replica.recordLeaseRequest(by: node, pause: pause)
-        if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.awaitsOldLeases {
-            // A sole voter that cannot write may still renew leases. No other member can declare the node lost, and a
-            // new term restarts the node's timeout.
-            guard !pendingLosses.contains(node) else { return nil }
-            liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: requestTime)
-            return end
-        }
-        guard await replica.isUpToDate(waitsForHeartbeat: true), let term = await replica.leadingTerm,
-            await !replica.state.awaitsOldLeases
-        else { return nil }
-        beginLeadership(term)
-        // No suspension between the check and the renewal: the node cannot be declared lost until the new lease
-        // expires, and every earlier decision about it is already in the log.
-        guard liveness?.term == term, !pendingLosses.contains(node) else { return nil }
-        liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: requestTime)
-        return await replica.lastIndex
+        await grant(LeaseRequest(confirmedRevision: revision, pause: pause), to: node)?.index
     }
+
+    /// Answers a lease request; all requests that arrive during one quorum check share the next one.
+    package func grant(_ request: LeaseRequest, to node: NodeID) async -> LeaseGrant? {
+        let arrival = monotonicNow()
+        await replica.recordLeaseRequest(by: node, pause: request.pause)
+        guard waitingRenewals.count < Self.renewalLimit else { return nil }
+        return await withCheckedContinuation { continuation in
+            waitingRenewals.append(Renewal(node: node, request: request, arrival: arrival, continuation: continuation))
+            guard !isGranting else { return }
+            isGranting = true
+            Task(name: "lease.grant") {
+                while !waitingRenewals.isEmpty { await answer(exchange(&waitingRenewals, with: [])) }
+                isGranting = false
+            }
+        }
+    }
+
+    private func answer(_ renewals: [Renewal]) async {
+        // A sole voter that cannot write may still renew leases. No other member can declare a node lost, and a new
+        // term restarts the node's timeout.
+        let stalledEnd = await replica.lastIndexOfStalledSoleVoter
+        var term: Term?
+        if stalledEnd == nil, await replica.isUpToDate(waitsForHeartbeat: true) { term = await replica.leadingTerm }
+        let awaitsOldLeases = await replica.state.awaitsOldLeases
+        if let term { beginLeadership(term) }
+        let mayGrant = !awaitsOldLeases && (stalledEnd != nil || term != nil && liveness?.term == term)
+        // No suspension between the checks and the renewal: a node cannot be declared lost until its new lease
+        // expires, and every earlier decision about it is already in the log.
+        var granted: [Renewal] = []
+        for renewal in renewals {
+            guard mayGrant, !pendingLosses.contains(renewal.node) else {
+                renewal.continuation.resume(returning: nil)
+                continue
+            }
+            recordContact(renewal)
+            granted.append(renewal)
+        }
+        // The first grants of a term must carry the cluster's size too.
+        if lastScan == nil, term != nil { scanNodes(of: await replica.state, at: monotonicNow()) }
+        let end = if let stalledEnd { stalledEnd } else { await replica.lastIndex }
+        for renewal in granted {
+            let revision = renewal.request.report.map { reports.record($0, of: renewal.node) } ?? 0
+            renewal.continuation.resume(returning: LeaseGrant(index: end, scale: scale, problemsRevision: revision))
+        }
+    }
+
+    private func recordContact(_ renewal: Renewal) {
+        liveness?.recordContact(
+            from: renewal.node,
+            confirmedRevision: renewal.request.confirmedRevision,
+            pause: renewal.request.pause,
+            at: renewal.arrival
+        )
+        liveness?.recordHistory(of: renewal.node, through: renewal.request.historyIndex)
+        overdue.remove(renewal.node)
+    }
+
+    private var scale: ClusterScale { liveness?.scale ?? ClusterScale() }
 
     /// Nodes that get no new jobs, because gossip suspects them or they have not renewed their lease for a while.
     package func unresponsiveNodes(_ state: ClusterState) async -> Set<NodeID> {
         await suspects().union(overdueNodes(in: state))
     }
 
-    private func overdueNodes(in state: ClusterState) -> [NodeID] {
-        state.nodes.filter { $0.state.isLive && $0.node != node && isRenewingLease($0.node) == false }.map(\.node)
+    /// The live nodes that do not renew their leases on time; empty if this member does not lead.
+    package func overdueNodes(in state: ClusterState) -> Set<NodeID> {
+        guard liveness != nil else { return [] }
+        let moment = monotonicNow()
+        let isScanRecent = lastScan.map { $0.duration(to: moment) < LeaderLoop.tickPeriod } ?? false
+        if !isScanRecent || scale.nodeCount < Self.cachedScanNodeCount { scanNodes(of: state, at: moment) }
+        return overdue
+    }
+
+    /// Counts the live nodes, finds the overdue ones, and forgets the reports of nodes that are gone.
+    private func scanNodes(of state: ClusterState, at moment: ContinuousClock.Instant) {
+        let liveNodes = state.nodes.compactMap { $0.state.isLive ? $0.node : nil }
+        let newScale = ClusterScale(nodeCount: state.has(.workerViews) ? liveNodes.count : 0)
+        if newScale != scale {
+            let kept = Set(liveNodes + [node])
+            reports.keep(where: kept.contains)
+            liveness?.scale = newScale
+        }
+        guard let liveness else { return }
+        overdue = Set(liveNodes.filter { $0 != node && liveness.silence(of: $0, at: moment) > silenceLimit })
+        lastScan = moment
     }
 
     /// Whether a node renews its lease on time; nil if this member does not lead.
@@ -108,6 +187,8 @@ package actor Leadership {
         if let liveness, liveness.term >= term { return }
         liveness = NodeLiveness(configuration: fencing, term: term, leadingSince: monotonicNow())
         pendingLosses = []
+        lastScan = nil
+        reports.keep { $0 == node }
     }
 
     /// Runs the controllers at once, instead of at their next tick.
@@ -131,6 +212,7 @@ package actor Leadership {
         let moment = monotonicNow()
         // A single node sends no lease requests.
         liveness?.recordContact(from: node, confirmedRevision: group.isAlone ? state.sites.revision : 0, at: moment)
+        let overdue = overdueNodes(in: state)
         guard group.isLeader, group.term == term, let liveness, liveness.term == term else { return nil }
         membersBeingRevoked = membersBeingRevoked.filter { $0.value > moment }
         return LeaderView(
@@ -139,7 +221,7 @@ package actor Leadership {
             group: group,
             liveness: liveness,
             suspects: suspects,
-            unresponsiveNodes: suspects.union(overdueNodes(in: state)),
+            unresponsiveNodes: suspects.union(overdue),
             membersBeingRevoked: Set(membersBeingRevoked.keys),
             monotonicNow: moment,
             now: now(),

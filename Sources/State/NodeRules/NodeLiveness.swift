@@ -16,6 +16,9 @@ package struct NodeLiveness: Sendable, Equatable {
     private var contacts: [NodeID: Instant] = [:]
     private var pauses: [NodeID: Duration] = [:]
     private var revisions: [NodeID: UInt64] = [:]
+    private var historyIndexes: [NodeID: UInt64] = [:]
+    /// The cluster's size, which tells how late a node's first request of this term may come.
+    package var scale = ClusterScale()
 
     /// Starts tracking for a new term, as if every node had last been heard from when the term began.
     ///
@@ -47,6 +50,14 @@ package struct NodeLiveness: Sendable, Equatable {
         contacts[node] = max(contacts[node] ?? leadingSince, now)
     }
 
+    /// Records the log index up to which a node has the archive and the records; zero if it lacks some.
+    package mutating func recordHistory(of node: NodeID, through index: UInt64) {
+        historyIndexes[node] = index > 0 ? index : nil
+    }
+
+    /// The log index up to which a node has the archive and the records; zero if it has not confirmed any.
+    package func historyIndex(of node: NodeID) -> UInt64 { historyIndexes[node] ?? 0 }
+
     /// Whether a node has requested a lease in this term.
     package func hasRequestedLease(_ node: NodeID) -> Bool { contacts[node] != nil }
 
@@ -60,7 +71,11 @@ package struct NodeLiveness: Sendable, Equatable {
     ///
     /// This is not used to declare the node lost.
     package func silence(of node: NodeID, at now: Instant) -> Duration {
-        max(.zero, lastContact(with: node).duration(to: now) - (pauses[node] ?? .zero))
+        guard let contact = contacts[node] else {
+            let pause = scale.leasePeriod(configuration) - configuration.period
+            return max(.zero, leadingSince.duration(to: now) - pause)
+        }
+        return max(.zero, contact.duration(to: now) - (pauses[node] ?? .zero))
     }
 
     /// The earliest time at which a silent node may be declared lost.
@@ -81,5 +96,6 @@ package struct NodeLiveness: Sendable, Equatable {
         contacts[node] = nil
         pauses[node] = nil
         revisions[node] = nil
+        historyIndexes[node] = nil
     }
 }

@@ -4,6 +4,11 @@ package import ClusterModel
 extension NodeRecord {
     /// The label of an agent that signs certificates.
     package static let issuerLabel = Label(key: "godwit-issuer", value: "yes")
+    /// The label of a node that must never become a voter.
+    package static let nonVoterLabel = Label(key: "godwit-voter", value: "never")
+
+    /// Whether the node may be a full replica: owned nodes, autoscaled machines and nodes that opted out may not.
+    package var mayHoldLog: Bool { owner == nil && machineRank == nil && !labels.contains(Self.nonVoterLabel) }
 
     /// The label of an agent that submits jobs to an external batch system such as Slurm (mirrored jobs).
     package static let mirrorLabel = Label(key: "godwit-mirror", value: "yes")

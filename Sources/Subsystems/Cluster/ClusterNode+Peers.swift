@@ -1,5 +1,5 @@
 import AgentConfiguration
-import SubsystemCore
+package import SubsystemCore
 package import ClusterModel
 import ClusterState
 package import Peers
@@ -19,8 +19,8 @@ extension ClusterNode: PeerDelegate {
         inboxContinuation.yield(decoded)
     }
 
-    package func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
-        await leadership.renew(node, confirmedRevision: revision, pause: pause)
+    package func renewLease(of node: NodeID, _ request: LeaseRequest) async -> LeaseGrant? {
+        await leadership.grant(request, to: node)
     }
 
     package func propose(_ commands: [[UInt8]], of identity: PeerIdentity) async throws -> ProposeReply {

@@ -33,6 +33,7 @@ package final class ClusterNode: Service {
     private let offer: NodeOffer
     /// The source of the state on a user-owned node, which has no Raft log; nil on other nodes.
     private let viewFollower: ViewFollower?
+    private let renewer: LeaseRenewer
     private let voterVerifier: VoterVerifier
     private let logger: Logger
     let now: @Sendable () -> Timestamp
@@ -99,6 +100,14 @@ package final class ClusterNode: Service {
             viewFollower: viewFollower,
             logger: logger,
             now: now
+        )
+        renewer = LeaseRenewer(
+            localNode: localNode,
+            replica: replica,
+            leadership: leadership,
+            fence: fence,
+            directory: directory,
+            peers: peers
         )
         router = CallRouter(localNode: localNode, replica: replica, directory: directory, gossip: gossip)
         voterVerifier = VoterVerifier(replica: replica, directory: directory, peers: peers, logger: logger)
@@ -235,20 +244,21 @@ package final class ClusterNode: Service {
                 await updateDirectory()
             }
         }
-        await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
-            let mayRenewLater = await self.reconcile()
-            await self.registrar.registerInBackground()
-            // The result is the kind of change that ends the idle backoff; nil keeps the normal period.
-            return await self.replica.state.isStandalone ? .cluster : mayRenewLater ? .jobs : nil
+        await cancelWhenGracefulShutdown { [self] in
+            while !Task.isCancelled {
+                let schedule = await reconcile()
+                await registrar.registerInBackground()
+                try? await renewer.wait(schedule)
+            }
         }
         inboxContinuation.finish()
     }
 
     /// One reconcile pass: updates the directory and the cached status, and renews the lease.
     ///
-    /// - Returns: whether the leader has accepted a longer renewal interval, because the cluster is idle.
+    /// - Returns: when the next pass is due.
     @discardableResult
-    func reconcile() async -> Bool {
+    func reconcile() async -> LeaseRenewer.Schedule {
         let status = await replica.status
         await updateDirectory()
         await cacheStatus(status)
@@ -256,58 +266,13 @@ package final class ClusterNode: Service {
             // After a disaster recovery, a node of the old cluster may still run this node's jobs. So this node gets no
             // lease until the old leases have expired.
             fence.update(isSingleNode: false, applied: status.applied)
-            return false
+            return .normal
         }
         guard !status.isAlone || cache.withLock(\.isAdmittingSecondMember) else {
             fence.update(isSingleNode: true, applied: status.applied)
-            return false
+            return .normal
         }
-        let revision = await applySiteTimeout()
-        let delay = await leaseRenewalDelay(
-            under: status.isLeader ? localNode.node : status.leader.flatMap(directory.node(of:))
-        )
-        let sent = replica.clock()
-        var leaderIndex: LogIndex?
-        let grantor = await replica.leaseGrantor
-        if grantor == replica.member {
-            leaderIndex = await leadership.renew(localNode.node, confirmedRevision: revision, pause: delay)
-        } else if let member = grantor, let leader = directory.node(of: member) {
-            leaderIndex = try? await peers.renewLease(
-                from: leader,
-                keeping: revision,
-                pause: delay,
-                timeout: .seconds(2)
-            )
-            if leaderIndex != nil { await replica.recordLeaseGrant(by: member, pause: delay) }
-        }
-        let applied = await replica.status.applied
-        _ = await applySiteTimeout()
-        fence.update(isSingleNode: false, applied: applied, answer: leaderIndex.map { ($0, sent) })
-        return leaderIndex != nil && delay > .zero
-    }
-
-    /// By how much the next lease request may be delayed.
-    private func leaseRenewalDelay(under leader: NodeID?) async -> Duration {
-        let idleBackoff = replica.idleBackoff
-        let state = await replica.state
-        guard let leader, idleBackoff.isIdle(wakingOn: .jobs), state.mayRenewLessOften(localNode.node, under: leader)
-        else {
-            return .zero
-        }
-        return fence.configuration.extraRenewalDelay(renewingEvery: idleBackoff.period)
-    }
-
-    /// Applies this site's partition timeout to the node's lease.
-    ///
-    /// Returns the revision of the site settings to confirm to the leader, or 0 if the timeout is not in effect yet.
-    private func applySiteTimeout() async -> UInt64 {
-        let state = await replica.state
-        let timeout = state.partitionTimeout(
-            usedBy: localNode.node,
-            member: replica.member.rawValue,
-            at: localNode.site
-        )
-        return fence.applySiteTimeout(timeout) ? state.sites.revision : 0
+        return await renewer.renew()
     }
 
     /// Updates the directory of peers from the state.

@@ -16,18 +16,19 @@ package final class LeaderFence: Fence {
         /// The expiry that the shims know, written by this process or the previous one.
         var writtenExpiry: ContinuousClock.Instant
         var problem: String?
+        var scale = ClusterScale()
     }
 
     private let state: Mutex<State>
-    private let lease: LeaseFile
+    private let lease: LeaseFile?
     private let logger: Logger
     let configuration: FencingConfiguration
     private let clock: @Sendable () -> ContinuousClock.Instant
 
-    /// `clock` must be the one that times the lease requests.
+    /// `clock` must be the one that times the lease requests; a node without containers needs no `lease` file.
     package init(
         _ configuration: FencingConfiguration,
-        lease: LeaseFile,
+        lease: LeaseFile?,
         isAlone: Bool,
         logger: Logger,
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
@@ -37,7 +38,7 @@ package final class LeaderFence: Fence {
         self.logger = logger
         self.clock = clock
         // The previous process's lease stays valid, so containers keep running while this one rejoins.
-        let storedLease = try? lease.read()
+        let storedLease = try? lease?.read()
         var writtenExpiry = clock()
         if case .until(let nanoseconds)? = storedLease {
             writtenExpiry += .nanoseconds(max(0, nanoseconds - BootClock.nanoseconds()))
@@ -59,6 +60,12 @@ package final class LeaderFence: Fence {
     }
 
     package var isUnlimited: Bool { state.withLock { $0.isSingleNode } }
+
+    /// The cluster's size, as the leader reported it with the latest lease.
+    package internal(set) var scale: ClusterScale {
+        get { state.withLock { $0.scale } }
+        set { state.withLock { $0.scale = newValue } }
+    }
 
     /// Applies this site's partition timeout; false while the written lease is still longer than that.
     @discardableResult
@@ -91,17 +98,17 @@ package final class LeaderFence: Fence {
         let problem: String? = state.withLock { state in
             do {
                 if state.isSingleNode {
-                    try lease.setUnlimited()
+                    try lease?.setUnlimited()
                 } else if newlyJoined {
                     state.writtenExpiry = clock() + configuration.partitionTimeout
-                    try lease.extend(until: state.writtenExpiry, by: clock)
+                    try lease?.extend(until: state.writtenExpiry, by: clock)
                 } else if let deadline = state.nodeLease.deadline, deadline > state.writtenExpiry {
                     state.writtenExpiry = deadline
-                    try lease.extend(until: deadline, by: clock)
+                    try lease?.extend(until: deadline, by: clock)
                 } else if let deadline = state.nodeLease.deadline,
                     !state.nodeLease.allows(state.writtenExpiry, at: clock())
                 {
-                    try lease.shorten(to: deadline, by: clock)
+                    try lease?.shorten(to: deadline, by: clock)
                     state.writtenExpiry = deadline
                 }
                 state.problem = nil

@@ -61,5 +61,5 @@ package struct NodeOffer: Sendable {
     }
 
     /// The label of a node that must never become a voter.
-    package static let nonVoterLabel = Label(key: "godwit-voter", value: "never")
+    package static let nonVoterLabel: Label = NodeRecord.nonVoterLabel
 }
