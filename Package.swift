@@ -345,6 +345,9 @@ let layers: [[Target]] = [
             [
                 "ClusterModel", "ResourceSamples", "LinuxSystem", "HTTPClient", "Providers", "TLS", "Transport",
                 "ControlMessages", "Methods", "Joining", "ControlAPI", nio, protobuf,
+                // Hollow workers run parts of the agent.
+                "JobModel", "AgentConfiguration", "ClusterState", "QoS", "Raft", "Storage", "Containers", "ImageStore",
+                "Telemetry", "Replication", "SubsystemCore", "Peers", "Gossip", "Copies", "Jobs", "Cluster", logging,
             ],
             path: "integration",
             data: [

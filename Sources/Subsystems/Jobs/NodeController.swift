@@ -161,7 +161,7 @@ package import Waiting
     }
 
     /// Reconciles jobs and samples their containers until the task is cancelled.
-    func run() async {
+    package func run() async {
         defer { subscription.end() }
         await withTaskGroup(of: Void.self) { group in
             group.addTask(name: "node.changes") {
@@ -225,7 +225,7 @@ package import Waiting
         while !Task.isCancelled {
             await enforceLease()
             for runner in runners.values { runner.killIfOverdue() }
-            let period = min(settings.period, .milliseconds(fence.isUnlimited ? 1000 : 500))
+            let period = min(settings.period, settings.leaseCheckPeriod * (fence.isUnlimited ? 2 : 1))
             try? await replica.idleBackoff.wait(period, wakingOn: await isIdle() ? .jobs : nil)
         }
     }

@@ -24,6 +24,8 @@ package struct NodeControllerSettings: Sendable {
     package var network: NodeNetwork?
     /// The time between two samples of the cgroups.
     package var period: Duration = .seconds(1)
+    /// The longest time between two checks of a lease that can expire.
+    package var leaseCheckPeriod: Duration = .milliseconds(500)
     /// The time between two passes of the CPU policy; starts and exits trigger extra passes.
     package var controlPeriod: Duration = .seconds(1)
     /// The time between two samples in a job's history.

@@ -29,8 +29,8 @@ package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvert
 
 /// The settings for starting a container, which the prestart hooks complete.
 package struct ContainerPlan: Sendable {
-    var key: ContainerKey
-    var specification: JobSpecification
+    package var key: ContainerKey
+    package var specification: JobSpecification
     /// The guaranteed vCPUs at the start, which become the cgroup's CPU weight.
     var allocation: VCPUCount
     /// The current CPU quota.
@@ -48,7 +48,7 @@ package struct ContainerPlan: Sendable {
     /// Whether a restored container's incoming frames stay buffered until ``NetworkHost/unlockNetwork(_:)``.
     var keepsNetworkLocked = false
     /// Whether the container is frozen when the node's lease expires; see `LeaseFile`.
-    var isFenced: Bool
+    package var isFenced: Bool
     /// The job's Unix user and the node paths that it may use; nil if the job is not bound to a Unix user.
     var securityContext: SecurityContext?
     /// The settings of an isolated container; nil for a job that shares the node's user IDs.
