@@ -210,7 +210,7 @@ let layers: [[Target]] = [
                     "FileJournal", "Containers", "ImageStore", "BatchSystem", "GPU", "Copies",
                 ]
             ),
-            module("Cluster", ["Placement", "Storage", "Gossip", "Secrets", "Jobs"]),
+            module("Cluster", ["Placement", "Digests", "Storage", "Gossip", "Secrets", "Jobs"]),
             module("Certificates", ["Digests"]),
             module("Users", ["YAML", "OpenID", "Certificates"]),
             module("Ports", ["Containers"]),
