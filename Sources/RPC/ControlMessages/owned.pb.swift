@@ -8,7 +8,7 @@
 // For information on using the generated types, please see the documentation:
 //   https://github.com/apple/swift-protobuf/
 
-/// Owned nodes, which have a view of the state in the place of the log; owned.md says who sends what.
+/// Views, which workers and owned nodes have in place of the log (views.md), and tunnels to owned nodes (owned.md).
 
 #if canImport(FoundationEssentials)
 package import FoundationEssentials
@@ -38,18 +38,27 @@ package nonisolated struct WireViewFollowRequest: Sendable {
   /// the newest that the node reads
   package var stateVersion: UInt32 = 0
 
+  /// the newest version of the view protocol that it knows; 0 in 0.5.0
+  package var viewVersion: UInt32 = 0
+
+  /// of the parts that it has, which are not sent again
+  package var digests: [UInt64] = []
+
+  /// its member number; not checked for an owned node
+  package var member: UInt64 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 }
 
-/// The first update replaces the view, and each later one changes it. A long update is cut into several replies.
+/// A long update is cut into several replies.
 package nonisolated struct WireViewFollowReply: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// of an update, which is JSON
+  /// of an update, which is lines of JSON
   package var part: Data = Data()
 
   package var isLast: Bool = false
@@ -64,10 +73,13 @@ package nonisolated struct WireViewProposeRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// JSON
+  /// JSON; with none, the view is only brought to the leader's index
   package var commands: [Data] = []
 
   package var lineage: UInt64 = 0
+
+  /// the node's member number; not checked for an owned node
+  package var member: UInt64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -96,6 +108,15 @@ package nonisolated struct WireViewProposeReply: Sendable {
     package var refusalCode: String = String()
 
     package var refusal: String = String()
+
+    /// JSON: the cause of the refusal; may be empty
+    package var reason: Data = Data()
+
+    /// IDs of the node's jobs that the command changed
+    package var changedJobs: [String] = []
+
+    /// JSON: the new entries in their histories
+    package var decisions: [Data] = []
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -197,7 +218,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireViewFollowRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ViewFollowRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}known_jobs\0\u{3}state_version\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}known_jobs\0\u{3}state_version\0\u{3}view_version\0\u{1}digests\0\u{1}member\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -207,6 +228,9 @@ nonisolated extension WireViewFollowRequest: SwiftProtobuf.Message, SwiftProtobu
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedStringField(value: &self.knownJobs) }()
       case 2: try { try decoder.decodeSingularUInt32Field(value: &self.stateVersion) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.viewVersion) }()
+      case 4: try { try decoder.decodeRepeatedFixed64Field(value: &self.digests) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.member) }()
       default: break
       }
     }
@@ -219,12 +243,24 @@ nonisolated extension WireViewFollowRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.stateVersion != 0 {
       try visitor.visitSingularUInt32Field(value: self.stateVersion, fieldNumber: 2)
     }
+    if self.viewVersion != 0 {
+      try visitor.visitSingularUInt32Field(value: self.viewVersion, fieldNumber: 3)
+    }
+    if !self.digests.isEmpty {
+      try visitor.visitPackedFixed64Field(value: self.digests, fieldNumber: 4)
+    }
+    if self.member != 0 {
+      try visitor.visitSingularUInt64Field(value: self.member, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireViewFollowRequest, rhs: WireViewFollowRequest) -> Bool {
     if lhs.knownJobs != rhs.knownJobs {return false}
     if lhs.stateVersion != rhs.stateVersion {return false}
+    if lhs.viewVersion != rhs.viewVersion {return false}
+    if lhs.digests != rhs.digests {return false}
+    if lhs.member != rhs.member {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -267,7 +303,7 @@ nonisolated extension WireViewFollowReply: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireViewProposeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ViewProposeRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}commands\0\u{1}lineage\0\u{1}member\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -277,6 +313,7 @@ nonisolated extension WireViewProposeRequest: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedBytesField(value: &self.commands) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.lineage) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.member) }()
       default: break
       }
     }
@@ -289,12 +326,16 @@ nonisolated extension WireViewProposeRequest: SwiftProtobuf.Message, SwiftProtob
     if self.lineage != 0 {
       try visitor.visitSingularUInt64Field(value: self.lineage, fieldNumber: 2)
     }
+    if self.member != 0 {
+      try visitor.visitSingularUInt64Field(value: self.member, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireViewProposeRequest, rhs: WireViewProposeRequest) -> Bool {
     if lhs.commands != rhs.commands {return false}
     if lhs.lineage != rhs.lineage {return false}
+    if lhs.member != rhs.member {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -337,7 +378,7 @@ nonisolated extension WireViewProposeReply: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireViewProposeReply.Outcome: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireViewProposeReply.protoMessageName + ".Outcome"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}refusal_code\0\u{1}refusal\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}refusal_code\0\u{1}refusal\0\u{1}reason\0\u{3}changed_jobs\0\u{1}decisions\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -347,6 +388,9 @@ nonisolated extension WireViewProposeReply.Outcome: SwiftProtobuf.Message, Swift
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.refusalCode) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.refusal) }()
+      case 3: try { try decoder.decodeSingularBytesField(value: &self.reason) }()
+      case 4: try { try decoder.decodeRepeatedStringField(value: &self.changedJobs) }()
+      case 5: try { try decoder.decodeRepeatedBytesField(value: &self.decisions) }()
       default: break
       }
     }
@@ -359,12 +403,24 @@ nonisolated extension WireViewProposeReply.Outcome: SwiftProtobuf.Message, Swift
     if !self.refusal.isEmpty {
       try visitor.visitSingularStringField(value: self.refusal, fieldNumber: 2)
     }
+    if !self.reason.isEmpty {
+      try visitor.visitSingularBytesField(value: self.reason, fieldNumber: 3)
+    }
+    if !self.changedJobs.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.changedJobs, fieldNumber: 4)
+    }
+    if !self.decisions.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.decisions, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireViewProposeReply.Outcome, rhs: WireViewProposeReply.Outcome) -> Bool {
     if lhs.refusalCode != rhs.refusalCode {return false}
     if lhs.refusal != rhs.refusal {return false}
+    if lhs.reason != rhs.reason {return false}
+    if lhs.changedJobs != rhs.changedJobs {return false}
+    if lhs.decisions != rhs.decisions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

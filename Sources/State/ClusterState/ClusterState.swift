@@ -49,6 +49,10 @@ package struct ClusterState: Sendable, Equatable {
     var auditLog = AuditLog()
     /// The last recovery from a lost quorum; nil if there was none.
     package internal(set) var recovery: Recovery?
+    /// The parts that a view was built from; nil in the full state.
+    var viewParts: SortedMap<ViewKey, ViewPart>?
+    /// What a worker knows about the network and about its neighbours; empty in the full state.
+    package internal(set) var networkView = NetworkView()
 
     package init() {}
 
@@ -170,6 +174,8 @@ extension ClusterState: Codable {
         case recovery
         // Present only after a job has been archived.
         case lastArchived
+        // Present only in a view.
+        case viewParts, networkView
     }
 
     package init(from decoder: any Decoder) throws {
@@ -219,6 +225,9 @@ extension ClusterState: Codable {
         datasets = try container.decodeIfPresent(DatasetTable.self, forKey: .datasets) ?? DatasetTable()
         volumes = try container.decodeIfPresent(VolumeTable.self, forKey: .volumes) ?? VolumeTable()
         recovery = try container.decodeIfPresent(Recovery.self, forKey: .recovery)
+        let parts = try container.decodeIfPresent([ViewPart].self, forKey: .viewParts)
+        viewParts = parts?.reduce(into: SortedMap<ViewKey, ViewPart>()) { $0[$1.key] = $1 }
+        networkView = try container.decodeIfPresent(NetworkView.self, forKey: .networkView) ?? NetworkView()
     }
 
     package func encode(to encoder: any Encoder) throws {
@@ -255,5 +264,7 @@ extension ClusterState: Codable {
         if datasets != DatasetTable() { try container.encode(datasets, forKey: .datasets) }
         if volumes != VolumeTable() { try container.encode(volumes, forKey: .volumes) }
         try container.encodeIfPresent(recovery, forKey: .recovery)
+        try container.encodeIfPresent(viewParts?.map(\.value), forKey: .viewParts)
+        if networkView != NetworkView() { try container.encode(networkView, forKey: .networkView) }
     }
 }

@@ -137,6 +137,8 @@ package enum StateFeature: Sendable {
     case jobMeasurements
     /// A container with the node's programs may mount its own `/etc/passwd`, which an older agent could not restore.
     case userDatabases
+    /// Only voters and standbys have the log, and every other node has a view of the state.
+    case workerViews
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -154,7 +156,7 @@ package enum StateFeature: Sendable {
             .shutdownExits, .gpuDevices, .idleGPUNotices, .siteOutages, .compressedEntries, .sharedEntries,
             .keptOutputTransfer:
             10
-        case .userDatabases: 11
+        case .workerViews, .userDatabases: 11
         case .jobMeasurements, .addressLeases: 11
         case .accessLocks, .credentialOrigins, .limitedReadKeys, .reservedGranteeNames, .grantsAfterRemoval,
             .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,

@@ -11,32 +11,29 @@ import SwiftProtobuf
 import Synchronization
 import TLS
 import Transport
+import Waiting
 
-/// Runs on the leader, sends each user-owned node its view, and accepts that node's commands.
+/// Runs on the leader, sends each node without the log its view, and accepts that node's commands.
 ///
-/// A *view* is the part of the state that such a node may see, since it is not trusted with the Raft log.
+/// A *view* is the part of the state that a worker needs, or that a user-owned node may see; see proto/views.md.
 package final class ViewServer: Sendable {
-    /// The stream to one node.
-    private struct Feed {
-        let subscription: ChangeHub.Subscription
-        let startedAt: ContinuousClock.Instant
-        /// The log index that the node's view must reach before the node sees the result of its latest proposal.
-        var awaitedIndex: LogIndex = 0
-    }
-
-    /// The interval of empty updates, which show that there is a leader and report the log index.
-    private static let heartbeatInterval = Duration.milliseconds(500)
     private static let chunkSize = 512 << 10
-    private static let maximumCommandSize = 256 << 10
+    private static let maximumOwnedCommandSize = 256 << 10
+    /// The size from which an update has a send timeout; a smaller one holds too little memory to need a timer.
+    private static let largeUpdateSize = 64 << 10
+    private static let sendTimeout = Duration.seconds(120)
+    /// The shortest interval between two streams of an owned node, whose first update may need a scan of all jobs.
+    private static let ownedReconnectInterval = Duration.seconds(1)
 
     private let replica: Replica
-    private let hub: ChangeHub
+    private let streams: ViewStreams
     private let now: @Sendable () -> Timestamp
-    private let feeds = Mutex<[NodeID: Feed]>([:])
+    /// The earliest start of each owned node's next stream.
+    private let nextOwnedStarts = Mutex<[NodeID: ContinuousClock.Instant]>([:])
 
     package init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {
         self.replica = replica
-        self.hub = hub
+        streams = ViewStreams(replica: replica, hub: hub)
         self.now = now
     }
 
@@ -45,95 +42,109 @@ package final class ViewServer: Sendable {
         [Route(streaming: .viewFollow, follow), Route(.viewPropose, propose), Route(.viewArchive, archive)]
     }
 
-    private static let notLeaderFailure = RPCFailure(
-        .unavailable,
-        "this agent does not lead; try again",
-        isSafeToRetry: true
-    )
-
-    /// Identifies the calling user-owned node; throws unless this agent is confirmed as the leader.
-    private func caller(of call: RPCCall) async throws -> (node: NodeID, site: SiteID, owner: UserID) {
-        guard case .owned(_, let site, let node) = call.peer, let owner = node.owner else {
-            throw RPCFailure(.forbidden, "\(call.peer) is not an owned node; only those get a view")
+    /// Returns the term that this agent leads; throws unless its state has every acknowledged change.
+    @discardableResult
+    private func confirmLeadership() async throws -> Term {
+        guard let term = await replica.leadingTerm, await replica.isUpToDate() else {
+            throw ViewStreams.notLeaderFailure
         }
-        guard await replica.isUpToDate() else { throw Self.notLeaderFailure }
-        return (node, site, owner)
+        return term
+    }
+
+    /// Throws unless a worker is in the cluster, and has the given member ID if there is one.
+    private func requireMember(_ node: NodeID, member: UInt64?) async throws {
+        guard let record = await replica.state.node(node), record.owner == nil, record.state != .left,
+            record.member == member ?? record.member
+        else { throw RPCFailure(.forbidden, "the cluster does not know this agent as node \(node); join with --join") }
     }
 
     // MARK: The view
 
     private func follow(_ request: WireViewFollowRequest, _ replies: Replies<WireViewFollowReply>) async throws {
-        let (node, _, owner) = try await caller(of: replies.call)
-        let term = await replica.leadingTerm
-        let subscription = try await subscribe(node)
-        let ticker = Task(name: "view.heartbeat") {
-            repeat { subscription.wake() } while (try? await Task.sleep(for: Self.heartbeatInterval)) != nil
+        let node = try replies.call.request.callingNode()
+        let owner = replies.call.peer.owner
+        if owner != nil { try await delayReconnection(ofOwned: node) }
+        let term = try await confirmLeadership()
+        if owner == nil { try await requireMember(node, member: request.member) }
+        let handle = try await streams.open(
+            for: node,
+            of: owner,
+            keeping: request.knownJobs.suffix(ViewCoding.knownJobLimit).map { JobID(rawValue: $0) },
+            needsHeartbeat: request.viewVersion == 0,
+            in: term
+        )
+        defer { Task(name: "view.close") { await streams.close(handle) } }
+        for await _ in handle.signals {
+            let next = try await streams.takeUpdate(for: handle) { try Self.authorize(request, replies.call, in: $0) }
+            guard var update = next else { continue }
+            let began = ContinuousClock.now
+            if update.changes.isWhole {
+                update.changes.resume(from: Set(request.digests.prefix(ViewCoding.digestLimit)))
+            }
+            let bytes = try ViewCoding.encode(update)
+            let busyTime = began.duration(to: .now)
+            try await send(bytes, replies)
+            // An owned node's update is encoded for it alone, so its stream is limited to a fifth of a CPU.
+            if owner != nil { try await Task.sleep(for: min(busyTime * 4, .seconds(1))) }
         }
-        defer {
-            ticker.cancel()
-            subscription.end()
-        }
-        var feed = ViewFeed(for: node, of: owner, sentJobs: request.knownJobs.map { JobID(rawValue: $0) })
-        var sent = (index: LogIndex(0), at: ContinuousClock.now)
-        for await _ in subscription.changes {
-            _ = subscription.takeChangedJobs()
-            guard let term, await replica.leadingTerm == term else { throw Self.notLeaderFailure }
-            let ((state, index), began) = (await replica.indexedState, ContinuousClock.now)
-            let issued = replies.call.request.certificate?.issuedAt ?? .epoch
-            if let refusal = state.refusal(ofOwned: node, in: replies.call.peer.cluster, issued: issued) {
+        throw RPCFailure(.unavailable, "the leader has changed, or the node has connected again", isSafeToRetry: true)
+    }
+
+    private static func authorize(_ request: WireViewFollowRequest, _ call: RPCCall, in state: ClusterState) throws {
+        let node = try call.request.callingNode()
+        if call.peer.owner != nil {
+            let issued = call.request.certificate?.issuedAt ?? .epoch
+            if let refusal = state.refusal(ofOwned: node, in: call.peer.cluster, issued: issued) {
                 throw RPCFailure(.forbidden, refusal.message)
             }
-            guard state.version <= request.stateVersion else {
-                throw RPCFailure(.conflict, "the cluster is newer than node \(node): install a newer godwitd there")
-            }
-            let changes = feed.changes(in: state)
-            let isAwaited = feeds.withLock { $0[node]?.awaitedIndex ?? 0 } > sent.index
-            var busyTime = began.duration(to: .now)
-            if !changes.isEmpty || isAwaited || sent.at.duration(to: began) > Self.heartbeatInterval / 2 {
-                let bytes = try StateCoding.encode(ViewUpdate(changes, at: index, of: await replica.status))
-                busyTime = began.duration(to: .now)
-                try await send(bytes, replies)
-                sent = (index, began)
-            }
-            // Limit each node's stream to a fifth of a CPU, however fast its jobs change.
-            try await Task.sleep(for: min(busyTime * 4, .seconds(1)))
+        }
+        // An older agent would ignore job keys and rules that it does not know.
+        guard state.version <= request.stateVersion else {
+            throw RPCFailure(.conflict, "the cluster is newer than node \(node): install a newer godwitd there")
         }
     }
 
-    /// Subscribes to changes for a node and ends its earlier stream; a node may reconnect at most once a second.
-    private func subscribe(_ node: NodeID) async throws -> ChangeHub.Subscription {
-        let subscription = hub.subscribe(toAll: true)
-        let began = feeds.withLock { feeds in
-            let earlier = feeds[node]
-            earlier?.subscription.end()
-            if feeds.count > 4096 { feeds = feeds.filter { $0.value.startedAt > .now - .seconds(86400) } }
-            let began = min(max(.now, earlier.map { $0.startedAt + .seconds(1) } ?? .now), .now + .seconds(1))
-            feeds[node] = Feed(subscription: subscription, startedAt: began)
-            return began
+    private func delayReconnection(ofOwned node: NodeID) async throws {
+        let now = ContinuousClock.now
+        let start = try nextOwnedStarts.withLock { starts in
+            starts = starts.filter { $0.value > now }
+            let start = starts[node] ?? now
+            guard start <= now + Self.ownedReconnectInterval else {
+                throw RPCFailure(.exhausted, "node \(node) asks for its view too often; try again", isSafeToRetry: true)
+            }
+            starts[node] = start + Self.ownedReconnectInterval
+            return start
         }
-        do { try await Task.sleep(until: began) } catch {
-            subscription.end()
-            throw error
-        }
-        return subscription
+        try await Task.sleep(until: start)
     }
 
     private func send(_ bytes: [UInt8], _ replies: Replies<WireViewFollowReply>) async throws {
         for start in stride(from: 0, to: bytes.count, by: Self.chunkSize) {
             let end = min(start + Self.chunkSize, bytes.count)
-            try await replies.send(.with { ($0.part, $0.isLast) = (Data(bytes[start..<end]), end == bytes.count) })
+            let reply = WireViewFollowReply.with {
+                $0.part = Data(bytes[start..<end])
+                $0.isLast = end == bytes.count
+            }
+            guard bytes.count >= Self.largeUpdateSize else { return try await replies.send(reply) }
+            let failure = RPCFailure(.unavailable, "the node reads its view too slowly; check its network")
+            try await withTimeout(Self.sendTimeout, throwing: failure) { try await replies.send(reply) }
         }
     }
 
     private func archive(_ request: WireViewArchiveRequest, _ call: RPCCall) async throws -> WireViewArchiveReply {
-        let (node, _, owner) = try await caller(of: call)
+        let node = try call.request.callingNode()
+        try await confirmLeadership()
+        if call.peer.owner == nil { try await requireMember(node, member: nil) }
         guard request.jobs.count <= 100 else { throw RPCFailure(.invalid, "ask for at most 100 jobs") }
         var reply = WireViewArchiveReply()
         for id in request.jobs {
-            guard let job = try await replica.job(JobID(rawValue: id)),
-                await replica.state.isVisible(job, toOwned: node, isKnown: true)
-            else { continue }
-            reply.records.append(Data(try StateCoding.encode(job.onNodes(of: owner))))
+            guard var job = try await replica.job(JobID(rawValue: id)) else { continue }
+            // A worker gets any job whose full ID it knows, because a record does not list the job's earlier nodes.
+            if let owner = call.peer.owner {
+                guard await replica.state.isVisible(job, toOwned: node, isKnown: true) else { continue }
+                job = job.onNodes(of: owner)
+            }
+            reply.records.append(Data(try StateCoding.encode(job)))
         }
         return reply
     }
@@ -141,32 +152,68 @@ package final class ViewServer: Sendable {
     // MARK: Commands
 
     private func propose(_ request: WireViewProposeRequest, _ call: RPCCall) async throws -> WireViewProposeReply {
-        let (node, site, _) = try await caller(of: call)
+        let node = try call.request.callingNode()
+        try await confirmLeadership()
+        let outcomes =
+            switch call.peer {
+            case .owned(_, let site, _): try await commit(request.commands, ofOwned: node, at: site)
+            case .node(_, let site, _, let role): try await commit(request, of: node, at: site, as: role)
+            default: throw RPCFailure(.forbidden, "only a node can propose commands")
+            }
+        let (state, index) = await replica.indexedState
+        var reply = WireViewProposeReply()
+        reply.index = index
+        // A command may also change other nodes' jobs, such as those that depend on a job that has ended.
+        reply.outcomes = try outcomes.map { outcome in
+            try .init(outcome) { call.peer.owner == nil && state.job($0)?.isReportable(by: node) == true }
+        }
+        await streams.bring(node, to: index)
+        return reply
+    }
+
+    /// Commits a worker's commands, or none of them if one is not allowed.
+    private func commit(
+        _ request: WireViewProposeRequest,
+        of node: NodeID,
+        at site: SiteID,
+        as role: NodeRole
+    ) async throws -> [Outcome] {
+        var commands: [Command] = []
+        for bytes in request.commands {
+            guard let command = try? StateCoding.decode(Command.self, from: Array(bytes)) else {
+                let message = "node \(node) proposed a command that the leader cannot read; upgrade the older one"
+                throw RPCFailure(.forbidden, message, isSafeToRetry: true)
+            }
+            let refusal = await replica.state.refusal(
+                of: command,
+                from: node,
+                member: request.member,
+                site: site,
+                role: role
+            )
+            if let refusal { throw RPCFailure(.forbidden, refusal.message, isSafeToRetry: true) }
+            commands.append(.attributed(.ofNode(node: node, command: command)))
+        }
+        return commands.isEmpty ? [] : try await replica.propose(commands)
+    }
+
+    /// Commits those of an owned node's commands that are allowed.
+    private func commit(_ commands: [Data], ofOwned node: NodeID, at site: SiteID) async throws -> [Outcome] {
         var authorizedCommands = [Command]()
         var refusals = [Refusal?]()
-        for bytes in request.commands {
+        for bytes in commands {
             do throws(Refusal) {
                 authorizedCommands.append(try await command(bytes, of: node, at: site))
                 refusals.append(nil)
             } catch { refusals.append(error) }
         }
         var outcomes = authorizedCommands.isEmpty ? [] : try await replica.propose(authorizedCommands)[...]
-        var reply = WireViewProposeReply()
-        reply.outcomes = refusals.map { refusal in
-            guard let refusal = refusal ?? outcomes.removeFirst().refusal else { return .init() }
-            return .with { ($0.refusalCode, $0.refusal) = (refusal.code.rawValue, refusal.message) }
-        }
-        reply.index = await replica.indexedState.index
-        feeds.withLock { feeds in
-            feeds[node]?.awaitedIndex = reply.index
-            feeds[node]?.subscription.wake()
-        }
-        return reply
+        return refusals.map { $0.map(Outcome.refused) ?? outcomes.removeFirst() }
     }
 
-    /// Decodes and authorizes a node's command.
+    /// Decodes and authorizes an owned node's command.
     private func command(_ bytes: Data, of node: NodeID, at site: SiteID) async throws(Refusal) -> Command {
-        guard bytes.count <= Self.maximumCommandSize,
+        guard bytes.count <= Self.maximumOwnedCommandSize,
             let command = try? StateCoding.decode(Command.self, from: Array(bytes))
         else { throw Refusal(.invalid, "The leader cannot read what node \(node) proposes; upgrade the older one.") }
         guard command.hasPlausibleNumbers else {
@@ -187,7 +234,7 @@ package final class ViewServer: Sendable {
 }
 
 extension Method<WireViewFollowRequest, WireViewFollowReply> {
-    /// Streams the part of the state that a user-owned node may see, and its changes.
+    /// Streams the part of the state that a node may see, and its changes.
     static let viewFollow = Self(
         .viewFollow,
         routing: .local,
@@ -200,7 +247,7 @@ extension Method<WireViewFollowRequest, WireViewFollowReply> {
 }
 
 extension Method<WireViewProposeRequest, WireViewProposeReply> {
-    /// Hands an owned node's commands to the leader.
+    /// Hands the commands of a node with a view to the leader.
     static let viewPropose = Self(
         .viewPropose,
         routing: .local,
@@ -212,6 +259,6 @@ extension Method<WireViewProposeRequest, WireViewProposeReply> {
 }
 
 extension Method<WireViewArchiveRequest, WireViewArchiveReply> {
-    /// Fetches the records of jobs that are no longer in a user-owned node's view.
+    /// Fetches the records of jobs that are no longer in a node's view.
     static let viewArchive = Self(.viewArchive, routing: .local, permission: .node, on: .assignedJob, lane: .cluster)
 }
