@@ -61,7 +61,11 @@ struct StoredSchemaTests {
 
     @Test func `The code reads exactly the recorded keys and cases`() throws {
         let explorer = SchemaExplorer()
-        let read = Set(try roots.flatMap { try explorer.lines(of: $0.value, named: $0.key) })
+        var read = Set(try roots.flatMap { try explorer.lines(of: $0.value, named: $0.key) })
+        // The section "worker" has no value, so it is never stored.
+        for (name, type) in ViewPart.valueTypes.sorted(by: { $0.key < $1.key }) where name != "worker" {
+            read.formUnion(try explorer.lines(of: type, named: "viewSection.\(name)"))
+        }
         let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "StoredSchema.txt")
         var recorded = Set(try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map(String.init))
         if ProcessInfo.processInfo.environment["GODWIT_RECORD"] == "1" {
