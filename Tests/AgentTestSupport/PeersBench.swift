@@ -7,6 +7,7 @@ import Glibc
 import LinuxSystem
 import NIO
 import Raft
+import Replication
 import SwiftProtobuf
 import SubsystemCore
 import Synchronization
@@ -402,6 +403,8 @@ final class FixedRouting: CallRouting {
     func isPartitioned(_ node: NodeID) -> Bool { false }
     func leaderlessTime() -> Duration? { nil }
     func requestRate() -> Int? { nil }
+    func workerView() -> Replica? { nil }
+    func isFullReplica(_ node: NodeID) -> Bool { true }
     func holder(ofJob reference: String, for viewer: Viewer) async -> JobLocation {
         state.withLock { $0.holders[reference] ?? .unknown }
     }

@@ -26,7 +26,10 @@ struct RightsTableTests {
         try #require(parts.count == 2)
         try await ClusterBench.with(["a"]) { _, agents in
             // The router's own, and what only an agent with certificates has.
-            let apart = [Method.forward.descriptor, Method.renew.descriptor, Method.trustFetch.descriptor]
+            let apart = [
+                Method.forward.descriptor, Method.renew.descriptor, Method.trustFetch.descriptor,
+                Method.keyLookup.descriptor,
+            ]
             let rows = try WireMethod.allCases.dropFirst().sorted { $0.rawValue < $1.rawValue }.map { number in
                 Self.row(try apart.first { $0.number == number } ?? agents[0].assembly.routes.route(of: number).method)
             }.joined()

@@ -109,6 +109,50 @@ struct TrustServiceTests {
         await replica.close()
     }
 
+    @Test func `A key that is looked up admits only its holder`() async throws {
+        try await Self.with { scene in
+            let list = scene.service.tls.revocations
+            let key = try TokenKey.random()
+            let hash = key.hash
+            let holder = PeerIdentity.user(cluster: scene.first.cluster, user: Self.user, right: .read)
+            let impostor = PeerIdentity.user(cluster: holder.cluster, user: UserID(rawValue: "eve"), right: .read)
+            func refusal(of bundle: IdentityBundle) async -> RPCFailure? {
+                await failure {
+                    let client = try await RPCClient.connect(
+                        host: "127.0.0.1",
+                        port: scene.port,
+                        tls: TLSContext(.client, bundle, trusting: [scene.first.certificate]),
+                        configuration: .patient,
+                        group: MultiThreadedEventLoopGroup.singleton
+                    )
+                    let _: WireStatusReply = try await client.call(.status, WireStatusRequest(), timeout: .seconds(60))
+                    await client.close()
+                }
+            }
+            list.bind(keyLookup: { _ in false })
+            #expect(try await refusal(of: key.bundle(as: holder))?.code == .unavailable)
+            list.bind(keyLookup: { asked in
+                // The client's first frame arrives meanwhile.
+                try? await Task.sleep(for: .milliseconds(50))
+                var users = RegisteredUsers()
+                users.keys[hash] = holder
+                if asked == hash { list.bind(users: users) }
+                return true
+            })
+            defer { list.bind(keyLookup: nil) }
+            #expect(try await refusal(of: key.bundle(as: holder)) == nil)
+            let invitee = PeerIdentity.invitee(cluster: holder.cluster, invitation: InvitationID(keyHash: hash))
+            let strangers = try [
+                key.bundle(as: impostor), TokenKey.random().bundle(as: holder), TokenKey.random().bundle(as: invitee),
+            ]
+            for stranger in strangers {
+                #expect(await refusal(of: stranger)?.reason.code == .keyUnknown)
+                let signature = try TLSContext(.client, stranger).sign([1])
+                #expect(throws: TLSError.self) { try scene.service.tls.server.signer(of: [1], signature) }
+            }
+        }
+    }
+
     @Test func `An authority is trusted without a restart, and its open connections end with the trust`() async throws {
         try await Self.with { scene in
             let visitor = try scene.second.issueNode(

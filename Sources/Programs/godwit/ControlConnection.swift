@@ -26,6 +26,12 @@ struct ControlConnection: AgentConnection {
     ///
     /// No warning is printed for a status reply, which already reports the missing leader.
     private static func warnIfStale(_ reply: some Message) {
+        if reply.isPartialReply, !hasWarned.exchange(true, ordering: .relaxed) {
+            return OutputChannel.standardError().write(
+                "godwit: warning: the agent reaches no voter or standby, so this answer covers only its own node's "
+                    + "jobs. Ask another agent for the whole cluster.\n"
+            )
+        }
         guard let seconds = reply.staleSeconds, !(reply is WireStatusReply),
             !hasWarned.exchange(true, ordering: .relaxed)
         else { return }

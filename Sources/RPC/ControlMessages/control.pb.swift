@@ -780,6 +780,16 @@ package nonisolated struct WireNode: @unchecked Sendable {
     set {_uniqueStorage()._ownerAccount = newValue}
   }
 
+  /// see ClusterMember; NodeShow only
+  package var membership: String {
+    get {_storage._membership ?? String()}
+    set {_uniqueStorage()._membership = newValue}
+  }
+  /// Returns true if `membership` has been explicitly set.
+  package var hasMembership: Bool {_storage._membership != nil}
+  /// Clears the value of `membership`. Subsequent reads from it will return its default value.
+  package mutating func clearMembership() {_uniqueStorage()._membership = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1198,9 +1208,21 @@ package nonisolated struct WireClusterMember: Sendable {
   /// 0 when not known
   package var certificateNotAfterUnixSeconds: Double = 0
 
+  /// voter | standby | worker; absent when it has left, or from an older agent
+  package var membership: String {
+    get {_membership ?? String()}
+    set {_membership = newValue}
+  }
+  /// Returns true if `membership` has been explicitly set.
+  package var hasMembership: Bool {self._membership != nil}
+  /// Clears the value of `membership`. Subsequent reads from it will return its default value.
+  package mutating func clearMembership() {self._membership = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _membership: String? = nil
 }
 
 package nonisolated struct WireClusterVotersRequest: Sendable {
@@ -3010,6 +3032,9 @@ package nonisolated struct WireJobListRequest: Sendable {
 
   /// the name or identity of an array: only its tasks
   package var tasksOf: String = String()
+
+  /// a worker that is cut off may list only its own jobs; see StaleReply
+  package var allowsPartial: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -5420,7 +5445,7 @@ nonisolated extension WireJobDeparture: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Node"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{15}owner\0\u{3}owner_account\0\u{2}\u{9}labels\0\u{4}P\u{1}requested_vcpus\0\u{3}requested_memory_bytes\0\u{3}requested_gpus\0\u{3}takes_jobs\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}role\0\u{1}state\0\u{1}version\0\u{3}capacity_vcpus\0\u{3}allocated_vcpus\0\u{3}used_vcpus\0\u{3}memory_bytes\0\u{3}memory_used_bytes\0\u{1}gpus\0\u{1}capabilities\0\u{3}running_jobs\0\u{3}uptime_seconds\0\u{1}kernel\0\u{1}address\0\u{3}reported_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}processor\0\u{2}\u{15}owner\0\u{3}owner_account\0\u{2}\u{9}labels\0\u{4}P\u{1}requested_vcpus\0\u{3}requested_memory_bytes\0\u{3}requested_gpus\0\u{3}takes_jobs\0\u{1}membership\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -5449,6 +5474,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
     var _requestedGpus: UInt32 = 0
     var _takesJobs: Bool = false
     var _ownerAccount: String = String()
+    var _membership: String? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -5485,6 +5511,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       _requestedGpus = source._requestedGpus
       _takesJobs = source._takesJobs
       _ownerAccount = source._ownerAccount
+      _membership = source._membership
     }
   }
 
@@ -5529,6 +5556,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         case 131: try { try decoder.decodeSingularUInt64Field(value: &_storage._requestedMemoryBytes) }()
         case 132: try { try decoder.decodeSingularUInt32Field(value: &_storage._requestedGpus) }()
         case 133: try { try decoder.decodeSingularBoolField(value: &_storage._takesJobs) }()
+        case 134: try { try decoder.decodeSingularStringField(value: &_storage._membership) }()
         default: break
         }
       }
@@ -5619,6 +5647,9 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
       if _storage._takesJobs != false {
         try visitor.visitSingularBoolField(value: _storage._takesJobs, fieldNumber: 133)
       }
+      try { if let v = _storage._membership {
+        try visitor.visitSingularStringField(value: v, fieldNumber: 134)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -5654,6 +5685,7 @@ nonisolated extension WireNode: SwiftProtobuf.Message, SwiftProtobuf._MessageImp
         if _storage._requestedGpus != rhs_storage._requestedGpus {return false}
         if _storage._takesJobs != rhs_storage._takesJobs {return false}
         if _storage._ownerAccount != rhs_storage._ownerAccount {return false}
+        if _storage._membership != rhs_storage._membership {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -6313,7 +6345,7 @@ nonisolated extension WireClusterMembersReply: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireClusterMember: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClusterMember"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}site\0\u{1}role\0\u{1}address\0\u{1}state\0\u{1}gossip\0\u{1}consensus\0\u{3}is_cordoned\0\u{3}is_draining\0\u{3}last_heard_seconds\0\u{1}version\0\u{1}incarnation\0\u{1}member\0\u{3}joined_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}site\0\u{1}role\0\u{1}address\0\u{1}state\0\u{1}gossip\0\u{1}consensus\0\u{3}is_cordoned\0\u{3}is_draining\0\u{3}last_heard_seconds\0\u{1}version\0\u{1}incarnation\0\u{1}member\0\u{3}joined_unix_seconds\0\u{3}certificate_not_after_unix_seconds\0\u{1}membership\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -6336,12 +6368,17 @@ nonisolated extension WireClusterMember: SwiftProtobuf.Message, SwiftProtobuf._M
       case 13: try { try decoder.decodeSingularUInt64Field(value: &self.member) }()
       case 14: try { try decoder.decodeSingularDoubleField(value: &self.joinedUnixSeconds) }()
       case 15: try { try decoder.decodeSingularDoubleField(value: &self.certificateNotAfterUnixSeconds) }()
+      case 16: try { try decoder.decodeSingularStringField(value: &self._membership) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if !self.node.isEmpty {
       try visitor.visitSingularStringField(value: self.node, fieldNumber: 1)
     }
@@ -6387,6 +6424,9 @@ nonisolated extension WireClusterMember: SwiftProtobuf.Message, SwiftProtobuf._M
     if self.certificateNotAfterUnixSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.certificateNotAfterUnixSeconds, fieldNumber: 15)
     }
+    try { if let v = self._membership {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 16)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -6406,6 +6446,7 @@ nonisolated extension WireClusterMember: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.member != rhs.member {return false}
     if lhs.joinedUnixSeconds != rhs.joinedUnixSeconds {return false}
     if lhs.certificateNotAfterUnixSeconds != rhs.certificateNotAfterUnixSeconds {return false}
+    if lhs._membership != rhs._membership {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -9497,7 +9538,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension WireJobListRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobListRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}include_ended\0\u{1}states\0\u{4}\u{12}page_size\0\u{3}page_token\0\u{3}tasks_of\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}include_ended\0\u{1}states\0\u{4}\u{12}page_size\0\u{3}page_token\0\u{3}tasks_of\0\u{3}allows_partial\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -9510,6 +9551,7 @@ nonisolated extension WireJobListRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 20: try { try decoder.decodeSingularUInt32Field(value: &self.pageSize) }()
       case 21: try { try decoder.decodeSingularStringField(value: &self.pageToken) }()
       case 22: try { try decoder.decodeSingularStringField(value: &self.tasksOf) }()
+      case 23: try { try decoder.decodeSingularBoolField(value: &self.allowsPartial) }()
       default: break
       }
     }
@@ -9531,6 +9573,9 @@ nonisolated extension WireJobListRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.tasksOf.isEmpty {
       try visitor.visitSingularStringField(value: self.tasksOf, fieldNumber: 22)
     }
+    if self.allowsPartial != false {
+      try visitor.visitSingularBoolField(value: self.allowsPartial, fieldNumber: 23)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -9540,6 +9585,7 @@ nonisolated extension WireJobListRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.pageSize != rhs.pageSize {return false}
     if lhs.pageToken != rhs.pageToken {return false}
     if lhs.tasksOf != rhs.tasksOf {return false}
+    if lhs.allowsPartial != rhs.allowsPartial {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

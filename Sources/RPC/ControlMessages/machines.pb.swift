@@ -504,9 +504,52 @@ package nonisolated struct WireCertifyRequest: Sendable {
 
   package var host: String = String()
 
+  package var grant: WireCertifyRequest.Grant {
+    get {_grant ?? WireCertifyRequest.Grant()}
+    set {_grant = newValue}
+  }
+  /// Returns true if `grant` has been explicitly set.
+  package var hasGrant: Bool {self._grant != nil}
+  /// Clears the value of `grant`. Subsequent reads from it will return its default value.
+  package mutating func clearGrant() {self._grant = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
+  /// What the state grants, for an issuer that is not a full replica.
+  package nonisolated struct Grant: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    /// URI name
+    package var identity: String = String()
+
+    package var organizationalUnit: String = String()
+
+    package var lifetimeSeconds: Double = 0
+
+    package var issuedUnixNanoseconds: Int64 = 0
+
+    /// the fingerprint of the required root CA
+    package var authority: String {
+      get {_authority ?? String()}
+      set {_authority = newValue}
+    }
+    /// Returns true if `authority` has been explicitly set.
+    package var hasAuthority: Bool {self._authority != nil}
+    /// Clears the value of `authority`. Subsequent reads from it will return its default value.
+    package mutating func clearAuthority() {self._authority = nil}
+
+    package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    package init() {}
+
+    fileprivate var _authority: String? = nil
+  }
+
   package init() {}
+
+  fileprivate var _grant: WireCertifyRequest.Grant? = nil
 }
 
 package nonisolated struct WireCertifyReply: Sendable {
@@ -1277,7 +1320,7 @@ nonisolated extension WireEnrolRequest: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".CertifyRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}request\0\u{1}machine\0\u{1}token\0\u{3}is_newcomer\0\u{1}invitation\0\u{3}probe_identity\0\u{3}probe_unit\0\u{1}service\0\u{1}host\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}request\0\u{1}machine\0\u{1}token\0\u{3}is_newcomer\0\u{1}invitation\0\u{3}probe_identity\0\u{3}probe_unit\0\u{1}service\0\u{1}host\0\u{1}grant\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1294,12 +1337,17 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 7: try { try decoder.decodeSingularStringField(value: &self.probeUnit) }()
       case 8: try { try decoder.decodeSingularStringField(value: &self.service) }()
       case 9: try { try decoder.decodeSingularStringField(value: &self.host) }()
+      case 10: try { try decoder.decodeSingularMessageField(value: &self._grant) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if !self.request.isEmpty {
       try visitor.visitSingularBytesField(value: self.request, fieldNumber: 1)
     }
@@ -1327,6 +1375,9 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.host.isEmpty {
       try visitor.visitSingularStringField(value: self.host, fieldNumber: 9)
     }
+    try { if let v = self._grant {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1340,6 +1391,61 @@ nonisolated extension WireCertifyRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.probeUnit != rhs.probeUnit {return false}
     if lhs.service != rhs.service {return false}
     if lhs.host != rhs.host {return false}
+    if lhs._grant != rhs._grant {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireCertifyRequest.Grant: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = WireCertifyRequest.protoMessageName + ".Grant"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}identity\0\u{3}organizational_unit\0\u{3}lifetime_seconds\0\u{3}issued_unix_nanoseconds\0\u{1}authority\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.identity) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.organizationalUnit) }()
+      case 3: try { try decoder.decodeSingularDoubleField(value: &self.lifetimeSeconds) }()
+      case 4: try { try decoder.decodeSingularSFixed64Field(value: &self.issuedUnixNanoseconds) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self._authority) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.identity.isEmpty {
+      try visitor.visitSingularStringField(value: self.identity, fieldNumber: 1)
+    }
+    if !self.organizationalUnit.isEmpty {
+      try visitor.visitSingularStringField(value: self.organizationalUnit, fieldNumber: 2)
+    }
+    if self.lifetimeSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.lifetimeSeconds, fieldNumber: 3)
+    }
+    if self.issuedUnixNanoseconds != 0 {
+      try visitor.visitSingularSFixed64Field(value: self.issuedUnixNanoseconds, fieldNumber: 4)
+    }
+    try { if let v = self._authority {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireCertifyRequest.Grant, rhs: WireCertifyRequest.Grant) -> Bool {
+    if lhs.identity != rhs.identity {return false}
+    if lhs.organizationalUnit != rhs.organizationalUnit {return false}
+    if lhs.lifetimeSeconds != rhs.lifetimeSeconds {return false}
+    if lhs.issuedUnixNanoseconds != rhs.issuedUnixNanoseconds {return false}
+    if lhs._authority != rhs._authority {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

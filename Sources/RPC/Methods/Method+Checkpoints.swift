@@ -27,7 +27,7 @@ extension Method<WireCheckpointVerifyRequest, WireCheckpointVerifyReply> {
     /// Verifies each copy of a checkpoint on the node that stores it.
     package static let checkpointVerify = Self(
         .checkpointVerify,
-        routing: .local,
+        routing: .fullReplica,
         permission: .user(.submit),
         on: .ownJob,
         streaming: .serverStream

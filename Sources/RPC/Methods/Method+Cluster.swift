@@ -8,14 +8,14 @@ extension Method<WireEchoRequest, WireEchoReply> {
 
 extension Method<WireStatusRequest, WireStatusReply> {
     /// A summary of the cluster's health.
-    package static let status = Self(.status, routing: .local, permission: .user(.read))
+    package static let status = Self(.status, routing: .fullReplica, permission: .user(.read))
 }
 
 extension Method<WireClusterMembersRequest, WireClusterMembersReply> {
     /// All nodes as the replicated state, consensus and gossip see them.
     package static let clusterMembers = Self(
         .clusterMembers,
-        routing: .local,
+        routing: .fullReplica,
         permission: .user(.read),
         idempotentForm: { $0 }
     )
@@ -35,7 +35,7 @@ extension Method<WireClusterEventsRequest, WireClusterEventsReply> {
     /// The cluster's events, oldest first.
     package static let clusterEvents = Self(
         .clusterEvents,
-        routing: .local,
+        routing: .fullReplica,
         permission: .user(.read),
         streaming: .serverStream,
         isLongRunning: { $0.follow }

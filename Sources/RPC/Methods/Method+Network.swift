@@ -5,7 +5,7 @@ extension Method<WireNetworkShowRequest, WireNetworkReply> {
     /// The address assignments of the cluster's network.
     package static let networkShow = Self(
         .networkShow,
-        routing: .local,
+        routing: .fullReplica,
         permission: .user(.read),
         idempotentForm: { $0 }
     )

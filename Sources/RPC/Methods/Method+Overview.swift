@@ -27,7 +27,7 @@ extension Method<WireChangesRequest, WireChangesReply> {
     /// Streams changes of the answering agent's state, until the caller stops reading.
     package static let changes = Self(
         .changes,
-        routing: .local,
+        routing: .fullReplica,
         permission: .user(.read),
         on: .anyJob,
         streaming: .serverStream,

@@ -25,9 +25,11 @@ package struct MethodDescriptor: Sendable {
 package enum MethodRouting: Sendable, Equatable {
     /// By whichever agent is asked.
     case local
+    /// By the agent that is asked if it has the whole state, and otherwise by a voter or standby.
+    case fullReplica
     /// Only by the leader; used for writes.
     case leader
-    /// By the leader, for an up-to-date read; without a leader, from the local state of the agent that was asked.
+    /// By the leader, for an up-to-date read; without a leader, like ``fullReplica``.
     case leaderOrLocal
     /// By the node that runs the requested job, because only that node has the data.
     ///

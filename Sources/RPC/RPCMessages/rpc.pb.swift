@@ -111,7 +111,7 @@ package nonisolated struct WireGoodbye: Sendable {
   fileprivate var _failure: WireFailure? = nil
 }
 
-/// Any request message, seen only for its proof: field 2000 is set aside in all of them, and older agents pass it on unread.
+/// Any request message, seen only for its proof: fields 2000 and 2001 are set aside in all of them, and older agents pass it on unread.
 /// wire.md, "Signed requests", says what is signed.
 package nonisolated struct WireSignedRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
@@ -134,7 +134,7 @@ package nonisolated struct WireSignedRequest: Sendable {
   fileprivate var _proof: WireProof? = nil
 }
 
-/// Any reply of a view, seen only for its warning: field 2000 is set aside in all of them, and older clients ignore it.
+/// Any reply of a view, seen only for its warning: field 2000 is set aside in all of them, and older clients ignore them.
 package nonisolated struct WireStaleReply: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -142,6 +142,9 @@ package nonisolated struct WireStaleReply: Sendable {
 
   /// how long the agent that answers has heard no leader; absent: it hears one
   package var leaderlessSeconds: Double = 0
+
+  /// a worker that reaches no full replica has answered, and knows only its own jobs
+  package var isPartial: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -505,7 +508,7 @@ nonisolated extension WireSignedRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireStaleReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".StaleReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}P\u{1f}leaderless_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}P\u{1f}leaderless_seconds\0\u{3}is_partial\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -514,6 +517,7 @@ nonisolated extension WireStaleReply: SwiftProtobuf.Message, SwiftProtobuf._Mess
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 2000: try { try decoder.decodeSingularDoubleField(value: &self.leaderlessSeconds) }()
+      case 2001: try { try decoder.decodeSingularBoolField(value: &self.isPartial) }()
       default: break
       }
     }
@@ -523,11 +527,15 @@ nonisolated extension WireStaleReply: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if self.leaderlessSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.leaderlessSeconds, fieldNumber: 2000)
     }
+    if self.isPartial != false {
+      try visitor.visitSingularBoolField(value: self.isPartial, fieldNumber: 2001)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireStaleReply, rhs: WireStaleReply) -> Bool {
     if lhs.leaderlessSeconds != rhs.leaderlessSeconds {return false}
+    if lhs.isPartial != rhs.isPartial {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

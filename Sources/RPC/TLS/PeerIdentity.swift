@@ -122,7 +122,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
 
     /// The identity's role on the control plane.
     ///
-    /// A node may read, since it holds the replicated state anyway; an owned node, newcomer or invitee has no role.
+    /// A node may read what its state holds anyway; an owned node, newcomer or invitee has no role.
     package var right: AccessRole? {
         switch self {
         case .node: .read

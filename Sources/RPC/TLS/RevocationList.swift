@@ -84,6 +84,10 @@ package final class RevocationList: Sendable {
         var digest: UInt64 = 0
     }
     private let contents = Mutex(Contents())
+    private let keyLookup = Mutex<KeyLookup?>(nil)
+
+    /// Asks another agent about the key with a hash and binds it if it is valid; returns false if none answers.
+    package typealias KeyLookup = @Sendable (_ hash: String) async -> Bool
 
     /// A snapshot of the list.
     var current: Contents { contents.withLock { $0 } }
@@ -131,6 +135,26 @@ package final class RevocationList: Sendable {
     /// Replaces the registered keys, the disabled users and the setting for anonymous logins.
     package func bind(users: RegisteredUsers) { contents.withLock { $0.users = users } }
 
+    /// Sets how unknown keys are looked up; nil means that the list has all keys.
+    package func bind(keyLookup lookup: KeyLookup?) { keyLookup.withLock { $0 = lookup } }
+
+    /// Whether a certificate is self-signed with a key that this list does not admit.
+    func lacksKey(of certificate: Certificate) -> Bool {
+        certificate.isSelfIssued && !certificate.isAuthority && !admits(selfSigned: certificate)
+    }
+
+    /// Whether libssl may accept a certificate for now, so that its key can be looked up afterwards.
+    func mayLookUp(_ certificate: Certificate) -> Bool {
+        guard keyLookup.withLock({ $0 != nil }), let claimed = try? certificate.identity else { return false }
+        return claimed.node == nil && !claimed.isAnonymous && lacksKey(of: certificate)
+    }
+
+    /// Looks up a key, and returns whether the list now has the cluster's answer.
+    func lookUp(keyHash: String) async -> Bool {
+        guard let lookup = keyLookup.withLock({ $0 }) else { return true }
+        return await lookup(keyHash)
+    }
+
     /// Whether a self-signed certificate has a key that the cluster knows, and names the identity that holds that key.
     func admits(selfSigned certificate: Certificate) -> Bool {
         guard certificate.isSelfIssued, let claimed = try? certificate.identity else { return false }
@@ -150,6 +174,8 @@ package final class RevocationList: Sendable {
     func summary(of certificate: Certificate, issuer: Certificate?, anchor: Certificate?) throws -> CertificateSummary {
         let claimed = try certificate.summary(issuer: issuer, anchor: anchor)
         guard certificate.isSelfIssued else { return claimed }
+        // libssl may have accepted the certificate only so that its key could be looked up.
+        guard admits(selfSigned: certificate) else { throw TLSError.unknownKey(.authorityUnknown) }
         if claimed.identity.isAnonymous {
             let end = Timestamp(seconds: Double(time(nil))) + RegisteredUsers.anonymousConnectionLimit
             return CertificateSummary(identity: claimed.identity, serial: "", issuedAt: .epoch, notAfter: end)

@@ -33,9 +33,21 @@ package protocol Signer: Sendable {
     ///
     /// Throws `TLSError` unless a handshake would accept the signer's certificate now.
     func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity
+
+    /// Looks up the signer's key, if it is a token or login that this agent does not know.
+    func lookUpKey(of signature: Signature) async
+}
+
+extension Signer {
+    package func lookUpKey(of signature: Signature) async {}
 }
 
 extension TLSContext: Signer {
+    package func lookUpKey(of signature: Signature) async {
+        guard let own = signature.certificate(among: [])?.own, revocations.mayLookUp(own) else { return }
+        _ = await revocations.lookUp(keyHash: own.keyHash)
+    }
+
     package func sign(_ message: [UInt8]) throws -> Signature {
         let settings = settings.withLock { $0 }
         defer { withExtendedLifetime(settings) {} }

@@ -148,6 +148,6 @@ private func isRevoked(
 /// The libssl callback that returns 1 if a client's self-signed certificate is accepted by a `RevocationList`.
 private func acceptsSelfSigned(_ list: UnsafeMutableRawPointer?, _ certificate: OpaquePointer?) -> Int32 {
     guard let list = unsafe list, let certificate = unsafe Certificate(borrowing: certificate) else { return 0 }
-    return unsafe Unmanaged<RevocationList>.fromOpaque(list).takeUnretainedValue().admits(selfSigned: certificate)
-        ? 1 : 0
+    let revocations = unsafe Unmanaged<RevocationList>.fromOpaque(list).takeUnretainedValue()
+    return revocations.mayLookUp(certificate) || revocations.admits(selfSigned: certificate) ? 1 : 0
 }

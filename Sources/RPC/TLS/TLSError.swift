@@ -52,6 +52,22 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
 }
 
 extension TLSError {
+    /// The refusal of a self-signed certificate whose key the cluster does not know.
+    static func unknownKey(_ code: Code) -> TLSError {
+        TLSError(
+            code,
+            "this login or token has expired or was revoked: run `godwit login`, or create a new token",
+            reason: Reason(.keyUnknown)
+        )
+    }
+
+    /// The refusal of a key that could not be looked up.
+    static let keyNotChecked = TLSError(
+        .handshakeTimedOut,
+        "this agent cannot check logins and tokens now, because no voter or standby answers it: try again, ask "
+            + "another agent, or use a certificate"
+    )
+
     /// Empties this thread's libcrypto error queue, and returns its oldest error, which is the root cause.
     static func library(_ operation: String) -> TLSError {
         let code = ERR_get_error()

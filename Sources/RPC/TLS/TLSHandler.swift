@@ -50,6 +50,8 @@ package final class TLSHandler: ChannelDuplexHandler {
     private static let recordPlaintextLimit = 16_384
     /// After this many flushes, libssl keeps its two 17 KiB buffers instead of allocating one per record.
     package static let flushesUntilBusy = 1000
+    /// The most bytes that a client may send while its key is looked up.
+    private static let heldInputLimit = 256 << 10
 
     /// Keeps the data of libssl's callbacks alive; nil for a server that requests no client certificate.
     private let context: TLSContext?
@@ -58,6 +60,8 @@ package final class TLSHandler: ChannelDuplexHandler {
     private let window: UnsafeMutablePointer<godwit_window>
     private var state = State.idle
     private var pending: ByteBuffer?
+    /// The plaintext that waits for the lookup of the client's key; nil at other times.
+    private var heldInput: ByteBuffer?
     private var promises: [EventLoopPromise<Void>] = []
     private var plaintextBufferCache = ReusedBuffer()
     private var ciphertextBufferCache = ReusedBuffer()
@@ -164,8 +168,12 @@ package final class TLSHandler: ChannelDuplexHandler {
         var input = unwrapInboundIn(data)
         switch state {
         case .handshaking, .open:
-            let plaintext = decrypt(context, &input)
-            if let plaintext, plaintext.readableBytes > 0 { context.fireChannelRead(wrapInboundOut(plaintext)) }
+            guard let plaintext = decrypt(context, &input), plaintext.readableBytes > 0 else { return }
+            guard let heldBytes = heldInput?.readableBytes else {
+                return context.fireChannelRead(wrapInboundOut(plaintext))
+            }
+            guard heldBytes < Self.heldInputLimit else { return close(context: context, mode: .all, promise: nil) }
+            heldInput?.writeImmutableBuffer(plaintext)
         case .idle, .lingering, .closed: break
         }
     }
@@ -236,7 +244,7 @@ package final class TLSHandler: ChannelDuplexHandler {
             state = .open
             // The handshake is over, so its large buffer is freed.
             unsafe godwit_window_discard(window)
-            context.fireUserInboundEventTriggered(completion())
+            reportCompletion(context)
             if pending != nil { flush(context: context) }
             return
         }
@@ -246,6 +254,23 @@ package final class TLSHandler: ChannelDuplexHandler {
             timeout.cancel()
             fail(context, handshakeError())
             linger(context)
+        }
+    }
+
+    /// Reports the finished handshake, after looking up the client's key if that is unknown.
+    private func reportCompletion(_ context: ChannelHandlerContext) {
+        guard let revocations = self.context?.revocations, let certificate = peerCertificate,
+            revocations.mayLookUp(certificate)
+        else { return context.fireUserInboundEventTriggered(completion()) }
+        heldInput = ByteBuffer()
+        let hash = certificate.keyHash
+        let lookup = context.eventLoop.makeFutureWithTask { await revocations.lookUp(keyHash: hash) }
+        lookup.assumeIsolated().whenSuccess { isAnswered in
+            guard case .open = self.state, let input = self.heldInput.take() else { return }
+            let refusal = TLSHandshakeCompletion(peer: .failure(.keyNotChecked), fingerprint: "", certificate: nil)
+            context.fireUserInboundEventTriggered(isAnswered ? self.completion() : refusal)
+            if input.readableBytes > 0 { context.fireChannelRead(self.wrapInboundOut(input)) }
+            context.fireChannelReadComplete()
         }
     }
 
@@ -278,11 +303,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         guard [.authorityUnknown, .certificateExpired].contains(error.code),
             context?.settings.withLock({ $0.bundle.certificate.isSelfIssued }) == true
         else { return error }
-        return TLSError(
-            error.code,
-            "this login or token has expired or was revoked: run `godwit login`, or create a new token",
-            reason: Reason(.keyUnknown)
-        )
+        return .unknownKey(error.code)
     }
 
     private var refusedCertificate: Certificate? {

@@ -100,7 +100,9 @@ final class RPCServerConnection: ChannelDuplexHandler {
         server.handshakeEnded(context.channel, completion.certificate)
         certificate = completion.certificate
         switch completion.peer {
-        case .failure(let error): refuse(RPCFailure(.forbidden, error.message))
+        case .failure(let error) where error.code == .handshakeTimedOut:
+            refuse(RPCFailure(.unavailable, error.message, isSafeToRetry: true))
+        case .failure(let error): refuse(RPCFailure(.forbidden, error.message, reason: error.reason))
         case .success(let peer) where peer.cluster != server.cluster:
             refuse(
                 RPCFailure(

@@ -8,9 +8,13 @@ package struct StaleReplySink: RPCSink {
     private let sink: any RPCSink
     private let mark: ByteBuffer
 
-    package init(_ sink: any RPCSink, leaderlessFor time: Duration) {
+    /// Wraps a sink; `isPartial` says that the agent knows only its own jobs.
+    package init(_ sink: any RPCSink, leaderlessFor time: Duration, isPartial: Bool = false) {
         self.sink = sink
-        mark = ByteBuffer(message: WireStaleReply.with { $0.leaderlessSeconds = time / .seconds(1) })
+        var warning = WireStaleReply()
+        warning.leaderlessSeconds = time / .seconds(1)
+        warning.isPartial = isPartial
+        mark = ByteBuffer(message: warning)
     }
 
     package func reply(_ bytes: ByteBuffer) { sink.reply(marked(bytes)) }
@@ -25,6 +29,11 @@ package struct StaleReplySink: RPCSink {
 }
 
 extension Message {
+    /// Whether the reply comes from a worker that is cut off, and knows only its own jobs.
+    package var isPartialReply: Bool {
+        !unknownFields.data.isEmpty && (try? WireStaleReply(serializedBytes: unknownFields.data))?.isPartial == true
+    }
+
     /// The seconds for which the replying agent had had no contact with a leader; nil if it had contact.
     package var staleSeconds: Double? {
         guard !unknownFields.data.isEmpty, let mark = try? WireStaleReply(serializedBytes: unknownFields.data),

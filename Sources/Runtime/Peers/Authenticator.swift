@@ -67,12 +67,14 @@ package struct Authenticator: Authenticating {
 
     package var auditsOnLeader: Bool { get async { await replica.mayUse(.attributedCommands) } }
 
+    private var isOwned: Bool { signer.identity.owner != nil }
+
     // MARK: Authentication
 
     package func admit(owned request: RPCRequest) async throws {
         let caller = try request.callingNode()
         let refusal: Refusal? =
-            if await replica.isView {
+            if isOwned {
                 caller.owner == node.owner ? nil : Refusal(.conflict, "Node \(node) serves only its owner's nodes.")
             } else {
                 await replica.state.refusal(
@@ -90,6 +92,11 @@ package struct Authenticator: Authenticating {
         from sender: PeerIdentity,
         isForHolder: Bool
     ) async throws -> (PeerIdentity, CallAuthentication) {
+        if await replica.isView, await !replica.isVoter(NodeID(rawValue: sender.commonName)),
+            let signed = SignedRequest(request)
+        {
+            await signer.lookUpKey(of: signed.signature)
+        }
         let request = narrowedBySignature(request)
         let named = request.peer
         let agent = NodeID(rawValue: sender.commonName)
@@ -122,9 +129,14 @@ package struct Authenticator: Authenticating {
                     "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)"
                 )
             }
-            // A non-voter's assertion gives no access to private jobs. The agent that the user contacted answers
-            // instead.
-            if await replica.state.visibility(for: named.viewer).isRestricted {
+            // A non-voter's assertion gives no access to private jobs. A standby answers instead, which a worker cannot.
+            let isWorker = await !replica.isFullReplica(agent)
+            let viewer: Viewer = isWorker ? .worker(agent) : named.viewer
+            if await replica.state.visibility(for: viewer).isRestricted {
+                // Clients before 0.6.0 do not sign these, and get what every user may see.
+                if isWorker, [.status, .clusterMembers, .changes].contains(method.number), let user = viewer.user {
+                    return (.user(cluster: named.cluster, user: user, right: .readOwn), .assertion(of: agent))
+                }
                 throw RPCFailure(
                     .forbidden,
                     "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)",
@@ -284,6 +296,11 @@ extension PeerIdentity {
         if let owner { return Viewer(user: owner, seesAll: false) }
         return node == nil ? .anonymous : .agent
     }
+}
+
+extension RPCCall {
+    /// The caller as a viewer, which for a node depends on whether it is a full replica.
+    package var viewer: Viewer { peer.node == nil ? peer.viewer : .present }
 }
 
 extension RPCRequest {

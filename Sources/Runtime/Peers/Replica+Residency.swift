@@ -37,7 +37,12 @@ extension Replica {
         var path: [NodeID] = CallPath.nodes
         if let caller = call.peer.node { path.append(caller) }
         path.append(node)
-        guard let outsideNode = path.first(where: { state.node($0)?.isInAllowedSites(sites) != true }) else { return }
+        var outsideNode: NodeID?
+        for hop in path where outsideNode == nil {
+            let record = try await FullReplicas.current?.record(of: hop) ?? state.node(hop)
+            if record?.isInAllowedSites(sites) != true { outsideNode = hop }
+        }
+        guard let outsideNode else { return }
         let allowedNodes: [NodeRecord] = state.nodes.filter { $0.state == .active && $0.isInAllowedSites(sites) }
         var reason = Reason(.dataResidency)
         if outsideNode != path[0] {

@@ -12,8 +12,9 @@ package import Transport
 
 /// Dispatches calls to this agent's handlers, after the checks that each method declares.
 package struct RouteTable: RPCHandler {
-    let directory: PeerDirectory
-    private let routes: [WireMethod: Route]
+    /// The addresses of the other agents.
+    package let directory: PeerDirectory
+    private var routes: [WireMethod: Route]
     let readiness: AgentReadiness?
     private let metrics: AgentMetrics
 
@@ -23,6 +24,13 @@ package struct RouteTable: RPCHandler {
         self.directory = directory
         self.readiness = readiness
         self.metrics = metrics
+    }
+
+    /// The table with one more route, whose handler may use this table.
+    package func adding(_ route: Route) -> RouteTable {
+        var table = self
+        table.routes[route.method.number] = route
+        return table
     }
 
     /// The route of a method; throws `RPCFailure` with code `unimplemented` when there is none.
@@ -37,7 +45,8 @@ package struct RouteTable: RPCHandler {
     }
 
     package func answerInline(_ request: RPCRequest) -> ByteBuffer? {
-        guard let route = routes[request.method], route.method.routing == .local, let answer = route.inlineHandler
+        guard let route = routes[request.method], let answer = route.inlineHandler,
+            route.method.routing == .local || route.method.routing == .fullReplica
         else {
             return nil
         }
@@ -54,13 +63,15 @@ package struct RouteTable: RPCHandler {
         routes[request.method]?.mayDeferReply(request) ?? false
     }
 
-    package func handle(_ call: RPCCall) async throws {
+    package func handle(_ call: RPCCall) async throws { try await handle(call, for: call.peer.viewer) }
+
+    func handle(_ call: RPCCall, for viewer: Viewer) async throws {
         let route = try route(of: call.method)
         let isUserRequest = route.method.permission != .node
         if isUserRequest { metrics.requests.increment() }
         do {
             try admit(call.request, to: route.method)
-            try await Viewer.$present.withValue(call.peer.viewer) {
+            try await Viewer.$present.withValue(viewer) {
                 try await route.handler(call) { try requireLineage($0, of: call.request.callingNode()) }
             }
         } catch {

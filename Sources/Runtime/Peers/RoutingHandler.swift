@@ -1,56 +1,17 @@
-package import ClusterState
+import ClusterState
 package import ClusterModel
 import ControlMessages
 import Methods
 package import NIO
+import Replication
 import TLS
 package import Transport
-
-/// The leader, as far as this agent knows.
-package enum KnownLeader: Sendable, Equatable {
-    case here
-    case at(NodeID)
-    /// No leader is known; the counts show whether a quorum is reachable.
-    case unknown(votersAnswering: Int, voterCount: Int)
-}
-
-/// Which node holds a job.
-package enum JobLocation: Sendable, Equatable {
-    case here
-    case at(NodeID)
-    /// The job is known, but it is not on any node that could answer the call.
-    case nobody
-    /// This agent does not know the job, or the reference is ambiguous.
-    case unknown
-}
-
-/// The cluster information that the router needs.
-package protocol CallRouting: Sendable {
-    /// The current leader.
-    func leader() async -> KnownLeader
-
-    /// Whether this agent has confirmed its leadership and applied every acknowledged write (a linearizable read).
-    func isUpToDate() async -> Bool
-
-    /// The time since this agent last heard from a leader; nil unless that is longer than a normal election.
-    func leaderlessTime() async -> Duration?
-
-    /// Throws an `RPCFailure` that names the nodes to upgrade, unless all nodes support this state format.
-    func require(version: Int) async throws
-
-    /// Whether a node is at another site that the leader has marked as partitioned.
-    func isPartitioned(_ node: NodeID) async -> Bool
-    /// Resolves a job's name or ID for a viewer, and returns the node that holds the job.
-    func holder(ofJob reference: String, for viewer: Viewer) async -> JobLocation
-
-    /// The requests per second that a user without the admin role may make; nil when there is no limit.
-    func requestRate() async -> Int?
-}
 
 /// Forwards each call to the agent that can answer it, so that users can connect to any agent.
 ///
 /// Forwarding cannot loop: a forwarded call is never forwarded to a leader again, and a job's node never forwards. The
-/// longest path is from the first agent to the leader, and from there to the job's node.
+/// longest path is from the first agent to the leader, and from there to the job's node. A worker has only a view, so
+/// it asks a full replica where another agent would answer from its own state.
 package struct RoutingHandler: RPCHandler {
     private let node: NodeID
     private let routes: RouteTable
@@ -113,16 +74,19 @@ package struct RoutingHandler: RPCHandler {
     private func handleAdmitted(_ call: RPCCall) async throws {
         if call.method == .forward { return try await handleForwarded(call) }
         let method = try routes.route(of: call.method).method
-        try await audited(call.request, method) { try await handleDirect(call, method) }
+        var events: [AuditedEvent] = [.refusal]
+        if call.peer.node == nil, await routing.workerView() == nil { events.append(.read) }
+        try await audited(events, of: call.request, method) { try await handleDirect(call, method) }
     }
 
     private func audited(
-        _ request: RPCRequest,
+        _ events: [AuditedEvent],
+        of request: RPCRequest,
         _ method: MethodDescriptor,
         _ body: () async throws -> Void
     ) async throws {
-        guard let auditor, case .user = request.peer else { return try await body() }
-        try await auditor.audit(request, method, body)
+        guard let auditor, !events.isEmpty, case .user = request.peer else { return try await body() }
+        try await auditor.audit(events, of: request, method, body)
     }
 
     private func handleDirect(_ call: RPCCall, _ method: MethodDescriptor) async throws {
@@ -179,34 +143,34 @@ package struct RoutingHandler: RPCHandler {
             return try await dispatch(call, arrival)
         }
         let buffer = BufferedReply()
-        let inner = RPCCall(request: call.rpc.request, deadline: call.rpc.deadline, sink: buffer)
-        try await dispatch(DeclaredCall(rpc: inner, method: call.method, evidence: call.evidence), arrival)
+        try await dispatch(call.answering(buffer), arrival)
         if let bytes = buffer.bytes { call.rpc.sink.reply(try await review(bytes, call.rpc.request)) }
     }
 
     private func dispatch(_ call: DeclaredCall, _ arrival: CallOrigin) async throws {
         if arrival == .forwarded(.holder) { return try await handleLocally(call) }
         switch call.method.routing {
-        case .local: try await handleLocally(call)
+        case .local, .fullReplica: try await handleLocally(call)
         case .leader: try await sendToLeader(call, arrival, fallsBackToLocal: false)
         case .leaderOrLocal: try await sendToLeader(call, arrival, fallsBackToLocal: true)
         case .namedNode(let fallsBackToLocal):
             let name = call.subject.name
             // An unknown node name is handled locally, so that the handler can report the error.
             let targetNode = NodeID(rawValue: name)
-            if targetNode == node
-                || !routes.directory.nodes.contains(targetNode) && routes.directory.uplinks[targetNode] == nil
-            {
-                try await handleLocally(call)
-            } else {
+            if !name.isEmpty, targetNode != node, await routes.directory.knows(targetNode, over: link) {
                 try await sendToJobNode(call, targetNode, fallsBackToLocal: fallsBackToLocal)
+            } else {
+                try await handleLocally(call)
             }
         case .jobsNode(let fallsBackToLocal):
             let reference = call.subject.name
             switch reference.isEmpty ? .nobody : await routing.holder(ofJob: reference, for: call.rpc.peer.viewer) {
             case .here: try await handleLocally(call)
             case .at(let holder): try await sendToJobNode(call, holder, fallsBackToLocal: fallsBackToLocal)
-            case .nobody, .unknown:
+            case .onWorker(node) where call.method.scope == .jobOutput: try await handleLocally(call)
+            case .onWorker(let holder) where call.method.scope == .jobOutput:
+                try await sendToJobNode(call, holder, fallsBackToLocal: fallsBackToLocal)
+            case .nobody, .unknown, .onWorker:
                 // Ask the leader, which may know a job that has not been replicated here yet. A call that was already
                 // forwarded to the leader is answered there.
                 if arrival == .fromCaller {
@@ -218,16 +182,63 @@ package struct RoutingHandler: RPCHandler {
         }
     }
 
-    private func handleLocally(_ call: DeclaredCall) async throws {
+    /// Answers from this agent's state, or has a full replica answer if a view is not enough.
+    ///
+    /// `isLastResort` says that the call is here only because the right agent did not answer.
+    private func handleLocally(_ call: DeclaredCall, isLastResort: Bool = false) async throws {
         if let version = call.method.minimumFormat { try await routing.require(version: version) }
+        // The agents' most frequent calls need none of the following.
+        if call.method.scope == .wrappedContent { return try await routes.handle(call.rpc) }
+        guard let view = await routing.workerView() else {
+            guard call.method.streaming == .serverStream, call.needsWholeState(on: node) else {
+                return try await answer(call)
+            }
+            // A standby can become a worker during a stream.
+            let sink = CheckedSink(call.rpc.sink) { try await routing.workerView()?.requireWholeState() }
+            return try await answer(call.answering(sink))
+        }
+        let replicas = FullReplicas(replica: view, directory: routes.directory, link: link)
+        guard isLastResort || call.needsWholeState(on: node) else { return try await answer(call, with: replicas) }
+        if call.isForwarded { try await view.requireWholeState() }
+        if let other = await replicas.reachable() {
+            do {
+                return try await forward(call.forwarded(to: .holder), call.method, to: other, answering: call.rpc.sink)
+            } catch let failure as RPCFailure where failure.code == .unavailable {
+                guard call.allowsPartialAnswer, call.mayBeAnsweredElsewhere(after: failure) else { throw failure }
+            }
+        }
+        guard call.allowsPartialAnswer else { throw FullReplicas.unreachable }
+        do {
+            try await answer(
+                call.answering(StaleReplySink(call.rpc.sink, leaderlessFor: .zero, isPartial: true)),
+                with: replicas
+            )
+        } catch let failure as RPCFailure where failure.code == .notFound {
+            throw FullReplicas.unreachable
+        }
+    }
+
+    /// Runs the handler on a worker.
+    private func answer(_ call: DeclaredCall, with replicas: FullReplicas) async throws {
+        if call.method.scope == .assignedJob || call.method.scope == .encryptedCheckpoint {
+            try await replicas.requireRegisteredSite(of: call.rpc.request, on: node)
+        }
+        try await audited(call.isForwarded ? [] : [.read], of: call.rpc.request, call.method) {
+            try await FullReplicas.$current.withValue(replicas) { try await answer(call) }
+        }
+    }
+
+    private func answer(_ call: DeclaredCall) async throws {
         let rpc = call.rpc
+        if case .node(_, _, let caller, _) = rpc.peer, call.method.permission != .node,
+            await !routing.isFullReplica(caller)
+        {
+            return try await routes.handle(rpc, for: .worker(caller))
+        }
         guard call.method.effect == .read, rpc.peer.node == nil, let time = await routing.leaderlessTime() else {
             return try await routes.handle(rpc)
         }
-        let sink = StaleReplySink(rpc.sink, leaderlessFor: time)
-        try await routes.handle(
-            RPCCall(request: rpc.request, deadline: rpc.deadline, sink: sink, incoming: rpc.incoming)
-        )
+        try await routes.handle(call.answering(StaleReplySink(rpc.sink, leaderlessFor: time)).rpc)
     }
 
     private func sendToJobNode(_ call: DeclaredCall, _ holder: NodeID, fallsBackToLocal: Bool) async throws {
@@ -243,7 +254,7 @@ package struct RoutingHandler: RPCHandler {
             if call.method.scope == .jobOutput, case .at(let leader) = await routing.leader(), leader != holder {
                 return try await sendToJobNode(call, leader, fallsBackToLocal: true)
             }
-            try await handleLocally(call)
+            try await handleLocally(call, isLastResort: true)
         }
     }
 
@@ -314,7 +325,7 @@ package struct RoutingHandler: RPCHandler {
                 )
                 if arrival != .fromCaller { throw refusal }
             }
-            if fallsBackToLocal { return try await handleLocally(call) }
+            if fallsBackToLocal { return try await handleLocally(call, isLastResort: true) }
             if let firstRefusal, ContinuousClock.now >= firstRefusal + timeout { throw ambiguousFailure ?? refusal }
             firstRefusal = firstRefusal ?? ContinuousClock.now
             // An election takes tens of milliseconds, and this is the only place that waits for one.
@@ -415,51 +426,13 @@ package struct RoutingHandler: RPCHandler {
         let request = RPCRequest(method: number, payload: payload, peer: caller, address: address)
         let path: [NodeID] = forward.via.map(NodeID.init(rawValue:)) + [sender]
         let inner = RPCCall(request: request, deadline: call.deadline, sink: call.sink, incoming: call.incoming)
-        let declared = DeclaredCall(rpc: inner, method: method, evidence: evidence)
+        let declared = DeclaredCall(rpc: inner, method: method, evidence: evidence, isForwarded: true)
         let arrival = CallOrigin.forwarded(forward.target == .holder ? .holder : .leader)
+        // A user-owned node writes no audit entries, and a worker cannot tell whose job a call reads.
+        var events: [AuditedEvent] = call.peer.owner == nil ? [] : [.refusal, .read]
+        if events.isEmpty, await !routing.isFullReplica(sender) { events = [.read] }
         try await CallPath.$nodes.withValue(path) {
-            // A user-owned node writes no audit entries, so the calls that it forwards are audited here.
-            guard call.peer.owner != nil else { return try await route(declared, arrival) }
-            try await audited(request, method) { try await route(declared, arrival) }
+            try await audited(events, of: request, method) { try await route(declared, arrival) }
         }
-    }
-}
-
-/// A call with the declaration of its method.
-private struct DeclaredCall {
-    let rpc: RPCCall
-    let method: MethodDescriptor
-    let evidence: CallAuthentication
-
-    var subject: MethodSubject { method.subject(rpc.request) }
-
-    /// Whether a read that failed on another agent may be answered here.
-    ///
-    /// Reads are safe to repeat, but replies that a stream has already delivered cannot be taken back.
-    func mayBeAnsweredElsewhere(after failure: RPCFailure) -> Bool {
-        failure.isSafeToRetry || (failure.code == .unavailable && method.streaming == .unary)
-    }
-
-    func replacingPayload(by payload: ByteBuffer) -> DeclaredCall {
-        let request = RPCRequest(
-            method: rpc.method,
-            payload: payload,
-            peer: rpc.peer,
-            certificate: rpc.request.certificate,
-            address: rpc.request.address
-        )
-        let replaced = RPCCall(request: request, deadline: rpc.deadline, sink: rpc.sink, incoming: rpc.incoming)
-        return DeclaredCall(rpc: replaced, method: method, evidence: evidence)
-    }
-
-    /// The call in its forwarded form.
-    func forwarded(to target: ForwardedCall.Target) -> ForwardedCall {
-        ForwardedCall(
-            request: rpc.request,
-            streaming: method.streaming,
-            target: target,
-            deadline: rpc.deadline,
-            incoming: rpc.incoming
-        )
     }
 }

@@ -38,6 +38,21 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return table
     }
 
+    /// A copy with the labels of another table.
+    package func withLabels(of other: ShareTable) -> ShareTable {
+        var table = self
+        table.labels = other.labels
+        return table
+    }
+
+    /// A table with nothing but the labels of one node; nil if it has none.
+    package func onlyLabels(of node: NodeID) -> ShareTable? {
+        guard let assigned = labels[node.rawValue] else { return nil }
+        var table = ShareTable()
+        table.labels = [node.rawValue: assigned]
+        return table
+    }
+
     /// The effective settings of an account: its own, or else those of `default`.
     package func effectiveSettings(of name: AccountID) -> ShareAccount {
         var settings = account(name) ?? account(ShareAccount.defaultName) ?? ShareAccount(name: name)

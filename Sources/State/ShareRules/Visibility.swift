@@ -6,6 +6,8 @@ package struct Viewer: Sendable, Equatable {
     package var user: UserID?
     /// Whether the caller sees everything even if `privacy` is enforced, as administrators, auditors and agents do.
     package var seesAll: Bool
+    /// The calling worker, which sees the jobs that it runs.
+    package var node: NodeID?
 
     package init(user: UserID?, seesAll: Bool) {
         self.user = user
@@ -16,12 +18,23 @@ package struct Viewer: Sendable, Equatable {
     package static let agent = Viewer(user: nil, seesAll: true)
     /// Somebody who has not authenticated.
     package static let anonymous = Viewer(user: nil, seesAll: false)
+
+    /// An agent that is not a full replica, and acts for itself.
+    ///
+    /// It counts as a user who owns nothing.
+    package static func worker(_ node: NodeID) -> Viewer {
+        var viewer = Viewer(user: UserID(rawValue: "node:\(node)"), seesAll: false)
+        viewer.node = node
+        return viewer
+    }
 }
 
 /// The filter that decides which users' jobs a caller may see.
 package struct Visibility: Sendable, Equatable {
     /// The viewer, if that is a user.
     package let user: UserID?
+    /// The viewer, if that is a worker.
+    package let node: NodeID?
     /// Whether the security setting `privacy` is enforced, so that names are unique only per user.
     package let isPrivate: Bool
     /// Whether other users' jobs are hidden from the viewer.
@@ -33,6 +46,7 @@ package struct Visibility: Sendable, Equatable {
     package init(of viewer: Viewer, shares: ShareTable, isPrivate: Bool) {
         let isRestricted = isPrivate && !viewer.seesAll
         user = viewer.user
+        node = viewer.node
         self.isPrivate = isPrivate
         self.isRestricted = isRestricted
         let sharing = isRestricted ? shares.accounts.filter { $0.sharesWork == true } : []

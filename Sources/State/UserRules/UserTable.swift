@@ -56,6 +56,29 @@ package struct UserTable: Sendable, Codable, Equatable {
         return table
     }
 
+    /// The part that every worker needs: the login providers, and the names of the users whom it must refuse.
+    ///
+    /// It has no keys and no personal data, so logins and new tokens do not change it. An ended membership matters only
+    /// to users who may own nodes.
+    package func forWorkers(mayOwnNodes: (UserID) -> Bool) -> UserTable {
+        var table = UserTable()
+        table.providers = providers
+        for index in providers.indices {
+            table.providers[index].setupJob = nil
+            table.providers[index].mappings = []
+        }
+        for record in records.values where record.isDisabled || mayOwnNodes(record.name) && !hasAccess(record) {
+            var refused = UserRecord(name: record.name)
+            refused.isDisabled = record.isDisabled
+            if !record.isDisabled {
+                refused.membership = LoginMembership(issuer: "", subject: "", time: .epoch)
+                refused.membership?.isLapsed = true
+            }
+            table[record.name] = refused
+        }
+        return table
+    }
+
     /// The provider with an issuer; nil when there is none.
     package func provider(issuer: String) -> LoginProvider? { providers.first { $0.issuer == issuer } }
 

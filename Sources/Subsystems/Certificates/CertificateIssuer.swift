@@ -1,6 +1,7 @@
 package import ClusterModel
 import ClusterState
 package import Logging
+import Peers
 package import Replication
 package import TLS
 import Transport
@@ -56,7 +57,8 @@ package struct CertificateIssuer: Sendable {
             )
         }
         let moment = now()
-        let record = await replica.state.node(requester)
+        var record = await replica.state.node(requester)
+        if record == nil { record = try await FullReplicas.current?.record(of: requester) }
         if let refusalMessage = Self.refusalReason(
             for: identity,
             certificate,

@@ -12,7 +12,7 @@ import TLS
 import Transport
 
 // Signing certificates, on an agent that has a CA key (an issuer). The agent signs a request only if its own copy of
-// the replicated state authorizes it.
+// the replicated state authorizes it. A worker has no such copy and relies on the voter, which could write the state anyway.
 extension Certifier {
     /// The certificate that the state grants to a request.
     private struct Grant {
@@ -22,6 +22,8 @@ extension Certifier {
         /// The fingerprint of the root CA that the certificate must chain to; nil allows any CA.
         var authority: String?
     }
+
+    private static let longestLifetimeSeconds = 1e9
 
     func handleCertify(_ request: WireCertifyRequest, _ call: RPCCall) async throws -> WireCertifyReply {
         try await replica.requireVoter(call)
@@ -43,18 +45,15 @@ extension Certifier {
             }
             if !request.host.isEmpty {
                 _ = try await replica.state(on: nodeInfo.node) {
-                    $0.service(JobID(rawValue: request.service))?.certificate(for: request.host) == .cluster
+                    $0.isView
+                        || $0.service(JobID(rawValue: request.service))?.certificate(for: request.host) == .cluster
                 }
                 let pem = try issuer.issue(host: request.host, now: now()).pem
                 logger.notice("certificate.issued", metadata: ["host": "\(request.host)"])
                 return .with { $0.certificates = Data(pem.utf8) }
             }
             let pem = [UInt8](request.request)
-            let key = try publicKey(inRequest: pem)
-            let grant =
-                if request.invitation.isEmpty { try await grant(ofMachine: request, key: key) } else {
-                    try await grant(ofInvitee: request, key: RunningDigest.of(text: key))
-                }
+            let grant = try await grant(for: request)
             if let authority = grant.authority {
                 try require(issuer, vouchesFor: grant.identity)
                 guard issuer.root.fingerprintDigits == authority else {
@@ -83,6 +82,33 @@ extension Certifier {
         guard tls?.trustedFingerprints.contains(issuer.root.fingerprintDigits) ?? true,
             issuer.canIssue(for: identity, under: tls?.revocations ?? RevocationList(), now: now())
         else { throw RPCFailure(.unavailable, "its issuer may not sign this, has expired or is no longer trusted") }
+    }
+
+    /// Adds what the state grants to a request for an issuer that has only a view.
+    func addGrant(to request: inout WireCertifyRequest) async throws {
+        guard request.probeIdentity.isEmpty, request.host.isEmpty else { return }
+        let grant = try await grant(for: request)
+        request.grant.identity = grant.identity.uri
+        request.grant.organizationalUnit = grant.identity.organizationalUnit
+        request.grant.lifetimeSeconds = grant.lifetime.inSeconds
+        request.grant.issuedUnixNanoseconds = grant.issued.rawValue
+        if let authority = grant.authority { request.grant.authority = authority }
+    }
+
+    private func grant(for request: WireCertifyRequest) async throws -> Grant {
+        let wire = request.grant
+        if request.hasGrant, (0...Self.longestLifetimeSeconds).contains(wire.lifetimeSeconds), await replica.isView {
+            return Grant(
+                identity: try PeerIdentity(uri: wire.identity, organizationalUnit: wire.organizationalUnit),
+                lifetime: .seconds(wire.lifetimeSeconds),
+                issued: Timestamp(rawValue: wire.issuedUnixNanoseconds),
+                authority: wire.hasAuthority ? wire.authority : nil
+            )
+        }
+        try await replica.requireWholeState()
+        let key = try publicKey(inRequest: [UInt8](request.request))
+        if request.invitation.isEmpty { return try await grant(ofMachine: request, key: key) }
+        return try await grant(ofInvitee: request, key: RunningDigest.of(text: key))
     }
 
     private func grant(ofMachine request: WireCertifyRequest, key: String) async throws -> Grant {

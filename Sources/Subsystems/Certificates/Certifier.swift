@@ -126,7 +126,9 @@ package struct Certifier: Sendable {
         for issuer in await replica.state.issuers(near: site ?? nodeInfo.site).prefix(16) {
             do {
                 if issuer == nodeInfo.node { return try await sign(signingRequest) }
-                return try await link.call(.certify, signingRequest, on: issuer, timeout: .seconds(5))
+                var request = signingRequest
+                if await !replica.isFullReplica(issuer) { try await addGrant(to: &request) }
+                return try await link.call(.certify, request, on: issuer, timeout: .seconds(5))
             } catch {
                 failure = "node \(issuer): \((error as? RPCFailure)?.message ?? "\(error)")"
             }

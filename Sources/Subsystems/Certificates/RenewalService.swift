@@ -93,8 +93,9 @@ package final class RenewalService: Service {
     private func issuers() async -> [NodeID] {
         let records = await replica.state.nodes
         var nodes = state.withLock { state in
-            state.issuers.value(of: records) { Set($0.filter { $0.state.isLive && $0.isIssuer }.map(\.node)) }
+            state.issuers.value(of: records) { Set($0.filter(\.renewsCertificates).map(\.node)) }
         }
+        nodes.formUnion(await replica.state.issuersInView(of: node))
         if issuer == nil { nodes.remove(node) } else { nodes.insert(node) }
         return nodes.sorted()
     }

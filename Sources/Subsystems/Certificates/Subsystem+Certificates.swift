@@ -28,9 +28,10 @@ extension Subsystem {
             )
             return .with { $0.certificates = Data(chain) }
         }
+        let keyLookup = Route(.keyLookup) { request, _ in try await trust.handleLookup(request) }
         return Subsystem(
             "certificates",
-            routes: [renew, TrustSources.route(trust.replica)],
+            routes: [renew, TrustSources.route(trust.replica), keyLookup],
             services: [trust, renewal]
         ) {
             renewal.problem.map { [Problem(Reason(.ownCertificateExpiring, node: node), message: $0)] } ?? []

@@ -1,15 +1,16 @@
 package import ClusterModel
 import ClusterState
 import ControlMessages
+import Methods
 package import Logging
-package import NIO
 package import Peers
 import Raft
 package import Replication
 import ServiceLifecycle
+import SwiftProtobuf
 import Synchronization
 package import TLS
-package import Transport
+import Transport
 
 /// Applies the replicated CAs, revocations and keys to TLS, and reloads a renewed identity file.
 package actor TrustService: Service {
@@ -33,6 +34,19 @@ package actor TrustService: Service {
     private var boundUsers: (users: UserTable, until: Timestamp?) = (UserTable(), nil)
     /// The tokens of jobs that have containers, and whether TLS has yet to learn of a change.
     private var jobTokens: (all: [JobID: UserKey], hasChanged: Bool) = ([:], false)
+    /// The keys that TLS accepts.
+    private var holders = KeyHolders()
+    /// Whether this agent is a worker, which looks keys up.
+    private var looksUpKeys = false
+    /// When each key that a worker has looked up was last in use.
+    private var lastKeyUses: [String: ContinuousClock.Instant] = [:]
+    private var lookupsInFlight = 0
+    /// Anybody can connect with an unknown key, so a worker limits its concurrent lookups.
+    private static let concurrentLookupLimit = 64
+    /// How long a worker keeps a key that no connection uses.
+    private static let unusedKeyLifetime = Duration.seconds(10)
+    /// The cluster history to which `appliedIndex` belongs.
+    private var lineage: UInt64?
     /// The invitations whose keys TLS accepts.
     private var invitations = InvitationTable()
     /// The applied log index at the last reconcile pass.
@@ -78,6 +92,9 @@ package actor TrustService: Service {
             group.addTask(name: "trust.poll") {
                 while (try? await Ticker.wait(self.period)) != nil { await self.checkFileAndExpiry() }
             }
+            group.addTask(name: "trust.keys") {
+                while (try? await Ticker.wait(self.period)) != nil { await self.refreshKeys() }
+            }
             // Follow changes immediately, because a new token must work at once and a revoked token must stop working.
             if let subscription = hub?.subscribe(toAll: true) {
                 group.addTask(name: "trust.users") {
@@ -113,33 +130,87 @@ package actor TrustService: Service {
     }
 
     /// Gives TLS the registered keys; returns whether they have changed.
-    private func bind(_ users: UserTable) -> Bool {
-        guard users != boundUsers.users || hasKeyExpired || jobTokens.hasChanged else { return false }
+    private func bind(_ users: UserTable, isView: Bool) -> Bool {
+        let isWorker = isView && tls.identity.owner == nil
+        let hasSwitched = exchange(&looksUpKeys, with: isWorker) != isWorker
+        guard hasSwitched || users != boundUsers.users || hasKeyExpired || jobTokens.hasChanged else { return false }
         jobTokens.hasChanged = false
-        let moment = now()
-        let cluster = tls.identity.cluster
-        // If two keys have the same hash, the later one in this list wins, so a job's token cannot displace an existing
-        // key.
-        let keys = users.credentials(at: moment, jobTokens: jobTokens.all.values.sorted { $0.created > $1.created })
-        var registered = RegisteredUsers()
-        for (key, permissions) in keys {
-            registered.keys[key.hash] =
-                key.kind == .link
-                ? .invitee(cluster: cluster, invitation: InvitationID(keyHash: key.hash))
-                : .user(cluster: cluster, user: key.user, right: AccessRole(permissions))
+        boundUsers.users = users
+        if !isWorker {
+            holders = KeyHolders(users, jobTokens: Array(jobTokens.all.values), in: tls.identity.cluster, at: now())
+        } else if hasSwitched {
+            dropUnusedKeys()
+            tls.revocations.bind(keyLookup: { [weak self] hash in await self?.lookUpKey(hash) ?? false })
         }
-        registered.disabled = Set(users.records.values.filter(\.isDisabled).map(\.name))
-        registered.allowsAnonymous = !users.providers.isEmpty
-        tls.revocations.bind(users: registered)
-        boundUsers = (users, keys.map(\.key.expires).min())
+        bindHolders()
+        if !isWorker { tls.revocations.bind(keyLookup: nil) }
         return true
+    }
+
+    private func bindHolders() {
+        let moment = now()
+        holders.byHash = holders.byHash.filter { moment < $0.value.expires }
+        var registered = RegisteredUsers()
+        registered.keys = holders.byHash.mapValues(\.identity)
+        registered.disabled = Set(boundUsers.users.records.values.filter(\.isDisabled).map(\.name))
+        registered.allowsAnonymous = !boundUsers.users.providers.isEmpty
+        tls.revocations.bind(users: registered)
+        boundUsers.until = holders.byHash.values.map(\.expires).min()
+    }
+
+    /// Tells a worker who holds some keys.
+    func handleLookup(_ request: WireKeyLookupRequest) async throws -> WireKeyLookupReply {
+        try await replica.requireWholeState()
+        guard lineage != nil, !looksUpKeys else { throw FullReplicas.unreachable }
+        let invitations = await replica.invitations
+        return holders.reply(for: request.hashes, invitations: invitations, at: now())
+    }
+
+    private func lookUpKey(_ hash: String) async -> Bool {
+        guard lookupsInFlight < Self.concurrentLookupLimit,
+            holders.byHash.count + lookupsInFlight < KeyHolders.lookupLimit
+        else { return false }
+        lookupsInFlight += 1
+        defer { lookupsInFlight -= 1 }
+        guard await fetchKeys([hash]) else { return false }
+        if holders.byHash[hash] != nil { lastKeyUses[hash] = .now }
+        bindHolders()
+        return true
+    }
+
+    /// Checks a worker's keys again, so that a revocation takes effect as quickly as on a full replica.
+    ///
+    /// A worker that is cut off keeps its keys until they expire.
+    func refreshKeys() async {
+        guard looksUpKeys, !holders.byHash.isEmpty else { return }
+        let before = holders
+        guard await fetchKeys(Array(holders.byHash.keys)), looksUpKeys else { return }
+        dropUnusedKeys()
+        guard holders != before else { return }
+        bindHolders()
+        await closeUntrustedConnections()
+    }
+
+    private func fetchKeys(_ hashes: [String]) async -> Bool {
+        let request = WireKeyLookupRequest.with { $0.hashes = hashes }
+        guard let reply = try? await sources?.fullReplicas(of: replica).call(.keyLookup, request) else { return false }
+        if looksUpKeys { holders.update(hashes, from: reply) }
+        return true
+    }
+
+    private func dropUnusedKeys() {
+        let moment = ContinuousClock.now
+        for hash in server.certificates.compactMap(\.keyHash) { lastKeyUses[hash] = moment }
+        lastKeyUses = lastKeyUses.filter { moment < $0.value + Self.unusedKeyLifetime }
+        holders.byHash = holders.byHash.filter { lastKeyUses[$0.key] != nil }
     }
 
     /// Applies changes, and closes the connections that would now be refused.
     package func reconcile() async {
         let (state, applied) = await replica.stateForTrust(resolvedThrough: fetchedTrust?.index ?? 0)
         // Of two concurrent passes, the older must not overwrite the newer.
-        guard applied >= self.appliedIndex else { return }
+        guard applied >= self.appliedIndex || state.lineage != lineage else { return }
+        lineage = state.lineage
         self.appliedIndex = applied
         reloadIdentity()
         if let fetched = fetchedTrust {
@@ -155,7 +226,8 @@ package actor TrustService: Service {
         }
         invitations = state.invitations
         tls.revocations.bind(invitations: Set(invitations.all.map(\.keyHash)))
-        let hasChanged = [bind(state.users), bind(state.nodes), desiredTrust != activeTrust].contains(true)
+        let hasChanged = [bind(state.users, isView: state.isView), bind(state.nodes), desiredTrust != activeTrust]
+            .contains(true)
         if desiredTrust != activeTrust { activate(desiredTrust) }
         let fingerprints = tls.trustedFingerprints
         if trustedFingerprints.withLock({ exchange(&$0, with: fingerprints) }) != fingerprints || hasChanged {
@@ -185,7 +257,7 @@ package actor TrustService: Service {
                 status
             )
         else { return }
-        fetchedTrust = (Trust(reply), reply.index, isFromSeed: !status.membership.contains(status.member))
+        fetchedTrust = (Trust(reply), reply.index, isFromSeed: !status.hasJoined)
         await reconcile()
     }
 
@@ -297,42 +369,4 @@ package struct TrustView: Sendable {
             "\(nodes.count == 1 ? "node" : "nodes") \(nodes.map(\.rawValue).joined(separator: ", ")) would be "
             + "shut out: issue them certificates of another CA first, or use --force"
     }
-}
-
-/// A reference to the RPC server, for parts that are created before it.
-package final class LateBoundServer: Sendable {
-    private let server = Mutex<RPCServer?>(nil)
-
-    package init() {}
-
-    /// Sets the server; until then, no connections are reported.
-    package func connect(_ server: RPCServer) { self.server.withLock { $0 = server } }
-
-    /// Serves a connection that did not arrive at the listening port, such as a tunnel.
-    package func accept(_ channel: any Channel) -> EventLoopFuture<Void> {
-        server.withLock { $0 }?.accept(channel) ?? channel.close()
-    }
-
-    /// Ends the connections whose certificates fulfil the condition, and says how many there were.
-    @discardableResult
-    func disconnect(
-        because failure: RPCFailure = RPCServer.noLongerTrusted,
-        where condition: @escaping @Sendable (CertificateSummary) -> Bool
-    ) -> Int {
-        server.withLock { $0 }?.disconnect(because: failure, where: condition) ?? 0
-    }
-
-    /// Ends the connections that were opened with certificates which have expired since.
-    ///
-    /// Connections from nodes get a retryable error, because the node has a new certificate by then, and the users
-    /// whose calls it forwards are not at fault.
-    func disconnect(expiredAt moment: Timestamp) {
-        guard let server = server.withLock({ $0 }) else { return }
-        let outdated = RPCFailure(.unavailable, "a connection between agents was older than its certificate; try again")
-        server.disconnect(because: outdated) { $0.notAfter < moment && $0.identity.node != nil }
-        server.disconnect { $0.notAfter < moment && $0.identity.node == nil }
-    }
-
-    /// The certificates of all connected peers.
-    package var certificates: [CertificateSummary] { server.withLock { $0 }?.certificates ?? [] }
 }

@@ -28,12 +28,16 @@ package struct TrustSources: Sendable {
         self.link = link
     }
 
+    func fullReplicas(of replica: Replica) -> FullReplicas {
+        FullReplicas(replica: replica, directory: directory, link: link)
+    }
+
     /// Asks the next source in rotation for changes after an index; nil if it has none or does not answer.
     func fetchChanges(attempt: Int, after index: LogIndex, _ status: ReplicaStatus) async -> WireTrustFetchReply? {
         let voters = status.membership.voters.filter { $0 != status.member }.compactMap(directory.node(of:)).sorted()
         let request = WireTrustFetchRequest.with { $0.index = index }
         var reply: WireTrustFetchReply?
-        if !status.membership.contains(status.member), !seeds.isEmpty {
+        if !status.hasJoined, !seeds.isEmpty {
             let bytes = try? await link.call(
                 Method.trustFetch.descriptor,
                 payload: ByteBuffer(message: request),
@@ -64,6 +68,11 @@ package struct TrustSources: Sendable {
             return reply
         }
     }
+}
+
+extension ReplicaStatus {
+    /// Whether this agent has received the log or a view, and so knows the voters.
+    var hasJoined: Bool { isView ? applied > 0 : membership.contains(member) }
 }
 
 extension Method<WireTrustFetchRequest, WireTrustFetchReply> {

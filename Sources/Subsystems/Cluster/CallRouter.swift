@@ -1,9 +1,9 @@
-package import ClusterModel
+package import JobModel
 package import ClusterState
 import Gossip
 package import Peers
 import Raft
-import Replication
+package import Replication
 import SubsystemCore
 import Transport
 
@@ -51,12 +51,31 @@ package struct CallRouter: CallRouting {
         return access.isEnforced(.privacy) ? access.requestRate : nil
     }
 
+    package func workerView() async -> Replica? { await replica.isView && localNode.owner == nil ? replica : nil }
+
+    package func isFullReplica(_ node: NodeID) async -> Bool {
+        if node == localNode.node { return await !replica.isView }
+        return await replica.isFullReplica(node)
+    }
+
     package func holder(ofJob reference: String, for viewer: Viewer) async -> JobLocation {
+        if await workerView() != nil {
+            return await runsHere(reference, for: viewer) ? .onWorker(localNode.node) : .unknown
+        }
         guard let record = try? await replica.resolve(reference, for: viewer) else { return .unknown }
         guard record.state.mayHaveContainer, let holder = record.node else { return .nobody }
         // A user-owned node lacks the job's history and may not query other nodes, so the leader handles the call and
         // fetches what it needs from that node.
         guard await replica.state.node(holder)?.owner == nil else { return .nobody }
-        return holder == localNode.node ? .here : .at(holder)
+        if holder == localNode.node { return .here }
+        return await replica.isFullReplica(holder) ? .at(holder) : .onWorker(holder)
+    }
+
+    /// Whether a reference certainly means a job on this worker; a prefix could mean one that the view lacks.
+    private func runsHere(_ reference: String, for viewer: Viewer) async -> Bool {
+        guard let job = try? await replica.state.resolve(reference, for: viewer), job.state.mayHaveContainer,
+            job.node == localNode.node
+        else { return false }
+        return job.id.rawValue == reference || job.specification.name == reference && job.submitter == viewer.user
     }
 }

@@ -74,6 +74,7 @@ extension Subsystem {
         lookup: JobLookup,
         controller: NodeController,
         liveness: Liveness,
+        link: (any PeerLink)? = nil,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
         let replica = lookup.replica
@@ -87,7 +88,8 @@ extension Subsystem {
                 controller: controller,
                 lookup: lookup,
                 deadlines: deadlines,
-                now: now
+                now: now,
+                link: link
             ).routes,
             MigrateHandler(replica: replica, lookup: lookup, liveness: liveness, deadlines: deadlines, now: now).routes,
             RestoreHandler(replica: replica, lookup: lookup, liveness: liveness, deadlines: deadlines, now: now).routes,
@@ -124,6 +126,7 @@ extension Subsystem {
                 otherNodes: others,
                 now: now
             ).routes,
+            WorkerLookupHandler(replica: replica, now: now).routes,
             GraphHandler(replica: replica, lookup: lookup, now: now).routes,
             OutputHandler(node: node, replica: replica, containerLogs: output, otherNodes: others, now: now).routes,
         ]
@@ -178,7 +181,7 @@ extension Subsystem {
             ).routes,
             NodeAdminHandler(node: node, replica: replica, leader: liveness.leader, departure: departure, now: now)
                 .routes,
-            MembersHandler(node: node, replica: replica, gossip: liveness.gossip).routes,
+            MembersHandler(node: node, replica: replica, gossip: liveness.gossip, leader: liveness.leader).routes,
             EventsHandler(replica: replica).routes,
         ]
         return Subsystem("nodes", routes: routes.flatMap(\.self))

@@ -3,7 +3,7 @@ import ClusterState
 import ControlMessages
 import FoundationEssentials
 package import HTTPServer
-import Methods
+package import Methods
 import NIOHTTP1
 package import Peers
 package import Replication
@@ -23,6 +23,7 @@ package struct ClusterEndpoint: Sendable {
     private let registry: MetricsRegistry
     private let routes: RouteTable
     private let link: any PeerLink
+    private let relay: ScrapeRelay
 
     package init(
         on own: LocalNodeInfo,
@@ -36,7 +37,11 @@ package struct ClusterEndpoint: Sendable {
         self.registry = registry
         self.routes = routes
         self.link = link
+        relay = ScrapeRelay(replica: replica, directory: routes.directory, link: link)
     }
+
+    /// Answers the requests that workers pass on.
+    package var route: Route { relay.route { await respond(to: $0) } }
 
     /// Answers one request.
     package func respond(to request: HTTPListener.Request) async -> HTTPListener.Response {
@@ -49,6 +54,9 @@ package struct ClusterEndpoint: Sendable {
         }
         let path = request.path
         do {
+            if nodeInfo.owner == nil, path != ["nodes", nodeInfo.node.rawValue, "metrics"], await replica.isView {
+                return try await relay.forward(request, of: user)
+            }
             if path == ["metrics"] { return .metrics(try await clusterMetrics(for: user)) }
             if path == ["targets"] { return try await targets(at: request.host) }
             if path.count == 3, path[0] == "nodes", path[2] == "metrics" {
@@ -129,8 +137,17 @@ package struct ClusterEndpoint: Sendable {
 
 extension Subsystem {
     /// Gives this agent's metrics to the agent that Prometheus scrapes.
-    package static func monitoring(_ registry: MetricsRegistry) -> Subsystem {
-        Subsystem("monitoring", routes: [Route(.nodeMetrics) { _, _ in .with { $0.text = registry.render() } }])
+    package static func monitoring(_ registry: MetricsRegistry, replica: Replica) -> Subsystem {
+        let route = Route(.nodeMetrics) { _, call in
+            let caller = try call.request.callingNode()
+            let viewer: Viewer = await replica.isFullReplica(caller) ? .agent : .worker(caller)
+            let response = HTTPListener.Response.metrics(
+                registry.render(),
+                for: await replica.state.visibility(for: viewer)
+            )
+            return .with { $0.text = response.text }
+        }
+        return Subsystem("monitoring", routes: [route])
     }
 }
 

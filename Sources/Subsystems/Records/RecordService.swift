@@ -31,7 +31,9 @@ actor RecordService: Service {
     private var expiredDay: Int64?
 
     private static let unsuccessfulPassLimit = 30
-    /// With fewer voters than this, non-voters fetch records too, so that no single node has the only complete copy.
+    /// With fewer voters than this, all learners fetch records, so that no single node has the only complete copy.
+    ///
+    /// Once workers have views, the learners are standbys and always do.
     private static let sufficientVoters = 3
 
     init(replica: Replica, link: any PeerLink, logger: Logger, now: @escaping @Sendable () -> Timestamp) {
@@ -48,7 +50,8 @@ actor RecordService: Service {
         }
     }
 
-    func handleFetch(_ request: WireRecordFetchRequest) async throws -> WireRecordFetchReply {
+    func handleFetch(_ request: WireRecordFetchRequest, _ call: RPCCall) async throws -> WireRecordFetchReply {
+        try await replica.requireFullReplica(call.request)
         guard let series = RecordSeries(rawValue: request.series), request.first < request.beyond else {
             throw RPCFailure(.invalid, "name the series audit, usage or provenance, and a range of numbers")
         }
@@ -57,6 +60,10 @@ actor RecordService: Service {
     }
 
     private func runPass() async {
+        guard await !replica.isView else {
+            completeThroughIndex = 0
+            return
+        }
         do {
             try await expire()
             try await fillGaps()
@@ -78,7 +85,9 @@ actor RecordService: Service {
         let state = await replica.state
         let group = await replica.status
         let voters = group.membership.voters
-        guard voters.contains(group.member) || voters.count < Self.sufficientVoters else { return }
+        guard state.has(.workerViews) || voters.contains(group.member) || voters.count < Self.sufficientVoters else {
+            return
+        }
         let otherVoters = voters.filter { $0 != group.member }.compactMap { state.node(withMember: $0.rawValue)?.node }
         var unavailableRecords = RecordPage()
         var failure: (any Error)?

@@ -4,7 +4,7 @@ import ControlMessages
 import JobModel
 package import Logging
 package import Methods
-import Peers
+package import Peers
 package import Replication
 import ServiceLifecycle
 import Synchronization
@@ -29,10 +29,14 @@ package final class RequestAuditor: CallAuditing, Service {
         self.now = now
     }
 
-    package func audit(_ request: RPCRequest, _ method: MethodDescriptor, _ body: () async throws -> Void) async throws
-    {
+    package func audit(
+        _ events: [AuditedEvent],
+        of request: RPCRequest,
+        _ method: MethodDescriptor,
+        _ body: () async throws -> Void
+    ) async throws {
         var unresolved: String?
-        if let (data, reference) = Self.data(readBy: request) {
+        if events.contains(.read), let (data, reference) = Self.data(readBy: request) {
             let viewer = request.peer.viewer
             // For a fetch of output kept on a node, do not look up the job: the output outlives the job's record, and
             // the name may match several jobs.
@@ -51,7 +55,9 @@ package final class RequestAuditor: CallAuditing, Service {
             try await body()
         } catch let failure as RPCFailure where Self.deniesAccess(failure, method) {
             unresolved = nil
-            add(.requestRefused, "Refused \(request.method): \(failure.message)", request)
+            if events.contains(.refusal) {
+                add(.requestRefused, "Refused \(request.method): \(failure.message)", request)
+            }
             throw failure
         }
     }

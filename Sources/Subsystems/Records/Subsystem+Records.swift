@@ -24,7 +24,7 @@ extension Subsystem {
                 Route(.auditSearch) { request, _ in try await audit.search(request) },
                 Route(.recordRetention, audit.setRetention),
                 Route(.usage) { request, _ in try await usage.report(request) },
-                Route(.recordFetch) { request, _ in try await service.handleFetch(request) },
+                Route(.recordFetch) { try await service.handleFetch($0, $1) },
             ],
             services: [service, auditor],
             problems: {
@@ -37,7 +37,7 @@ extension Subsystem {
 }
 
 extension Method<WireRecordFetchRequest, WireRecordFetchReply> {
-    /// Fetches audit entries or usage records by number; any node may ask, since the Raft log has the same data.
+    /// Fetches audit entries or usage records by number; only full replicas may ask.
     static let recordFetch = Self(
         .recordFetch,
         routing: .local,

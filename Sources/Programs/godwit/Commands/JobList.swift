@@ -94,6 +94,8 @@ struct JobList: GodwitCommand {
         // A filter for a final state implies `--all`.
         request.includeEnded = all || since != nil || state.contains { JobState(rawValue: $0)?.isFinal == true }
         request.states = state
+        // Programs read the other formats, and would assume that a missing job has ended.
+        request.allowsPartial = format == .table || format == .wide
         request.tasksOf = tasksOf ?? ""
         let emptyMessage = [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
         let start = since?.seconds(in: context)

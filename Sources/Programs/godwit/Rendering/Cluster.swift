@@ -105,6 +105,7 @@ extension Presentation {
         var fields = FieldList()
         fields.add("site", node.site)
         fields.add("role", node.role)
+        fields.add("consensus", node.membership)
         fields.add("owner", node.owner + (node.ownerAccount.isEmpty ? "" : " (also for account \(node.ownerAccount))"))
         fields.add("labels", labels(node.labels))
         fields.add("address", node.address)

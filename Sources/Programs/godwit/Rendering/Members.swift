@@ -22,11 +22,12 @@ extension Presentation {
         table.rows = reply.members.map { member in
             let drainSuffix = member.isDraining ? ", draining" : member.isCordoned ? ", cordoned" : ""
             let contactAge = member.lastHeardSeconds
+            let consensus = member.consensus == "leader" || !member.hasMembership ? member.consensus : member.membership
             return [
                 .init(member.node, .strong), .init(member.site), .init(member.role), .init(member.address),
                 .init(member.state + drainSuffix, stateTone(member.state, isServing: drainSuffix.isEmpty)),
                 .init(member.gossip, gossipTone(member.gossip)),
-                .init(member.consensus, member.consensus == "leader" ? .strong : .plain),
+                .init(consensus, member.consensus == "leader" ? .strong : .plain),
                 .init(
                     contactAge < 0
                         ? (member.gossip.isEmpty ? "never" : "by gossip") : contactAge == 0 ? "itself" : ago(contactAge)

@@ -163,7 +163,7 @@ struct Assembly: Sendable {
             .enrolment(parts.certifier),
             .ingressCertificates(parts.ingressCertificates),
             parts.scaling(files),
-            .access(of: base.node, replica: base.replica, now: base.now),
+            .access(of: base.node, replica: base.replica, leader: leadership, now: base.now),
             .ports(
                 of: base.node,
                 replica: base.replica,
@@ -173,7 +173,7 @@ struct Assembly: Sendable {
             ),
             parts.containerListeners(),
             ingress.map(Subsystem.ingress),
-            .monitoring(base.registry),
+            .monitoring(base.registry, replica: base.replica),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         var serviceSources = ServiceHandlerDependencies()
@@ -214,7 +214,7 @@ struct Assembly: Sendable {
             },
             refuses: { [trust] in trust?.refuses($0) ?? false }
         )
-        routes = RouteTable(
+        let subsystemRoutes = RouteTable(
             subsystems.flatMap(\.routes),
             directory: base.directory,
             readiness: readiness,
@@ -224,9 +224,10 @@ struct Assembly: Sendable {
             on: settings.nodeInfo,
             replica: base.replica,
             registry: base.registry,
-            routes: routes,
+            routes: subsystemRoutes,
             link: dependencies.link
         )
+        routes = subsystemRoutes.adding(monitoring.route)
         handler = RoutingHandler(
             node: base.node,
             routes: routes,

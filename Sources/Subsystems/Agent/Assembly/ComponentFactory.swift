@@ -420,7 +420,14 @@ struct ComponentFactory: Sendable {
                 metrics: base.metrics,
                 now: now
             ),
-            .jobChanges(on: node, lookup: lookup, controller: controller, liveness: liveness, now: now),
+            .jobChanges(
+                on: node,
+                lookup: lookup,
+                controller: controller,
+                liveness: liveness,
+                link: dependencies.link,
+                now: now
+            ),
             .jobQueries(
                 on: node,
                 lookup: lookup,

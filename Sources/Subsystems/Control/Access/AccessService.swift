@@ -7,6 +7,7 @@ import Peers
 import Raft
 import Replication
 import SwiftProtobuf
+import SubsystemCore
 import TLS
 import Transport
 
@@ -15,6 +16,7 @@ struct AccessService: Sendable {
     let node: NodeID
     let replica: Replica
     let now: @Sendable () -> Timestamp
+    var leader: Leadership?
 
     func show() async -> WireAccessReply {
         let state = await replica.state
@@ -193,7 +195,12 @@ struct AccessService: Sendable {
         if let unknown = nodes.first(where: { $0 != node && state.node($0)?.state ?? .left == .left }) {
             throw RPCFailure.noNode(unknown.rawValue, state)
         }
-        guard request.anyNode || nodes.contains(where: { canVote($0, state, group) }) else {
+        var renewingNodes: Set<NodeID> = []
+        for name in nodes where await leader?.isRenewingLease(name) == true { renewingNodes.insert(name) }
+        guard
+            request.anyNode
+                || nodes.contains(where: { canVote($0, state, group, hasLease: renewingNodes.contains($0)) })
+        else {
             throw RPCFailure(
                 .conflict,
                 "no voter would be left: name at least one node that answers and does not have `cluster.voter: never`; "
@@ -203,12 +210,11 @@ struct AccessService: Sendable {
         return try await change(call) { .allowVoters(nodes, by: $0, time: $1) }
     }
 
-    private func canVote(_ name: NodeID, _ state: ClusterState, _ group: ReplicaStatus) -> Bool {
+    private func canVote(_ name: NodeID, _ state: ClusterState, _ group: ReplicaStatus, hasLease: Bool) -> Bool {
         if name == node { return true }
-        guard let record = state.node(name), record.state == .active, record.machineRank == nil,
-            record.label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value,
-            let peer = group.peers.first(where: { $0.id.rawValue == record.member })
-        else { return false }
+        guard let record = state.node(name), record.state == .active, record.mayHoldLog else { return false }
+        // A worker is not a Raft peer.
+        guard let peer = group.peers.first(where: { $0.id.rawValue == record.member }) else { return hasLease }
         return peer.lastContact.duration(to: replica.clock()) < .seconds(2)
     }
 

@@ -8,9 +8,10 @@ extension Subsystem {
     package static func access(
         of node: NodeID,
         replica: Replica,
+        leader: Leadership? = nil,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
-        let service = AccessService(node: node, replica: replica, now: now)
+        let service = AccessService(node: node, replica: replica, now: now, leader: leader)
         return Subsystem(
             "access",
             routes: [

@@ -37,6 +37,7 @@ struct EventsHandler: Sendable {
             }
             guard request.follow else { return }
             try await Task.sleep(for: .milliseconds(500))
+            if !state.isView { try await replica.requireWholeState() }
             let newEntries = await replica.state.audit(after: lastSequence)
             lastSequence = newEntries.last?.sequence ?? lastSequence
             events = Self.events(newEntries, in: await replica.state).filter(request.matches)

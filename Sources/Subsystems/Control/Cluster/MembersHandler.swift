@@ -15,6 +15,7 @@ struct MembersHandler: Sendable {
     let node: LocalNodeInfo
     let replica: Replica
     let gossip: GossipService?
+    var leader: Leadership?
 
     var routes: [Route] {
         [Route(.clusterMembers, clusterMembers), Route(.clusterVoters, clusterVoters)]
@@ -25,7 +26,10 @@ struct MembersHandler: Sendable {
         let state = await replica.state
         let raftStatus = await replica.status
         let moment = replica.clock()
-        let gossipMembers = await gossip?.members() ?? []
+        let gossipMembers = Dictionary((await gossip?.members() ?? []).map { ($0.node, $0) }) { first, _ in first }
+        // Workers are no Raft peers, so the leader knows them by their leases.
+        let leaseRequests =
+            await leader?.lastContacts(with: Set(state.members.filter(\.state.isLive).map(\.node))) ?? [:]
         var reply = WireClusterMembersReply()
         reply.ageSeconds = age
         reply.answeredBy = node.node.rawValue
@@ -38,18 +42,21 @@ struct MembersHandler: Sendable {
             wire.address = record.address
             wire.state = record.state.rawValue
             wire.consensus = consensusRole(of: member, raftStatus)
+            if let membership = record.membership(in: raftStatus) { wire.membership = membership }
             wire.isCordoned = record.isCordoned
             wire.isDraining = record.isDraining
             wire.version = record.version
             wire.member = record.member
-            if let gossipMember = gossipMembers.first(where: { $0.node == record.node }) {
+            if let gossipMember = gossipMembers[record.node] {
                 wire.gossip = gossipMember.status.description
                 wire.incarnation = UInt64(gossipMember.incarnation.rawValue)
             }
             wire.joinedUnixSeconds = record.joined.seconds
             if record.node == node.node {
                 wire.lastHeardSeconds = 0
-            } else if let contact = raftStatus.peers.first(where: { $0.id == member })?.lastContact {
+            } else if let contact = raftStatus.peers.first(where: { $0.id == member })?.lastContact
+                ?? leaseRequests[record.node]
+            {
                 wire.lastHeardSeconds = contact.duration(to: moment).inSeconds
             } else if member == raftStatus.leader, let contact = raftStatus.lastLeaderContact {
                 wire.lastHeardSeconds = contact.duration(to: moment).inSeconds
@@ -102,5 +109,15 @@ struct MembersHandler: Sendable {
             return leftIsLearner == rightIsLearner ? left.node < right.node : rightIsLearner
         }
         return reply
+    }
+}
+
+extension NodeRecord {
+    /// Whether the node is a voter, a standby or a worker; nil if it has left or has an owner.
+    func membership(in group: ReplicaStatus) -> String? {
+        guard state != .left, owner == nil else { return nil }
+        let id = RaftMemberID(rawValue: member)
+        if group.membership.isVoter(id) { return "voter" }
+        return group.membership.contains(id) ? "standby" : "worker"
     }
 }

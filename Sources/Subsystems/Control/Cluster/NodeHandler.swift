@@ -8,6 +8,8 @@ import Methods
 import Peers
 import Replication
 import SubsystemCore
+import SwiftProtobuf
+import TLS
 import Transport
 
 /// Answers `node list`, `node show` and the overview.
@@ -80,8 +82,9 @@ struct NodeHandler: Sendable {
                 if record.state == .active { reply.node.markSuspect() }
                 if let platform = record.platform { reply.node.processor = platform.wire }
                 for job in state.activeJobs(on: record.node) where job.node == record.node && viewer.includes(job) {
-                    reply.jobs.append(await summaries.summary(job))
+                    reply.jobs.append(await summaries.summary(job, status: nil))
                 }
+                if let membership = record.membership(in: await replica.status) { reply.node.membership = membership }
                 reply.departures = record.departures(state, now: now())
                 return reply
             }
@@ -97,9 +100,35 @@ struct NodeHandler: Sendable {
         let state = await replica.state
         if let record = state.node(node.node) {
             if let platform = record.platform { reply.node.processor = platform.wire }
-            reply.departures = record.departures(state, now: now())
+            if let membership = record.membership(in: await replica.status) { reply.node.membership = membership }
+            reply.departures = await departures(from: record, in: state, for: call)
         }
         return reply
+    }
+
+    /// What will happen to this node's jobs; a worker asks a full replica, since it does not know their destinations.
+    private func departures(
+        from record: NodeRecord,
+        in state: ClusterState,
+        for call: RPCCall
+    ) async -> [WireJobDeparture] {
+        guard let replicas = FullReplicas.current else { return record.departures(state, now: now()) }
+        guard record.isDraining, let others = otherNodes?.fanOut(for: call) else { return [] }
+        var planned: [WireJobDeparture] = []
+        if let other = await replicas.reachable() {
+            let request = WireNodeShowRequest.with { $0.node = record.node.rawValue }
+            planned = (try? await others.query(.nodeShow, request, of: other))?.departures ?? []
+        }
+        let viewer = state.visibility(for: .present)
+        return state.jobsLeft(on: record.node).filter(viewer.includes).map { job in
+            // Two users' jobs can have the same name.
+            let matches = planned.filter { $0.name == job.specification.name }
+            if matches.count == 1 { return matches[0] }
+            var departure = WireJobDeparture()
+            departure.name = job.specification.name
+            departure.message = "waits for the leader to move it"
+            return departure
+        }
     }
 
     private func wireNode() async -> WireNode {

@@ -11,6 +11,7 @@ import Replication
 import Storage
 import SubsystemCore
 import SwiftProtobuf
+import TLS
 import Transport
 
 /// Answers `job show` and `job explain`.
@@ -58,7 +59,7 @@ struct JobDetailHandler: Sendable {
         let status = await summaries.status(of: record)
         var reply = WireJobShowReply()
         reply.ageSeconds = age
-        reply.job = await summaries.summary(record)
+        reply.job = await summaries.summary(record, status: status)
         reply.specificationJson = await secrets.specification(of: record, for: call.request.peer).document.jsonText
         reply.checkpoints = await replica.state.listedCheckpoints(of: record).map(\.wire)
         reply.recentDecisions = try await replica.decisions(of: record.id, after: 0, limit: 20).map {
@@ -119,12 +120,18 @@ struct JobDetailHandler: Sendable {
     }
 
     func explain(_ request: WireJobExplainRequest, _ call: RPCCall) async throws -> WireJobExplainReply {
+        // A full replica wants only the samples, and the view may no longer have the job.
+        if FullReplicas.current != nil, let caller = call.peer.node, await replica.isFullReplica(caller) {
+            let samples = try await localSamples(of: JobID(rawValue: request.job.nameOrID))
+            return .with { $0.samples = Self.downsampled(samples) }
+        }
         let age = await replica.staleness(on: node)
         let record = try await replica.resolve(request.job.nameOrID)
         let limit = request.limit == 0 ? 1000 : Int(min(request.limit, 10_000))
         var reply = WireJobExplainReply()
         reply.ageSeconds = age
-        reply.job = await summaries.summary(record)
+        let status = await summaries.status(of: record)
+        reply.job = await summaries.summary(record, status: status)
         var decisions = try await replica.decisions(of: record.id, after: 0, limit: limit)
         decisions += try await replica.instanceHistory(of: record)
         reply.decisions = decisions.sorted { $0.sequence < $1.sequence }.suffix(limit).map {
@@ -133,19 +140,16 @@ struct JobDetailHandler: Sendable {
         if record.role.isGang, record.state.mayHaveContainer {
             reply.job = await summaries.summaries([record], summaries.statuses(of: [record], for: call))[0]
         }
-        reply.checkpointRule = await checkpointRule(record)
+        reply.checkpointRule = await checkpointRule(record, memory: status?.memory)
         reply.cutOff = await liveness.partitionMessage(record)
         let (samples, unreachableNodes) = try await samples(of: record, for: call)
-        // Downsample to the few thousand points that a chart can show.
-        let stride = max(1, samples.count / 4000)
-        reply.samples = samples.enumerated().filter { $0.offset % stride == 0 || $0.offset == samples.count - 1 }
-            .map(\.element)
+        reply.samples = Self.downsampled(samples)
         reply.silentNodes = unreachableNodes.map(\.rawValue)
         return reply
     }
 
     /// Explains the job's checkpoint interval.
-    private func checkpointRule(_ record: JobRecord) async -> String {
+    private func checkpointRule(_ record: JobRecord, memory: ByteCount?) async -> String {
         guard !record.state.isFinal, record.role.isRunnable else { return "" }
         if let interval = record.specification.checkpoint.interval {
             return "Checkpoints are taken every \(interval.text), as the job says."
@@ -156,21 +160,29 @@ struct JobDetailHandler: Sendable {
             return "No checkpoints are taken on node \(node). \(record.specification.checkpointFeature.impactIfMissing)"
         }
         guard controller.settings.intervalByCost else { return "" }
-        let memory = await controller.runtimeStatus(of: record.id)?.memory
         return record.costInterval(memory: memory, now: now())?.reason ?? ""
+    }
+
+    /// Reduces samples to the few thousand points that a chart can show.
+    private static func downsampled(_ samples: [WireSample]) -> [WireSample] {
+        let stride = max(1, samples.count / 4000)
+        return samples.enumerated().filter { $0.offset % stride == 0 || $0.offset == samples.count - 1 }.map(\.element)
+    }
+
+    private func localSamples(of job: JobID) async throws -> [WireSample] {
+        let bufferedSamples = await controller.unwrittenSamples.filter { $0.job == job }
+        // Reading the history flushes the replica's buffered writes.
+        _ = try await replica.decisions(of: job, limit: 1)
+        // The limit is ample: a chart shows a few thousand points, and a long job's history is downsampled.
+        return (try await store.samples(of: job, from: .epoch, limit: 20_000) + bufferedSamples).map(\.wire)
     }
 
     /// Collects a job's usage samples from all nodes that ran it, oldest first.
     ///
     /// `unreachableNodes` lists the nodes that are known to have samples and did not answer.
     func samples(of record: JobRecord, for call: RPCCall) async throws -> ([WireSample], unreachableNodes: [NodeID]) {
-        let bufferedSamples = await controller.unwrittenSamples.filter { $0.job == record.id }
-        // Reading the history also flushes the replica's buffered writes.
+        var samples = try await localSamples(of: record.id)
         let nodeHistory = try await replica.nodeHistory(of: record, forOutput: false)
-        // The limit is ample: a chart shows a few thousand points, and a long job's history is downsampled.
-        var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + bufferedSamples).map(
-            \.wire
-        )
         var unreachableNodes: [NodeID] = []
         if let others = otherNodes?.fanOut(for: call) {
             let queriedNodes = nodeHistory.nodes.filter { $0 != node.node }

@@ -5,9 +5,9 @@ import Replication
 /// The nodes that a job has run on, in order; its logs and usage samples remain on them.
 ///
 /// The job's record names only the last node. Earlier nodes are read from the job's history.
-struct JobNodeHistory: Equatable {
+struct JobNodeHistory: Equatable, Codable {
     /// One uninterrupted period on a node.
-    struct NodePeriod: Equatable {
+    struct NodePeriod: Equatable, Codable {
         var node: NodeID
         var since: Timestamp
         /// The time range of the node's data that belongs to this period.

@@ -26,7 +26,7 @@ struct OutputHandler: Sendable {
     }
 
     func logs(_ request: WireJobLogsRequest, _ replies: Replies<WireJobLogsReply>) async throws {
-        let record = try await replica.resolve(request.job.nameOrID)
+        let (record, history) = try await resolve(request.job.nameOrID, for: replies.call)
         try record.requireRunnable()
         guard request.tailLines <= LogQuery.tailLimit else {
             throw RPCFailure(
@@ -36,19 +36,47 @@ struct OutputHandler: Sendable {
             )
         }
         let call = replies.call
-        guard record.specification.usesDatasets else { return try await sendOutput(of: record, request, call) }
+        guard record.specification.usesDatasets else {
+            return try await sendOutput(of: record, request, call, history: history)
+        }
         // Check access before each message, since a data set grant may end while the log is being followed.
-        let sink = CheckedSink(sink: call.sink) {
+        let sink = CheckedSink(call.sink) {
             try await replica.requireDatasetAccess(to: record, for: call.request, at: now())
         }
         try await sink.check()
-        try await sendOutput(of: record, request, RPCCall(request: call.request, deadline: call.deadline, sink: sink))
+        let checkedCall = RPCCall(request: call.request, deadline: call.deadline, sink: sink)
+        try await sendOutput(of: record, request, checkedCall, history: history)
+    }
+
+    /// Resolves a job; a worker asks a full replica, which also knows archived jobs and a job's earlier nodes.
+    private func resolve(_ reference: String, for call: RPCCall) async throws -> (JobRecord, JobNodeHistory?) {
+        guard let replicas = FullReplicas.current else { return (try await replica.resolve(reference), nil) }
+        let inView = try? await replica.state.resolve(reference, for: .present)
+        if let inView, call.peer.node != nil { return (inView, nil) }
+        do {
+            let (record, history) = try await replicas.job(reference, for: call.peer.viewer)
+            // The end of a followed log is read from the view, which may be a moment behind.
+            if !record.state.isFinal, record.node == node.node {
+                try await replica.wait(within: .seconds(3)) { $0.job(record.id) != nil }
+            }
+            return (record, history)
+        } catch let failure as RPCFailure where failure.code == .unavailable {
+            guard let inView else { throw failure }
+            let partial = StaleReplySink(call.sink, leaderlessFor: .zero, isPartial: true)
+            try await partial.send(ByteBuffer())
+            return (inView, nil)
+        }
     }
 
     /// Sends a job's log from each node that ran it, in order.
     ///
     /// All available lines are sent first. It then throws if a node that is known to have lines did not answer.
-    func sendOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
+    func sendOutput(
+        of record: JobRecord,
+        _ request: WireJobLogsRequest,
+        _ call: RPCCall,
+        history: JobNodeHistory? = nil
+    ) async throws {
         if let callingNode = call.peer.node, !record.isReportable(by: callingNode),
             await replica.state.mayUse(.attributedCommands),
             await !replica.isVoter(callingNode)
@@ -61,7 +89,7 @@ struct OutputHandler: Sendable {
         }
         try await replica.requireResidency(of: record, on: node.node, for: call)
         if record.role.isGang { return try await sendOutput(ofGang: record, request, call) }
-        let nodeHistory = try await replica.nodeHistory(of: record, forOutput: true)
+        let nodeHistory = if let history { history } else { try await replica.nodeHistory(of: record, forOutput: true) }
         if !request.noStderr, otherNodes?.fanOut(for: call) != nil { try await warn(ofUnfetched: nodeHistory, call) }
         guard let others = otherNodes?.fanOut(for: call), let last = nodeHistory.periods.last,
             nodeHistory.nodes != [node.node]
@@ -170,7 +198,7 @@ struct OutputHandler: Sendable {
         _ missing: [(node: NodeID, why: RPCFailure)],
         _ state: ClusterState
     ) -> RPCFailure {
-        let departedNodes = missing.filter { state.node($0.node).map { $0.state == .left } ?? true }
+        let departedNodes = missing.filter { state.node($0.node).map { $0.state == .left } ?? !state.isView }
         let name = record.specification.name
         guard departedNodes.count < missing.count else {
             let names = departedNodes.map(\.node.rawValue).joined(separator: " and ")
@@ -197,19 +225,6 @@ extension WireLogLine {
             $0.isStderr = true
             $0.timeUnixSeconds = seconds
         }
-    }
-}
-
-/// Passes a stream on for as long as a check succeeds.
-private struct CheckedSink: RPCSink {
-    let sink: any RPCSink
-    let check: @Sendable () async throws -> Void
-
-    func reply(_ bytes: ByteBuffer) { sink.reply(bytes) }
-
-    func send(_ bytes: ByteBuffer) async throws {
-        try await check()
-        try await sink.send(bytes)
     }
 }
 

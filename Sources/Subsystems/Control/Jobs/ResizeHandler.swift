@@ -3,9 +3,11 @@ import ControlMessages
 import JobModel
 import Jobs
 import Methods
+import Peers
 import Placement
 import Replication
 import SubsystemCore
+import SwiftProtobuf
 import Transport
 
 /// Answers `job resize`.
@@ -16,9 +18,10 @@ struct ResizeHandler: Sendable {
     let lookup: JobLookup
     let deadlines: DeadlineGuard
     let now: @Sendable () -> Timestamp
+    var link: (any PeerLink)?
 
     var routes: [Route] {
-        [Route(.jobResize, resize)]
+        [Route(.jobResize, resize), Route(.resizeApply, handleApply)]
     }
 
     func resize(_ request: WireJobResizeRequest, _ call: RPCCall) async throws -> WireJobResizeReply {
@@ -40,26 +43,58 @@ struct ResizeHandler: Sendable {
         let refusal = "'\(record.specification.name)' was not resized"
         let command = Command.job(.requestResize(resize))
         let acceptance = try await deadlines.propose(keepingGuarantees: [command], else: refusal, "Ask for less")[0]
-        let (duration, problem) = await controller.applyNow(record.id, memory: memory)
+        let result = await apply(to: record, memory: memory)
         let updatedRecord = await replica.state.job(record.id) ?? record
-        if let problem {
+        if result.hasProblem {
             let isReverted = resize.memory != nil && updatedRecord.memoryLimit != memory
             let isPartlyApplied = isReverted && (resize.allocation != nil || resize.cpuLimit != nil)
             let limit = updatedRecord.memoryLimit.map { "its memory limit of \($0)" } ?? "no memory limit"
             throw RPCFailure(
                 .conflict,
-                "'\(record.specification.name)' was not resized\(isPartlyApplied ? " in full" : ""): \(problem). "
+                "'\(record.specification.name)' was not resized\(isPartlyApplied ? " in full" : ""): \(result.problem). "
                     + (isReverted
                         ? "It keeps \(limit)"
                         : "The new size is kept and tried again whenever the job changes; to undo that, resize it to its previous size")
             )
         }
         var reply = WireJobResizeReply()
-        reply.allocationVcpus =
-            (await controller.runtimeStatus(of: record.id)?.allocation ?? updatedRecord.allocation).rawValue
-        reply.seconds = duration.inSeconds
+        reply.allocationVcpus = result.hasAllocationVcpus ? result.allocationVcpus : updatedRecord.allocation.rawValue
+        reply.seconds = result.seconds
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
         reply.change = acceptance.decisions.compactMap { $0.decision.reason?.names["change"] }.joined(separator: " ")
+        return reply
+    }
+
+    /// Applies a committed resize here, or on the worker that runs the job.
+    private func apply(to record: JobRecord, memory: ByteCount?) async -> WireResizeApplyReply {
+        guard let link, record.state.mayHaveContainer, let holder = record.node, holder != node.node,
+            await replica.state.node(holder)?.owner == nil, await replica.state.has(.workerViews)
+        else { return await applyHere(to: record.id, memory: memory) }
+        var request = WireResizeApplyRequest()
+        request.job = record.id.rawValue
+        request.index = await replica.indexedState.index
+        if let memory { request.memoryBytes = memory.rawValue }
+        do { return try await link.call(.resizeApply, request, on: holder) } catch {
+            return .with { $0.problem = "its node \(holder) does not answer" }
+        }
+    }
+
+    private func handleApply(_ request: WireResizeApplyRequest, _ call: RPCCall) async throws -> WireResizeApplyReply {
+        try await replica.requireVoter(call)
+        await replica.catchUpView(through: request.index)
+        guard await replica.waitUntilReady(for: .seconds(3), through: request.index) else {
+            return .with { $0.problem = "its node \(node.node) has not learned of the new size yet" }
+        }
+        let memory = request.hasMemoryBytes ? ByteCount(rawValue: request.memoryBytes) : nil
+        return await applyHere(to: JobID(rawValue: request.job), memory: memory)
+    }
+
+    private func applyHere(to job: JobID, memory: ByteCount?) async -> WireResizeApplyReply {
+        let (duration, problem) = await controller.applyNow(job, memory: memory)
+        var reply = WireResizeApplyReply()
+        reply.seconds = duration.inSeconds
+        if let problem { reply.problem = problem }
+        if let status = await controller.runtimeStatus(of: job) { reply.allocationVcpus = status.allocation.rawValue }
         return reply
     }
 
@@ -163,4 +198,15 @@ struct ResizeHandler: Sendable {
         guard let limit = quota.limitExceeded(by: wanted) else { return }
         throw RPCFailure(.conflict, "account '\(record.shareAccount)' may have \(limit) at once; ask for less")
     }
+}
+
+extension Method<WireResizeApplyRequest, WireResizeApplyReply> {
+    /// Has a worker apply a resize, which only a full replica can check against quotas and deadlines.
+    static let resizeApply = Self(
+        .resizeApply,
+        routing: .local,
+        permission: .node,
+        on: .votersOnly,
+        timeout: { _ in .seconds(15) }
+    )
 }

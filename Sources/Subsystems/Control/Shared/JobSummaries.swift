@@ -3,10 +3,12 @@ import ClusterState
 import ControlMessages
 package import JobModel
 package import Jobs
+import Methods
 package import Peers
 import Placement
 package import Replication
 package import SubsystemCore
+import SwiftProtobuf
 import Transport
 
 /// Builds the summaries of jobs that lists, watches and `job show` return.
@@ -42,7 +44,10 @@ package struct JobSummaries: Sendable {
     private static let explainedArrayLimit = 64
 
     func summary(_ record: JobRecord) async -> WireJobSummary {
-        let status = await status(of: record)
+        await summary(record, status: status(of: record))
+    }
+
+    func summary(_ record: JobRecord, status: JobRuntimeStatus?) async -> WireJobSummary {
         var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
         // Only jobs near the head of the queue have a wait reason in their records, so compute the reason here.
         if summary.hasEstimate, record.awaitsFirstPlacement, record.role.isRunnable,
@@ -63,14 +68,30 @@ package struct JobSummaries: Sendable {
         return await controller.estimator.reasons(for: [array])[0]?.reason ?? stored
     }
 
-    /// A job's runtime status, from this node or from the user-owned node that runs it.
+    /// A job's runtime status, from this node or from the worker or owned node that runs it.
     func status(of record: JobRecord) async -> JobRuntimeStatus? {
         if !record.role.isGang, let own = await controller.runtimeStatus(of: record.id) { return own }
-        guard node.owner == nil, record.state.mayHaveContainer, let holder = record.node,
-            await replica.state.node(holder)?.owner != nil
+        guard record.state.mayHaveContainer, let holder = record.node, holder != node.node, await !replica.isView,
+            await !replica.isFullReplica(holder)
         else { return nil }
+        guard await replica.state.node(holder)?.owner != nil else { return await status(of: record.id, on: holder) }
         let report = await otherNodes?.reports(of: [holder])[holder]
         return report?.jobs.first { $0.id == record.id.rawValue }.map(JobRuntimeStatus.init)
+    }
+
+    /// Asks a worker for all that `job show` measures.
+    private func status(of job: JobID, on worker: NodeID) async -> JobRuntimeStatus? {
+        guard await !liveness.isUnreachable(worker),
+            let reply = try? await otherNodes?.query(.jobShow, .with { $0.job.nameOrID = job.rawValue }, of: worker)
+        else { return nil }
+        var status = JobRuntimeStatus(reply.job)
+        status.memoryPeak = ByteCount(rawValue: Int64(clamping: reply.memoryPeakBytes))
+        if (0...1e12).contains(reply.throttledSeconds) { status.throttledTime = .seconds(reply.throttledSeconds) }
+        if reply.cpuPressure >= 0 { status.cpuPressure = reply.cpuPressure }
+        if reply.hasSpeed {
+            status.speed = (reply.speed.fixedSeconds, reply.speed.divisibleCpuSeconds, Int(reply.speed.iterationsSeen))
+        }
+        return status
     }
 
     /// The summaries of the jobs, in the order of `records`.

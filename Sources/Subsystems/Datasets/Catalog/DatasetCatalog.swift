@@ -22,7 +22,7 @@ struct DatasetCatalog: Sendable {
     }
 
     private func list(_ request: WireDatasetListRequest, _ call: RPCCall) async throws -> WireDatasetListReply {
-        let view = CatalogView(state: await replica.state, viewer: call.peer.viewer, time: now())
+        let view = CatalogView(state: await replica.state, viewer: call.viewer, time: now())
         var reply = WireDatasetListReply()
         var budget = ReplyBudget(byteCount: 900 << 10)
         if let user = view.viewer.user { reply.notices = view.state.datasets.notices(for: user, at: view.time) }
@@ -39,7 +39,7 @@ struct DatasetCatalog: Sendable {
 
     private func show(_ request: WireDatasetShowRequest, _ call: RPCCall) async throws -> WireDatasetReply {
         let reference = try DatasetReference(inRequest: request.name)
-        let view = CatalogView(state: await replica.state, viewer: call.peer.viewer, time: now())
+        let view = CatalogView(state: await replica.state, viewer: call.viewer, time: now())
         let dataset = try view.dataset(reference.name)
         var reply = WireDatasetReply()
         reply.dataset = view.details(dataset)
@@ -131,7 +131,7 @@ struct DatasetCatalog: Sendable {
             after = await replica.state
         }
         if let refusal = outcome.refusal { throw refusal }
-        let view = CatalogView(state: after, viewer: call.peer.viewer, time: time)
+        let view = CatalogView(state: after, viewer: call.viewer, time: time)
         var reply = WireDatasetReply()
         if let dataset = try? view.dataset(name) { reply.dataset = view.details(dataset) }
         let affected = Self.affected(by: change, of: name, at: time, in: after.datasets)

@@ -21,7 +21,7 @@ struct LineageHandler: Sendable {
             throw RPCFailure(.invalid, "the direction is up or down; leave it out for both")
         }
         // Read the state before the archive, so that a job that ends meanwhile is in at least one of them.
-        let view = CatalogView(state: await replica.state, viewer: call.peer.viewer, time: now())
+        let view = CatalogView(state: await replica.state, viewer: call.viewer, time: now())
         var page = try LineagePage(request, view: view, store: await replica.recordStore())
         let starts: (up: [DatasetVersionID], down: [DatasetVersionID])
         if request.job.isEmpty {

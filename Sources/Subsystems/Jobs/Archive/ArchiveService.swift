@@ -11,6 +11,7 @@ package import Replication
 import ServiceLifecycle
 package import Storage
 import SwiftProtobuf
+import Transport
 
 /// Fills the gaps in this agent's archive of ended jobs, and serves the archive to other agents.
 ///
@@ -29,6 +30,8 @@ package actor ArchiveService: Service {
     private let logger: Logger
     /// The archive has no gap up to this number.
     private var completeThrough: UInt64 = 0
+    /// The log index of the snapshot after which `completeThrough` was found.
+    private var snapshotIndex: UInt64 = 0
     /// The number of consecutive rounds in which no voter had the missing jobs.
     ///
     /// Several rounds are allowed, because a voter may still be fetching them itself.
@@ -46,12 +49,16 @@ package actor ArchiveService: Service {
 
     package func run() async throws {
         await repeatUntilShutdown(every: .seconds(2), unless: replica.idleBackoff) {
+            guard await !self.replica.isView else { return .cluster }
             await self.fillGaps()
             return await self.replica.state.lastArchived > self.completeThrough ? nil : .jobs
         }
     }
 
     private func fillGaps() async {
+        // A demotion erases the archive, and the next promotion installs a snapshot.
+        let skipped = await replica.recordsSkippedThrough
+        if exchange(&snapshotIndex, with: skipped) != skipped { completeThrough = 0 }
         let last = await replica.state.lastArchived
         guard last > completeThrough else { return }
         do {
@@ -104,7 +111,8 @@ package actor ArchiveService: Service {
         return true
     }
 
-    func handleFetch(_ request: WireArchiveFetchRequest) async throws -> WireArchiveFetchReply {
+    func handleFetch(_ request: WireArchiveFetchRequest, _ call: RPCCall) async throws -> WireArchiveFetchReply {
+        try await replica.requireFullReplica(call.request)
         let archive = await replica.archive()
         let requestedNumbers = RangeSet(request.first..<max(request.first, request.beyond))
         var reply = WireArchiveFetchReply()

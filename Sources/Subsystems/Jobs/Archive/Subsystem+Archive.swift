@@ -7,11 +7,11 @@ import Logging
 import Methods
 
 extension Subsystem {
-    /// Bounds the replicated state by moving ended jobs to each agent's disk.
+    /// Bounds the replicated state by moving ended jobs to the disks of the full replicas.
     package static func archive(_ service: ArchiveService, limits: StateLimits) -> Subsystem {
         Subsystem(
             "archive",
-            routes: [Route(.archiveFetch) { request, _ in try await service.handleFetch(request) }],
+            routes: [Route(.archiveFetch) { try await service.handleFetch($0, $1) }],
             controllers: [ArchiveController(limits: limits)],
             services: [service]
         )
@@ -21,7 +21,7 @@ extension Subsystem {
 extension Method<WireArchiveFetchRequest, WireArchiveFetchReply> {
     /// Fetches archived jobs by number.
     ///
-    /// Any node may call it, because all nodes have seen these jobs in the log.
+    /// Only full replicas may call it.
     static let archiveFetch = Self(
         .archiveFetch,
         routing: .local,

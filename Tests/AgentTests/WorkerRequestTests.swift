@@ -1,0 +1,168 @@
+import ClusterState
+import ControlMessages
+import HTTPServer
+import JobModel
+import Methods
+import NIO
+import NIOHTTP1
+import SwiftProtobuf
+import TLS
+import Testing
+import Transport
+
+@testable import Agent
+@testable import AgentTestSupport
+@testable import Control
+@testable import Jobs
+@testable import Monitoring
+@testable import Peers
+@testable import Records
+@testable import Replication
+
+/// A worker has only a view, but its users get the leader's answers.
+@Suite(.timeLimit(.minutes(5)))
+struct WorkerRequestTests {
+    private let privacy = PrivacyTests()
+
+    private func userReads(of agent: ClusterAgent) -> [WireMethod] {
+        let methods = WireMethod.allCases.compactMap { try? agent.assembly.routes.route(of: $0).method }
+        return methods.filter { method in
+            guard case .user = method.permission else { return false }
+            if case .namedNode = method.routing { return false }
+            return method.effect == .read && method.routing != .local && method.streaming != .bidirectional
+        }.map(\.number)
+    }
+
+    private func run(_ name: String, on agent: ClusterAgent, leader: ClusterAgent) async throws -> JobID {
+        let id = try await leader.submit(name, on: agent.node)
+        try await ClusterBench.until { await agent.replica.state.job(id)?.state == .running }
+        return id
+    }
+
+    @Test func `Every read names the same work through a worker as on the leader`() async throws {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let work = try await PlantedWork(on: agents[0])
+            let worker = try await bench.worker("w", seeds: ["a"])
+            let named = PrivacyTests.requests(naming: "zq7job") + PrivacyTests.requests(naming: "zq7ended")
+            for method in userReads(of: worker) {
+                for request in [[], [0x08, 1, 0xA0, 1, 100], named[0], named[5], named[11]] {
+                    let signer = PlainSigner(identity: ClusterAgent.user)
+                    let signed = try SignedRequest.sign(ByteBuffer(bytes: request), of: method, by: signer)
+                    // Replies contain times, so compare the refusals and the names in them.
+                    func outline(from agent: ClusterAgent) async -> [String] {
+                        let text = await privacy.answer(method, Array(buffer: signed), agent, as: ClusterAgent.user)
+                        return text.hasPrefix("refused") ? [text] : work.references.filter { text.contains($0) }
+                    }
+                    let before = await outline(from: agents[0])
+                    let answer = await outline(from: worker)
+                    let after = await outline(from: agents[0])
+                    #expect([before, after].contains(answer), "\(method) \(request)")
+                }
+            }
+            let members = try await worker.ask(.clusterMembers, .init()).members
+            #expect(members.map(\.membership) == ["voter", "worker"])
+        }
+    }
+
+    @Test func `A worker's certificate gets nothing about other nodes' jobs`() async throws {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let leader = agents[0]
+            let work = try await PlantedWork(on: leader)
+            let worker = try await bench.worker("w", seeds: ["a"])
+            let identity = PeersInMemoryNetwork.identity(worker.node)
+            try await leader.replica.propose(.access(.setGates([.unsignedActs], closed: true, by: nil, time: .epoch)))
+            for method in userReads(of: leader) + [.nodeShow, .nodeMetrics] {
+                for request in PrivacyTests.plainRequests {
+                    let own = await privacy.answer(method, request, leader, as: identity)
+                    #expect(!work.isLeaked(by: own, afterSending: []), "\(method) \(request): \(own)")
+                }
+                let unsigned = await privacy.answer(method, [], worker, as: PlantedWork.user("eve", .read))
+                #expect(!work.isLeaked(by: unsigned, afterSending: []), "\(method): \(unsigned)")
+            }
+            #expect(
+                await failure { _ = try await leader.ask(.archiveFetch, .init(), as: identity) }?.code == .forbidden
+            )
+            #expect(await failure { _ = try await leader.ask(.recordFetch, .init(), as: identity) }?.code == .forbidden)
+            var lookup = WireJobLookupRequest()
+            lookup.job = work.id
+            lookup.seesAll = true
+            #expect(await failure { _ = try await leader.ask(.jobLookup, lookup, as: identity) }?.code == .notFound)
+            let oldStatus = await privacy.answer(.status, [], worker, as: ClusterAgent.user)
+            #expect(!oldStatus.hasPrefix("refused"))
+
+            let scrape = HTTPListener.Request(path: ["targets"], host: "w:1", client: ClusterAgent.user)
+            #expect(await worker.assembly.monitoring.respond(to: scrape).text.contains("cluster-metrics=yes"))
+            try await leader.replica.propose(.access(.setGates([.privacy], closed: false, by: nil, time: .epoch)))
+            #expect(await worker.assembly.monitoring.respond(to: scrape).status == .ok)
+        }
+    }
+
+    @Test func `A job on a worker has its history, can be resized, and keeps its log when archived`() async throws {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let leader = agents[0]
+            let worker = try await bench.worker("w", seeds: ["a"])
+            let other = try await bench.worker("x", seeds: ["a"])
+            let id = try await run("solver", on: worker, leader: leader)
+            let logs = WireJobLogsRequest.with { $0.job = .named("solver") }
+            worker.output.write("said")
+            for agent in [leader, worker, other] {
+                #expect(try await !agent.ask(.jobShow, .with { $0.job = logs.job }).recentDecisions.isEmpty)
+                #expect(try await agent.ask(.jobExplain, .with { $0.job = logs.job }).silentNodes.isEmpty)
+                #expect(try await agent.listen(.jobLogs, logs).flatMap(\.lines).count == 1)
+                #expect(try await agent.ask(.nodeShow, .with { $0.node = "w" }).jobs.map(\.name) == ["solver"])
+            }
+            var resize = WireJobResizeRequest()
+            resize.job = logs.job
+            resize.vcpus = 1
+            #expect(try await other.ask(.jobResize, resize).allocationVcpus == 1)
+            #expect(await worker.replica.state.job(id)?.pinnedAllocation == VCPUCount(1))
+
+            var limits = await leader.replica.state.limits
+            limits.endedJobs = 1
+            try await leader.replica.propose(.job(.configure(limits)))
+            _ = try await run("later", on: leader, leader: leader)
+            for name in ["solver", "later"] { _ = try await other.ask(.jobCancel, .with { $0.job = .named(name) }) }
+            try await ClusterBench.until { await worker.replica.state.job(id) == nil }
+            for agent in [leader, worker, other] {
+                #expect(try await agent.listen(.jobLogs, logs).flatMap(\.lines).count == 1)
+            }
+        }
+    }
+
+    @Test func `Without a leader a full replica answers, and without one a worker says what it lacks`() async throws {
+        try await ClusterBench.with(["a", "b", "c"]) { bench, agents in
+            let worker = try await bench.worker("w", seeds: ["a"])
+            _ = try await run("own", on: worker, leader: agents[0])
+            _ = try await run("foreign", on: agents[2], leader: agents[0])
+            for agent in agents[...1] { await agent.kill() }
+            let whole = try await worker.ask(.jobList, .init())
+            #expect(whole.jobs.map(\.name) == ["own", "foreign"])
+            #expect(!whole.isPartialReply)
+
+            await agents[2].kill()
+            #expect(await failure { _ = try await worker.ask(.jobList, .init()) }?.code == .unavailable)
+            #expect(await failure { _ = try await worker.ask(.datasetList, .init()) }?.code == .unavailable)
+            let foreign = WireJobShowRequest.with { $0.job = .named("foreign") }
+            #expect(await failure { _ = try await worker.ask(.jobShow, foreign) }?.code == .unavailable)
+            let partial = try await worker.ask(.jobList, .with { $0.allowsPartial = true })
+            #expect(partial.jobs.map(\.name) == ["own"])
+            #expect(partial.isPartialReply)
+            #expect(try await worker.ask(.status, .init()).isPartialReply)
+            worker.output.write("said")
+            #expect(try await worker.listen(.jobLogs, .with { $0.job = .named("own") }).flatMap(\.lines).count == 1)
+        }
+    }
+
+    @Test func `A token does not change what workers know about users`() throws {
+        let user = UserID(rawValue: "bo")
+        var users = UserTable()
+        users[user] = UserRecord(name: user)
+        let hash = String(repeating: "a", count: 64)
+        try users.add(
+            UserKey(hash: hash, kind: .token, user: user, role: .read, created: .epoch, expires: .epoch + .seconds(9))
+        )
+        #expect(users.forWorkers { _ in true } == UserTable())
+        users[user]?.isDisabled = true
+        #expect(users.forWorkers { _ in false }[user]?.isDisabled == true)
+    }
+}
