@@ -201,7 +201,7 @@ let layers: [[Target]] = [
             module("Gossip", ["WireFormat", "ResourceSamples", "SWIM"]),
             module("Secrets", ["Storage"]),
             module("Sites", ["Overlay"]),
-            module("Network", ["WireFormat", "Overlay", "Tunnels", "Sites"]),
+            module("Network", ["WireFormat", "Overlay", "Storage", "Tunnels", "Sites"]),
             module("Copies", ["Checkpointing", "Placement", "ImageStore", "Secrets"]),
             module(
                 "Jobs",

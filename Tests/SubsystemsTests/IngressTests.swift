@@ -1,3 +1,4 @@
+import ClusterState
 import JobModel
 import Testing
 
@@ -29,13 +30,19 @@ struct IngressTests {
         return record
     }
 
-    private func service(_ instances: JobRecord...) -> ServiceView {
+    private func service(_ instances: JobRecord...) -> ServiceEndpoints {
         var settings = ServiceSettings()
         settings.port = 8080
         settings.routes = [
             .http(host: "a.org", path: "/", certificate: .cluster), .tcp(port: 70, sendsProxyProtocol: true),
         ]
-        return ServiceView(record: record("shop"), settings: settings, status: ServiceStatus(), instances: instances)
+        let view = ServiceView(
+            record: record("shop"),
+            settings: settings,
+            status: ServiceStatus(),
+            instances: instances
+        )
+        return ServiceEndpoints(view, secrets: SecretTable())
     }
 
     @Test func `Only ready instances get requests, also while they migrate`() {
@@ -66,7 +73,7 @@ struct IngressTests {
     @Test func `A retiring instance is drained only when the proxy was told to disable it`() {
         let before = service(instance("x", .running, isReady: true))
         let after = service(instance("x", .running, isReady: true, isRetiring: true))
-        func isEnabled(told: ServiceView) -> Bool? {
+        func isEnabled(told: ServiceEndpoints) -> Bool? {
             ProxyTraffic(of: after, PoolSample(), configuration: ProxyConfiguration([told], certificates: [:]))?
                 .servers[JobID(rawValue: "x")]?.isEnabled
         }

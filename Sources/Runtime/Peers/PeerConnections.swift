@@ -189,6 +189,8 @@ package final class PeerConnections: PeerLink {
 
     /// Returns the client for a node, connecting if necessary; throws `RPCFailure` with `wasNotBegun` set.
     func client(of node: NodeID, _ lane: MethodLane, within timeout: Duration?) async throws -> RPCClient {
+        if let client = connections.withLock({ $0?[Key(node: node, lane: lane)] })?.openClient { return client }
+        if node != self.node { _ = await context.directory.knows(node, over: self) }
         guard let connection = connection(to: node, lane) else {
             let why =
                 if node == self.node {

@@ -27,7 +27,7 @@ extension PeerContext {
     /// The maximum number of agents that relay a tunnel.
     ///
     /// For comparison, a tunnel between two pilots (agents inside batch jobs) at different sites needs four relays.
-    fileprivate static let hopLimit = 6
+    static let hopLimit = 6
     private static let openingTimeout = TimeAmount.seconds(15)
 
     /// The next agent on the route to a node, or the node itself if no relay is needed.
@@ -97,13 +97,14 @@ extension PeerConnections {
     ///
     /// For a tunnel that ends at this node, it calls `serve` on the channel's event loop.
     package func tunnelRoute(serve: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>) -> Route {
-        Route(bidirectional: .tunnel) { [context, node] request, further, replies in
+        Route(bidirectional: .tunnel) { [self, context, node] request, further, replies in
             guard request.node != node.rawValue else {
                 let (_, socket) = try await socketPair(on: context.group.next(), initializer: serve)
                 return try await Self.relayTunnel(socket, further, replies)
             }
             let target = NodeID(rawValue: request.node)
             let call = replies.call
+            if isDNSLabel(request.node) { _ = await context.directory.knows(target, over: self) }
             let isForeign = call.peer.owner.map { context.directory.uplinks[target] != nil && target.owner != $0 }
             guard isDNSLabel(request.node), isForeign != true, request.hopCount < PeerContext.hopLimit else {
                 throw RPCFailure(.forbidden, "node \(node) refuses to open a tunnel to \(quoted(request.node))")

@@ -4,20 +4,20 @@ package import JobModel
 
 extension ClusterState {
     /// The nodes that have an address in the network, sorted by name.
+    ///
+    /// A view has those of its own site, and the gateways of all sites.
     package var networkMembers: [NetworkMember] {
+        networkView.isEmpty ? networkMembers(network.attachments, among: nodes) : networkView.members
+    }
+
+    /// The members of whole sites, given the attachments and records of all their nodes.
+    func networkMembers(_ attachments: [NetworkAttachment], among nodes: [NodeRecord]) -> [NetworkMember] {
         let sitesWithGateway = Set(nodes.filter { $0.role == .gateway && $0.state != .left }.map(\.site))
         var counts: [SiteID: Int] = [:]
-        return network.attachments.compactMap { attachment in
+        return attachments.compactMap { attachment in
             let report = attachment.report
             let record = node(attachment.report.node)
-            guard let address = network.site(report.site)?.address(ofNode: attachment.index) else { return nil }
-            var member = NetworkMember(
-                node: report.node,
-                site: report.site,
-                address: address,
-                underlay: report.underlay
-            )
-            member.publicAddresses = report.publicAddresses ?? []
+            guard var member = network.member(report.node) else { return nil }
             counts[report.site, default: 0] += 1
             member.isGateway =
                 sitesWithGateway.contains(report.site) ? record?.role == .gateway : counts[report.site] ?? 0 <= 2
@@ -27,16 +27,25 @@ extension ClusterState {
         }
     }
 
-    /// The configuration of a node's interfaces and routes; nil while the node has no address in the network.
+    /// A node's plan with all nodes and containers of the full state; nil while the node has no address in the network.
     package func networkPlan(of node: NodeID) -> NetworkPlan? {
-        var plan = NetworkPlan(
-            of: node,
-            network,
-            members: networkMembers,
-            containers: jobs(in: .withOwnAddress).compactMap(\.placedAddress) + addressLeases.map(\.placedAddress)
-        )
+        let members = networkMembers
+        var containers = placedAddresses
+        for index in containers.indices {
+            containers[index].site = network.attachment(of: containers[index].node)?.report.site
+        }
+        let underlays = members.map(\.underlay)
+        let addresses = underlays + members.flatMap(\.publicAddresses) + nodes.compactMap(\.numericAddress)
+        var plan = NetworkPlan(of: node, network, members: members, containers: containers)
         plan?.vpnClients = networkPolicy.guests
+        plan?.isPrivate = access.isEnforced(.privacy)
+        plan?.publicUnderlays = Set(underlays.filter { !$0.isPrivate })
+        plan?.publicAddresses = Set(addresses.filter { !$0.isPrivate })
         return plan
+    }
+
+    var placedAddresses: [PlacedAddress] {
+        jobs(in: .withOwnAddress).compactMap(\.placedAddress) + addressLeases.map(\.placedAddress)
     }
 
     /// The addresses that are reserved for containers which successive array tasks reuse.
@@ -85,9 +94,8 @@ extension ClusterState {
         }
         for lease in addressLeases { cluster.jobs.append((lease.address, lease.name)) }
         for record in members where record.state != .left {
-            let host = record.address[..<(record.address.lastIndex(of: ":") ?? record.address.endIndex)]
             let reported = network.attachment(of: record.node)?.report.underlay
-            if let address = reported ?? IPAddress(String(host.filter { !"[]".contains($0) })) {
+            if let address = reported ?? record.numericAddress {
                 cluster.machines.append((IPPrefix(address), "the address of node \(record.node)"))
             }
             if let bridge = record.network, bridge.isRouted != true {

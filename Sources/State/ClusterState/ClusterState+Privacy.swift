@@ -104,7 +104,7 @@ extension ClusterState {
         guard let address = IPAddress(String(text.trimmingPrefix("::ffff:"))) else { return refusal("") }
         let clusterNetworks = network.settings.map { [IPPrefix($0.range), $0.range6] } ?? []
         let isNodeAddress =
-            localAddresses.contains { IPAddress($0) == address }
+            localAddresses.contains { IPAddress($0) == address } || viewHasNode(at: address)
             || nodes.contains {
                 $0.address.hasPrefix("\(address):") || $0.address.hasPrefix("[\(address)]:")
                     || network.attachment(of: $0.node)?.report.underlay == address
@@ -115,6 +115,7 @@ extension ClusterState {
         }
         guard let ipv4 = address.ipv4 else { return refusal("; use an IPv4 address") }
         if access.allowedAddresses.contains(where: { $0.covers(ipv4, port: port, from: node) }) { return nil }
+        if viewHasContainer(at: ipv4, of: account) { return nil }
         if jobs(in: .withOwnAddress).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == account }) {
             return nil
         }

@@ -50,32 +50,12 @@ package struct Firewall: Sendable, Equatable {
         self.machine = machine
     }
 
-    /// The sets and chains of the filter's nftables table.
-    package var text: String { (sets + baseChains + policyChains).joined() }
-
-    private var sets: [String] {
-        let settings = plan.settings
-        let lans = plan.sites.flatMap(\.lans)
-        let localAddresses = Set(
-            plan.containers.filter { $0.node == plan.localMember.node }.map(\.address) + incomingAddresses
-        ).sorted()
-        let nodes = plan.members.map { IPPrefix($0.underlay) }
-        let senders = localAddresses.map { "\(Self.text($0.hardwareAddress)) . \(settings.ipv6($0))" }
-        let elements = senders.isEmpty ? "" : "elements = { \(senders.joined(separator: ", ")) }\n"
-        return [
-            "set senders {\ntype ether_addr . ipv6_addr\n\(elements)}\n",
-            set("containers", plan.sites.flatMap { settings.dualStack($0.subnet) }),
-            set("here", localAddresses.flatMap { settings.dualStack($0) }),
-            set("isolated", addresses(of: plan.containers.filter(\.isIsolated))),
-            set("cluster", plan.containerNetworks),
-            set("routed", plan.containerNetworks + lans),
-            set("guarded", plan.containerNetworks + lans + nodes + Self.privateNetworks),
-            set(
-                "tunnelled",
-                plan.containerNetworks + plan.sites.filter { $0.site != plan.localMember.site }.flatMap(\.lans)
-            ),
-            set("neighbours", plan.members(of: plan.localMember.site).map { IPPrefix($0.underlay) }),
-        ]
+    /// The filter's nftables table: its empty sets and its chains, and the elements of each set.
+    ///
+    /// When jobs and nodes come and go, usually only elements change.
+    package var table: (body: String, elements: [String: [String]]) {
+        let sets = FirewallSets(plan, rules: rules, incomingAddresses: incomingAddresses)
+        return (sets.declarations + (baseChains + policyChains(accounts: sets.accountNames)).joined(), sets.elements)
     }
 
     /// Prevents routing loops while nodes learn of a migration at different times.
@@ -94,19 +74,13 @@ package struct Firewall: Sendable, Equatable {
     /// The lost node's kernel still answers on the frozen container's connections, which the restored container also
     /// uses.
     private var lostNodeRules: [String] {
-        let site = plan.members(of: plan.localMember.site)
-        return [false, true].flatMap { isGateway -> [String] in
-            let lost = site.filter { !$0.isLive && $0.isGateway == isGateway }.map { Self.text($0.hardwareAddress) }
-            guard !lost.isEmpty else { return [] }
-            // A gateway whose agent is down still forwards other sites' packets. So for a lost gateway, drop only the
-            // addresses of containers at this site.
-            let live = Set<NodeID?>((isGateway ? site : plan.members).filter(\.isLive).map { $0.node })
-            let placed = addresses(of: plan.containers.filter { live.contains($0.node) })
-            let sender = "iifname \"\(NetworkMember.vxlanInterface)\" ether saddr { \(lost.joined(separator: ", ")) }"
-            return ["ip", "ip6"].compactMap { family in
-                Self.list(placed, family).map { "\(sender) \(family) saddr \($0) counter drop" }
-            }
+        let sender = "iifname \"\(NetworkMember.vxlanInterface)\" ether saddr"
+        let workers = forEachFamily {
+            "\(sender) @lost_workers \($0) saddr @containers_\($0) \($0) saddr != @stranded_\($0) counter drop"
         }
+        // A gateway whose agent is down still forwards other sites' packets. So for a lost gateway, drop only the
+        // addresses of containers at this site.
+        return workers + forEachFamily { "\(sender) @lost_gateways \($0) saddr @running_\($0) counter drop" }
     }
 
     /// The base chains, which select the packets to filter and drop spoofed source addresses.
@@ -188,12 +162,12 @@ package struct Firewall: Sendable, Equatable {
     }
 
     /// The policy: the chain `judge` tries `asks` (new connections), then `answers` (replies), and drops the rest.
-    private var policyChains: [String] {
+    private func policyChains(accounts: [String]) -> [String] {
         func all(isReply: Bool) -> [String] {
             let configuredRules = rules.flatMap { lines(of: $0, isReply: isReply) }
+            let defaults = defaults(isReply: isReply, accounts: accounts)
             // Without deny rules the order does not matter, so the defaults go first, since they match most packets.
-            return rules.contains(where: \.denies)
-                ? configuredRules + defaults(isReply: isReply) : defaults(isReply: isReply) + configuredRules
+            return rules.contains(where: \.denies) ? configuredRules + defaults : defaults + configuredRules
         }
         // Clamps the TCP MSS for hosts that ignore ICMP; the kernel only ever lowers it.
         // The IP and TCP headers take 40 bytes in IPv4, and 60 in IPv6.
@@ -219,61 +193,51 @@ package struct Firewall: Sendable, Equatable {
                 // `meta oif != 0` matches only forwarded packets. It keeps isolated containers from reaching this node
                 // at a public address.
                 forEachFamily {
-                    "\($0) saddr @isolated_\($0) \($0) daddr != @guarded_\($0) \(exceptNodes($0))meta oif != 0 accept"
+                    "\($0) saddr @isolated_\($0) \($0) daddr != @guarded_\($0) \($0) daddr != @nodes_\($0) "
+                        + "meta oif != 0 accept"
                 }
             ),
             chain("answers", all(isReply: true)),
         ]
     }
 
-    /// The match expression that excludes the nodes' additional public addresses; empty if they have none.
-    private func exceptNodes(_ family: String) -> String {
-        let addresses = Set(plan.members.flatMap(\.publicAddresses)).map { IPPrefix($0) }
-        return Self.list(addresses.sorted { $0.description < $1.description }, family).map {
-            "\(family) daddr != \($0) "
-        } ?? ""
-    }
-
     /// Drops all incoming TCP connections to work spaces, which do no authentication of their own.
     ///
     /// The owner is not affected, because the owner's connections originate inside the work space's network namespace.
     private var workspaceRules: [String] {
-        let workspaceAddresses = addresses(of: plan.containers.filter(\.refusesConnections))
-        return ["ip", "ip6"].compactMap { family in
-            Self.list(workspaceAddresses, family).map {
-                "\(family) daddr \($0) tcp flags & (syn | ack) == syn counter drop"
-            }
-        }
+        forEachFamily { "\($0) daddr @workspaces_\($0) tcp flags & (syn | ack) == syn counter drop" }
     }
 
     /// The default policy, under which an isolated container may connect only to containers of its own account.
-    private func defaults(isReply: Bool) -> [String] {
-        let accounts = Dictionary(grouping: plan.containers.filter(\.isIsolated), by: \.account).values
-            .filter { $0.count > 1 }.sorted { $0[0].address < $1[0].address }
-        let from = isReply ? "daddr" : "saddr"
-        let to = isReply ? "saddr" : "daddr"
+    ///
+    /// The sets `isolated` and `checked` hold only local containers. The nodes at the two ends of a connection each
+    /// enforce the policy for their end.
+    private func defaults(isReply: Bool, accounts: [String]) -> [String] {
         let amongContainers = ["ip", "ip6"].flatMap { family -> [String] in
-            let addressMatch =
-                "\(family) \(from) @containers_\(family) \(family) \(from) != @isolated_\(family) "
-                + "\(family) \(to) @containers_\(family)"
+            func ends(_ source: String, _ destination: String) -> String {
+                "\(family) saddr @\(source)_\(family) \(family) daddr @\(destination)_\(family)"
+            }
+            func fromUnisolated(exceptTo set: String) -> String {
+                ends("containers", "containers") + " \(family) saddr != @isolated_\(family) "
+                    + "\(family) daddr != @\(set)_\(family)"
+            }
+            guard isReply else {
+                let matches = [fromUnisolated(exceptTo: "checked"), ends("unisolated", "checked")]
+                return (matches + accounts.map { ends($0, $0) }).map { "\($0) accept" }
+            }
+            func replies(_ ports: [FirewallRule.Port], _ matches: String...) -> [String] {
+                matches.flatMap { match in ports.map { "\(match) \(Self.match($0, family, isReply: true)) accept" } }
+            }
             // Any UDP packet to a high port looks like a reply, so an isolated container needs a rule to send one.
-            let protocolMatches =
-                !isReply
-                ? [""]
-                : [
-                    Self.match(.tcp(1 ... .max), family, isReply: true), Self.match(.ping, family, isReply: true),
-                    "\(family) saddr != @isolated_\(family) " + Self.match(.udp(1 ... .max), family, isReply: true),
-                ]
-            let accountSets = isReply ? [] : accounts.compactMap { Self.list(addresses(of: $0), family) }
-            return protocolMatches.map { "\(addressMatch) \($0)\($0.isEmpty ? "" : " ")accept" }
-                + accountSets.map { "\(family) saddr \($0) \(family) daddr \($0) accept" }
+            return replies(
+                [.tcp(1 ... .max), .ping],
+                fromUnisolated(exceptTo: "isolated"),
+                ends("isolated", "unisolated")
+            )
+                + replies([.udp(1 ... .max)], fromUnisolated(exceptTo: "checked"), ends("unisolated", "unisolated"))
         }
         let names = [FirewallRule(from: .containers, to: .names), FirewallRule(from: .guests, to: .names)]
         return amongContainers + names.flatMap { lines(of: $0, isReply: isReply) }
-    }
-
-    private func addresses(of containers: [PlacedAddress]) -> [IPPrefix] {
-        containers.flatMap { plan.settings.dualStack($0.address) }
     }
 
     private func lines(of rule: FirewallRule, isReply: Bool) -> [String] {
@@ -305,23 +269,9 @@ package struct Firewall: Sendable, Equatable {
 
     /// The party's addresses as an nft set; nil if it has none in this address family.
     private func addresses(of party: FirewallRule.Party, _ family: String) -> String? {
-        let settings = plan.settings
-        let prefixes: [IPPrefix]
-        switch party {
-        case .containers: return "@containers_\(family)"
-        case .guests: prefixes = settings.dualStack(settings.vpnClientRange)
-        case .names: prefixes = settings.dualStack(settings.gateway)
-        case .site(let name): prefixes = plan.site(name).map { settings.dualStack($0.subnet) + $0.lans } ?? []
-        case .guest(let name):
-            prefixes = plan.vpnClients.filter { $0.name == name }.flatMap { settings.dualStack($0.address) }
-        case .job(let name, let owner):
-            prefixes = addresses(of: plan.containers.filter { $0.name == name && $0.owner == owner })
-        case .account(let account): prefixes = addresses(of: plan.containers.filter { $0.account == account })
-        // Covers the matching IPv6 network too, which would otherwise bypass the rule.
-        case .network(let prefix):
-            prefixes = prefix.address.ipv4.map { settings.dualStack(IPv4Prefix($0, length: prefix.length)) } ?? [prefix]
-        }
-        return Self.list(prefixes, family)
+        if party == .containers { return "@containers_\(family)" }
+        if party.dependsOnJobs { return "@\(FirewallSets.name(of: party, in: rules))_\(family)" }
+        return Self.list(plan.fixedPrefixes(of: party), family)
     }
 
     private static func list(_ prefixes: [IPPrefix], _ family: String) -> String? {
@@ -329,19 +279,11 @@ package struct Firewall: Sendable, Equatable {
         return elements.isEmpty ? nil : "{ \(elements.joined(separator: ", ")) }"
     }
 
-    private static func text(_ hardwareAddress: [UInt8]) -> String {
+    static func text(_ hardwareAddress: [UInt8]) -> String {
         hexDigits(hardwareAddress, separator: ":")
     }
 
     private func forEachFamily(_ line: (String) -> String) -> [String] { ["ip", "ip6"].map(line) }
-
-    private func set(_ name: String, _ prefixes: [IPPrefix]) -> String {
-        forEachFamily { family in
-            let elements = Self.list(prefixes, family).map { "elements = \($0)\n" } ?? ""
-            return
-                "set \(name)_\(family) {\ntype ipv\(family == "ip" ? 4 : 6)_addr; flags interval; auto-merge\n\(elements)}\n"
-        }.joined()
-    }
 
     private func chain(_ name: String, _ lines: [String]...) -> String {
         "chain \(name) {\n\(lines.joined().joined(separator: "\n"))\n}\n"

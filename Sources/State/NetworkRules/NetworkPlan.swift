@@ -1,7 +1,7 @@
 package import ClusterModel
 
 /// A node in the cluster's network.
-package struct NetworkMember: Sendable, Hashable {
+package struct NetworkMember: Sendable, Hashable, Codable {
     package var node: NodeID
     package var site: SiteID
     /// The node's overlay address, in the subnet of its site.
@@ -34,9 +34,11 @@ package struct NetworkMember: Sendable, Hashable {
 }
 
 /// A container's IP address, and the node to which it is routed.
-package struct PlacedAddress: Sendable, Hashable {
+package struct PlacedAddress: Sendable, Hashable, Codable {
     package var address: IPv4Address
     package var node: NodeID
+    /// The site of that node; set in a ``NetworkPlan``.
+    package var site: SiteID?
     package var job: JobID
     /// The job's name in DNS and in firewall rules.
     package var name: String
@@ -63,14 +65,22 @@ package struct NetworkPlan: Sendable, Equatable {
     package var settings: NetworkSettings
     /// The networks of all sites, sorted by site name.
     package var sites: [SiteNetwork]
-    /// The nodes of all sites, sorted by name.
+    /// At least the nodes of this site and the gateways of all sites, sorted by name.
     package var members: [NetworkMember]
     /// This node.
     package var localMember: NetworkMember
-    /// The containers of all sites, sorted by address.
+    /// At least the containers that concern this node's routes or firewall, sorted by address.
     package var containers: [PlacedAddress]
     /// The VPN clients of all gateways, sorted by name.
     package var vpnClients: [VPNClient] = []
+    /// The underlay addresses of all nodes that are outside the private ranges.
+    package var publicUnderlays: Set<IPAddress> = []
+    /// All physical addresses of all nodes that are outside the private ranges.
+    package var publicAddresses: Set<IPAddress> = []
+    /// Whether the security setting `privacy` is enforced.
+    package var isPrivate = false
+    /// Whether it comes from a stored view, which may be older than the kernel's firewall and routes.
+    package var mayBeOutdated = false
 
     /// Nil while the network is off, or the node has no address in it.
     package init?(of node: NodeID, _ table: NetworkTable, members: [NetworkMember], containers: [PlacedAddress]) {
@@ -97,7 +107,7 @@ package struct NetworkPlan: Sendable, Equatable {
     package func prefixes(of name: SiteID) -> [IPPrefix] {
         guard let site = site(name) else { return [] }
         let nodes = Set(members(of: name).map(\.node))
-        let moved = containers.filter { !site.subnet.contains($0.address) && nodes.contains($0.node) }
+        let moved = containers.filter { !site.subnet.contains($0.address) && $0.site == name }
         return settings.dualStack(site.subnet) + site.lans + moved.flatMap { settings.dualStack($0.address) }
             + vpnClients.filter { nodes.contains($0.entrance.node) }.flatMap { settings.dualStack($0.address) }
     }

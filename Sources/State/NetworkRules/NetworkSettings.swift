@@ -71,6 +71,9 @@ package struct SiteNetwork: Sendable, Codable, Equatable {
         return IPv4Range(IPv4Address(rawValue: first + 1), IPv4Address(rawValue: first + 3 * quarter - 1))
     }
 
+    /// The addresses for nodes.
+    var nodeRange: IPv4Prefix { IPv4Prefix(subnet.last, length: subnet.length + 2).network }
+
     private var quarter: UInt32 { 1 << (30 - subnet.length) }
     var nodeLimit: Int { Int(quarter) - 3 }
 

@@ -13,12 +13,47 @@ package struct NetworkTable: Sendable, Codable, Equatable {
     package init() {}
 
     /// A site's network; nil until a node of the site has reported.
-    package func site(_ site: SiteID) -> SiteNetwork? { sites.first { $0.site == site } }
+    package func site(_ site: SiteID) -> SiteNetwork? {
+        let position = sites.firstSortedIndex { $0.site >= site }
+        return position < sites.count && sites[position].site == site ? sites[position] : nil
+    }
 
     /// A node's place in the network; nil until the node has reported.
     package func attachment(of node: NodeID) -> NetworkAttachment? {
         let position = attachments.firstSortedIndex { $0.report.node >= node }
         return position < attachments.count && attachments[position].report.node == node ? attachments[position] : nil
+    }
+
+    /// A node's addresses, without its role and state; nil until the node has reported.
+    package func member(_ node: NodeID) -> NetworkMember? {
+        guard let attachment = attachment(of: node), let site = site(attachment.report.site) else { return nil }
+        let address = site.address(ofNode: attachment.index)
+        var member = NetworkMember(node: node, site: site.site, address: address, underlay: attachment.report.underlay)
+        member.publicAddresses = attachment.report.publicAddresses ?? []
+        return member
+    }
+
+    /// The same settings and sites with other attachments, which must be sorted by name.
+    package func withAttachments(_ attachments: [NetworkAttachment]) -> NetworkTable {
+        var table = self
+        table.attachments = attachments
+        return table
+    }
+
+    /// The nodes whose attachments were added, changed or removed.
+    package func changedNodes(since older: NetworkTable) -> [NodeID] {
+        guard attachments != older.attachments else { return [] }
+        var remaining = older.attachments[...]
+        var changed: [NodeID] = []
+        for attachment in attachments {
+            let node = attachment.report.node
+            while let first = remaining.first, first.report.node < node {
+                changed.append(remaining.removeFirst().report.node)
+            }
+            let before = remaining.first?.report.node == node ? remaining.removeFirst() : nil
+            if before != attachment { changed.append(node) }
+        }
+        return changed + remaining.map(\.report.node)
     }
 
     /// The network that a node offers to containers; nil unless the node is ready.

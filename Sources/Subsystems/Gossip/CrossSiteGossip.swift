@@ -36,7 +36,7 @@ final class CrossSiteGossip: Sendable {
     /// A placeholder address for a node that has the same private address as an older node at another site.
     ///
     /// It lies in the IPv6 discard prefix 100::/64, so it cannot collide with a real address.
-    private static func alias(_ node: NodeID) -> MemberEndpoint {
+    static func alias(_ node: NodeID) -> MemberEndpoint {
         MemberEndpoint(ipv6High: 0x0100 << 48, low: MemberKey(node).rawValue, port: 1)
     }
 

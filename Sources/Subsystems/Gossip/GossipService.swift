@@ -23,6 +23,7 @@ package final class GossipService: Service, GossipStreams {
     private let nodeInfo: LocalNodeInfo
     private let replica: Replica
     private let peers: any PeerLink
+    private let directory: PeerDirectory?
     private let crossSite: CrossSiteGossip?
     private let group: any EventLoopGroup
     private let profile: GossipConfiguration.Profile
@@ -39,10 +40,11 @@ package final class GossipService: Service, GossipStreams {
         var endpoint: MemberEndpoint?
         var pools: GossipPools?
         var hasLeft = false
+        var contactCache = ContactCache()
         /// Numeric addresses of the nodes' names, so that a name is looked up once.
         var resolvedEndpoints: [String: MemberEndpoint] = [:]
         /// The node list last given to the pools, cached with the records that it was built from.
-        var cachedNodes: (records: [NodeRecord], nodes: [GossipNode], isComplete: Bool)?
+        var cachedNodes: (records: [NodeContact], nodes: [GossipNode], isComplete: Bool)?
     }
 
     private let state = Mutex(State())
@@ -51,6 +53,7 @@ package final class GossipService: Service, GossipStreams {
         nodeInfo: LocalNodeInfo,
         replica: Replica,
         peers: any PeerLink,
+        directory: PeerDirectory? = nil,
         routes: (any PeerRoutes)?,
         group: any EventLoopGroup,
         profile: GossipConfiguration.Profile,
@@ -62,6 +65,7 @@ package final class GossipService: Service, GossipStreams {
         self.nodeInfo = nodeInfo
         self.replica = replica
         self.peers = peers
+        self.directory = directory
         self.summary = summary
         self.profile = profile
         crossSite = routes.map { CrossSiteGossip(localNode: nodeInfo.node, site: nodeInfo.site, routes: $0) }
@@ -115,7 +119,7 @@ package final class GossipService: Service, GossipStreams {
     package func run() async throws {
         await cancelWhenGracefulShutdown {
             var version: UInt64 = 0
-            var singleSiteCache = Memoized<NodeRecord, Bool>()
+            var singleSiteCache = Memoized<NodeContact, Bool>()
             while !Task.isCancelled {
                 if let stalePools = self.state.withLock({ $0.boundAddress == $0.address ? nil : $0.pools.take() }) {
                     // The socket is bound to the old address. Wait a second, so that the new incarnation (the time in
@@ -132,12 +136,18 @@ package final class GossipService: Service, GossipStreams {
                     await pools.setFacts(await self.ownFacts())
                 }
                 // With several sites, keep polling even when idle, since only gossip shows that a gateway is missing.
-                let records = await self.replica.state.members
+                let records = await self.contacts()
                 let isOneSite = singleSiteCache.value(of: records) { $0.allSatisfy { $0.site == self.nodeInfo.site } }
                 try? await self.replica.idleBackoff.wait(.milliseconds(500), wakingOn: isOneSite ? .jobs : nil)
             }
         }
         await leave()
+    }
+
+    /// The members that this agent knows without gossip, which on a node with a view are enough to plan and join pools.
+    private func contacts() async -> [NodeContact] {
+        let cluster = await replica.state
+        return state.withLock { $0.contactCache.contacts(in: cluster) }
     }
 
     private func ownFacts() async -> NodeFactsSummary {
@@ -149,7 +159,7 @@ package final class GossipService: Service, GossipStreams {
     /// Joins the pools that the current list of nodes requires.
     private func reconcilePools(_ pools: GossipPools) async {
         let cluster = await replica.state
-        let records = cluster.members
+        let records = state.withLock { $0.contactCache.contacts(in: cluster) }
         // Wait until this node is in the node list. When nodes share an address, the order in which they joined decides
         // their endpoints in the pool.
         guard crossSite == nil || cluster.node(nodeInfo.node) != nil else { return }
@@ -159,13 +169,13 @@ package final class GossipService: Service, GossipStreams {
         }
         var nodes = known ?? []
         if known == nil {
-            for record in records where record.state != .left {
-                let plan = PoolPlan.Node(node: record.node, site: record.site, isGateway: record.role == .gateway)
+            for record in records {
+                let plan = PoolPlan.Node(node: record.node, site: record.site, isGateway: record.isGateway)
                 // A lost node still belongs to its pool, but is not used as a seed.
-                nodes.append(GossipNode(plan: plan, endpoint: record.state.isLive ? await endpoint(of: record) : nil))
+                nodes.append(GossipNode(plan: plan, endpoint: record.isLive ? await endpoint(of: record) : nil))
             }
             await crossSite?.updateMembers(entries(records))
-            let liveCount = records.count { $0.state.isLive }
+            let liveCount = records.count { $0.isLive }
             let isComplete = nodes.count { $0.endpoint != nil } == liveCount
             state.withLock { $0.cachedNodes = (records, nodes, isComplete) }
         }
@@ -174,9 +184,9 @@ package final class GossipService: Service, GossipStreams {
         }
     }
 
-    private func entries(_ records: [NodeRecord]) async -> [CrossSiteGossip.Entry] {
+    private func entries(_ records: [NodeContact]) async -> [CrossSiteGossip.Entry] {
         var entries: [CrossSiteGossip.Entry] = []
-        for record in records.sorted(by: { ($0.joined, $0.node) < ($1.joined, $1.node) }) where record.state != .left {
+        for record in records.sorted(by: { ($0.joined, $0.node) < ($1.joined, $1.node) }) {
             // This node's record may still have the address from before a restart.
             let own = record.node == nodeInfo.node ? state.withLock { $0.endpoint } : nil
             let endpoint = own == nil ? await endpoint(of: record) : own
@@ -248,7 +258,7 @@ package final class GossipService: Service, GossipStreams {
     }
 
     /// A node's numeric address; nil while its host name cannot be resolved.
-    private func endpoint(of record: NodeRecord) async -> MemberEndpoint? {
+    private func endpoint(of record: NodeContact) async -> MemberEndpoint? {
         if let known = state.withLock({ $0.resolvedEndpoints[record.address] }) { return known }
         guard let address = try? PeerAddress(record.address), let port = address.port,
             let endpoint = try? await numericAddress(address, port: port)
@@ -269,7 +279,13 @@ package final class GossipService: Service, GossipStreams {
 
     // MARK: Reliable transport for SWIM
 
+    private func noteAddress(of node: NodeID, _ endpoint: MemberEndpoint) {
+        guard endpoint != CrossSiteGossip.alias(node), let address = try? PeerAddress("\(endpoint)") else { return }
+        directory?.noteGossip(of: node, at: address)
+    }
+
     @concurrent func probe(node: NodeID, endpoint: MemberEndpoint) async throws {
+        noteAddress(of: node, endpoint)
         _ = try await peers.ping(node, timeout: .seconds(3))
     }
 
@@ -278,11 +294,12 @@ package final class GossipService: Service, GossipStreams {
         let isCommon = PoolName.splitEnvelope(request).tag == 0
         var peer = node ?? (isCommon ? crossSite?.node(at: endpoint) : nil)
         if peer == nil {
-            for record in await replica.state.members where await self.endpoint(of: record) == endpoint {
+            for record in await contacts() where await self.endpoint(of: record) == endpoint {
                 if isCommon || record.site == nodeInfo.site { peer = record.node }
             }
         }
         guard let peer else { throw RPCFailure(.notFound, "no node of the cluster is at \(endpoint)") }
+        noteAddress(of: peer, endpoint)
         return [UInt8](try await peers.call(.gossipExchange, .with { $0.state = Data(request) }, on: peer).state)
     }
 }

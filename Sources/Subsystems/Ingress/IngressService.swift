@@ -94,9 +94,9 @@ package actor IngressService: Service, ProxyTrafficSource {
         let lastConfiguration = configuration
         guard let samples = await proxy.sample() else { return nil }
         var traffic: [JobID: ProxyTraffic] = [:]
-        for service in await replica.state.services where !service.settings.routes.isEmpty {
-            let sample = samples[service.record.id.rawValue] ?? PoolSample()
-            traffic[service.record.id] = ProxyTraffic(of: service, sample, configuration: lastConfiguration)
+        for service in await replica.state.routedServices(on: node) {
+            let sample = samples[service.id.rawValue] ?? PoolSample()
+            traffic[service.id] = ProxyTraffic(of: service, sample, configuration: lastConfiguration)
         }
         if traffic.values.contains(where: { $0.servers.values.contains { $0.requests > 0 } }) {
             signals.isQuiet.store(false, ordering: .relaxed)
@@ -117,12 +117,12 @@ package actor IngressService: Service, ProxyTrafficSource {
         guard !configuration.pools.isEmpty, case let names = await proxy.unreachableServers(), !names.isEmpty else {
             return []
         }
-        return await replica.state.services.compactMap { service in
+        return await replica.state.routedServices(on: node).compactMap { service in
             guard let instance = service.instances.first(where: { $0.isServing && names.contains($0.id.rawValue) })
             else { return nil }
             return Problem(
-                Reason(.instanceUnreachable, node: node, job: service.record.id),
-                message: "The ingress on \(node) cannot connect to \(instance.specification.name), which is ready. "
+                Reason(.instanceUnreachable, node: node, job: service.id),
+                message: "The ingress on \(node) cannot connect to \(instance.name), which is ready. "
                     + "Check the service's `port`, and ask an administrator whether a firewall rule blocks it."
             )
         }
@@ -137,19 +137,19 @@ package actor IngressService: Service, ProxyTrafficSource {
         var timer: Task<Void, any Error>?
         defer { timer?.cancel() }
         var failureCount = 0
+        var lastServices: [ServiceEndpoints] = []
         subscription.wake()
         for await _ in subscription.changes {
             _ = subscription.takeChangedJobs()
             let state = await replica.state
-            // The proxy sees the responses, so a service whose data is restricted to certain sites is served only by
-            // ingress nodes at those sites.
-            let localNode = state.node(node)
-            let services = state.services.filter {
-                $0.allowedSites == nil || localNode?.isInAllowedSites($0.allowedSites) == true
-            }
+            // A view that has not arrived yet does not mean that there are no services.
+            if !state.isView, await replica.isView { continue }
+            let services = state.routedServices(on: node)
+            // An instance may begin to retire without a change of the configuration.
+            if exchange(&lastServices, with: services) != services { signals.reportRequests.continuation.yield() }
             let newConfiguration = ProxyConfiguration(
                 services,
-                certificates: await certificates.reconcile(services, state.secrets)
+                certificates: await certificates.reconcile(services)
             )
             guard newConfiguration != configuration || isRetryDue else { continue }
             timer?.cancel()

@@ -4,28 +4,24 @@ import JobModel
 
 extension ProxyConfiguration {
     /// Builds the proxy configuration for these services, with the certificates fetched so far, by host name.
-    init(_ services: [ServiceView], certificates pemByHost: [String: String]) {
+    init(_ services: [ServiceEndpoints], certificates pemByHost: [String: String]) {
         self.init()
         var ports = Set<Int>()
         for service in services {
-            let serviceID = service.record.id.rawValue
+            let serviceID = service.id.rawValue
             let servers = service.instances.compactMap { instance -> Server? in
-                // An instance of an older version may listen on another port.
-                guard instance.state.mayHaveContainer, let address = instance.address?.address,
-                    let port = instance.specification.service?.port ?? service.settings.port
-                else { return nil }
+                guard let address = instance.address, let port = instance.port else { return nil }
                 // Disable an instance while a migration freezes it, so that requests queue. Otherwise the proxy's
                 // health check would fail the requests already sent to it.
-                let isFrozen = [.prepared, .handedOver].contains(instance.migration?.phase)
                 return Server(
                     name: instance.id.rawValue,
                     address: address,
                     port: port,
-                    isEnabled: instance.isServing && instance.state != .stopping && !isFrozen
+                    isEnabled: instance.isServing && !instance.isStopping && !instance.isFrozen
                 )
             }
             var servesHTTP = false
-            for route in service.settings.routes {
+            for route in service.routes {
                 switch route {
                 case .http(let host, let path, let certificate):
                     servesHTTP = true
@@ -53,14 +49,13 @@ extension ProxyTraffic {
     ///
     /// A retiring instance (an instance that is being shut down) is listed even without traffic. It counts as drained
     /// only if it is enabled neither in the sample nor in `configuration`.
-    init?(of service: ServiceView, _ sample: PoolSample, configuration: ProxyConfiguration) {
+    init?(of service: ServiceEndpoints, _ sample: PoolSample, configuration: ProxyConfiguration) {
         self.init()
         waiting = sample.waiting
         latencies = sample.latencies
         for instance in service.instances {
             let serverSample = sample.servers[instance.id.rawValue] ?? PoolSample.Server()
-            let isRetiring = instance.instance?.retirement != nil && instance.state.mayHaveContainer
-            guard isRetiring || serverSample.inFlight + serverSample.requests + serverSample.errors > 0 else {
+            guard instance.isRetiring || serverSample.inFlight + serverSample.requests + serverSample.errors > 0 else {
                 continue
             }
             var server = Server()
@@ -68,7 +63,7 @@ extension ProxyTraffic {
             server.isEnabled =
                 serverSample.isEnabled
                 || configuration.pools.contains { pool in
-                    pool.serviceID == service.record.id.rawValue
+                    pool.serviceID == service.id.rawValue
                         && pool.servers.contains { $0.isEnabled && $0.name == instance.id.rawValue }
                 }
             server.requests = serverSample.requests

@@ -43,14 +43,14 @@ actor RouteCertificates {
     var problems: [String] { entries.sorted { $0.key < $1.key }.compactMap(\.value.problem) }
 
     /// Records which certificates these services need, and returns those already fetched, by host name.
-    func reconcile(_ services: [ServiceView], _ secrets: SecretTable) -> [String: String] {
+    func reconcile(_ services: [ServiceEndpoints]) -> [String: String] {
         guard isEnabled else { return [:] }
         var newEntries: [String: Entry] = [:]
         for service in services {
-            for case .http(let host, _, let certificate?) in service.settings.routes where newEntries[host] == nil {
-                var source = Source(service: service.record.id, certificate: certificate)
+            for case .http(let host, _, let certificate?) in service.routes where newEntries[host] == nil {
+                var source = Source(service: service.id, certificate: certificate)
                 if case .secret(let name) = certificate {
-                    source.secretChanged = secrets.secret(name, of: service.record.submitter)?.time
+                    source.secretChanged = service.certificateTimes[name]
                 }
                 let oldEntry = entries[host]
                 newEntries[host] = oldEntry?.source == source ? oldEntry : Entry(source: source, pem: oldEntry?.pem)

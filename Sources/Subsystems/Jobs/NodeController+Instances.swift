@@ -76,6 +76,6 @@ extension ClusterState {
     /// themselves.
     fileprivate func proxies(of instance: JobID) -> Set<IPv4Address> {
         guard job(instance)?.parent.flatMap(job)?.specification.service?.routes.isEmpty == false else { return [] }
-        return Set(networkMembers.filter { node($0.node)?.isIngress == true }.map(\.address))
+        return proxyAddresses
     }
 }

@@ -24,8 +24,11 @@ package actor NetworkService: Service {
 
     private var site: SiteInterfaces
     private var failover: GatewayFailover?
-    private var planInputs: (table: NetworkTable, nodes: [NodeRecord], leased: [PlacedAddress])?
-    private var jobAddresses: [JobID: PlacedAddress] = [:]
+    /// Gives a full replica the same network view that the leader sends to other nodes.
+    private var index = NetworkIndex()
+    private var planInputs: (view: NetworkView, hosted: [PlacedAddress], isPrivate: Bool)?
+    /// Whether an earlier agent has configured the kernel, and no leader has confirmed this agent's view since.
+    private var awaitsLeader: Bool
     private var plan: NetworkPlan?
     private var lastApplied: (plan: NetworkPlan, at: ContinuousClock.Instant)?
     private var hasLeftovers: Bool
@@ -51,14 +54,22 @@ package actor NetworkService: Service {
         self.underlay = underlay
         site = SiteInterfaces(context.kernel)
         hasLeftovers = context.forwarding.hasSaved
+        awaitsLeader = hasLeftovers
     }
 
     /// Creates the bridge before the node's jobs are resumed, since they need it after a reboot.
     package func prepare() async {
-        let state = await context.replica.state
-        if state.network.settings != nil, let plan = state.networkPlan(of: context.nodeInfo.node) {
-            _ = await applyPlan(plan, state)
+        let state = await currentState()
+        guard state.network.settings != nil else { return }
+        replan(state)
+        if let plan { _ = await applyPlan(plan, state) }
+    }
+
+    private func currentState() async -> ClusterState {
+        if awaitsLeader, case let status = await context.replica.status, !status.isView || status.leader != nil {
+            awaitsLeader = false
         }
+        return await context.replica.state
     }
 
     package func run() async {
@@ -75,7 +86,8 @@ package actor NetworkService: Service {
         subscription.wake()
         for await _ in subscription.changes {
             timer?.cancel()
-            let isEnabled = await reconcile(changed: subscription.takeChangedJobs())
+            _ = subscription.takeChangedJobs()
+            let isEnabled = await reconcile()
             // While the network is disabled, a busy cluster causes at most ten passes a second.
             if !isEnabled { try? await Task.sleep(for: .milliseconds(100)) }
             guard isEnabled || hasLeftovers else { continue }
@@ -87,14 +99,15 @@ package actor NetworkService: Service {
     }
 
     /// Runs one pass, and returns whether the network is enabled.
-    private func reconcile(changed: [JobID]) async -> Bool {
-        let state = await context.replica.state
+    private func reconcile() async -> Bool {
+        let state = await currentState()
+        // A view that has not arrived yet does not mean that the network is disabled.
+        if awaitsLeader, state.network.settings == nil { return false }
         guard state.network.settings != nil, state.node(context.nodeInfo.node)?.state != .left else {
             await remove()
             return false
         }
-        replan(state, changed: changed)
-        plan?.vpnClients = state.networkPolicy.guests
+        replan(state)
         var isReady = false
         var problems = [String]()
         if let plan {
@@ -108,18 +121,17 @@ package actor NetworkService: Service {
         return true
     }
 
-    /// Updates the plan; it visits all jobs only when nodes, settings or leased addresses have changed.
-    private func replan(_ state: ClusterState, changed: [JobID]) {
-        let leased = state.addressLeases.map(\.placedAddress)
-        if planInputs?.table != state.network || planInputs?.nodes != state.members || planInputs?.leased != leased {
-            planInputs = (state.network, state.members, leased)
-            plan = state.networkPlan(of: context.nodeInfo.node)
-            let placed = state.jobs(in: .withOwnAddress).compactMap(\.placedAddress)
-            jobAddresses = Dictionary(uniqueKeysWithValues: placed.map { ($0.job, $0) })
-        } else if changed.contains(where: { jobAddresses[$0] != state.job($0)?.placedAddress }) {
-            for job in changed { jobAddresses[job] = state.job(job)?.placedAddress }
-            plan?.containers = (leased + jobAddresses.values).sorted { $0.address < $1.address }
-        }
+    /// Updates the plan if anything has changed that concerns this node.
+    private func replan(_ state: ClusterState) {
+        let node = context.nodeInfo.node
+        if state.isView { index = NetworkIndex() } else { index.update(to: state) }
+        let inputs = (
+            view: state.isView ? state.networkView : index.view(for: node), hosted: state.hostedContainers(on: node),
+            isPrivate: state.access.isEnforced(.privacy)
+        )
+        if planInputs.map({ $0 != inputs }) ?? true { plan = state.networkPlan(of: node, from: inputs.view) }
+        planInputs = inputs
+        plan?.mayBeOutdated = awaitsLeader
     }
 
     private func runReconcilers(
@@ -170,7 +182,7 @@ package actor NetworkService: Service {
             failover?.stop()
             failover = try GatewayFailover(context, plan, floatingInterfaces: site.floatingInterfaces)
         }
-        try site.applyRoutes(plan)
+        if !plan.mayBeOutdated { try site.applyRoutes(plan) }
         lastApplied?.plan = plan
     }
 
@@ -203,6 +215,7 @@ package actor NetworkService: Service {
 
     /// Removes everything that this agent or an earlier one has created.
     package func remove() async {
+        index = NetworkIndex()
         planInputs = nil
         plan = nil
         lastApplied = nil

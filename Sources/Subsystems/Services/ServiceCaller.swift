@@ -42,12 +42,11 @@ package final class ServiceCaller: Sendable {
             updateTraffic(service) { $0.servers[instance, default: .init()].inFlight += 1 }
             defer { recordCompletion(status: status, after: began.duration(to: .now), on: instance, of: service) }
             do {
-                status = try await whileRunning(instance) { try await request(endpoint) }
+                status = try await whileRunning(instance, for: call) { try await request(endpoint) }
             } catch {
                 // Wait briefly, because an instance's connections break before the state shows its exit.
                 try await Task.sleep(for: .milliseconds(250))
-                let record = await replica.state.job(instance)
-                if record?.isServing == true { throw error }
+                if await current(instance, for: call)?.isServing == true { throw error }
             }
             if let status { return status }
         }
@@ -63,7 +62,7 @@ package final class ServiceCaller: Sendable {
             let state = await replica.state
             guard let job = state.job(call) else { throw CancellationError() }
             let name = job.specification.function?.service ?? ""
-            guard let service = state.service(calledBy: job), service.settings.port != nil, !service.isRemoving else {
+            guard let service = state.endpoints(calledBy: job), service.takesCalls else {
                 throw Unreachable(description: "\(job.submitter) has no service '\(name)' with a port; apply it first")
             }
             if let sites = service.allowedSites, job.specification.allowedSites?.allSatisfy(sites.contains) != true {
@@ -71,16 +70,16 @@ package final class ServiceCaller: Sendable {
                     description: "service '\(name)' was restricted to \(sites.siteNames) meanwhile; call again"
                 )
             }
-            let id = service.record.id
+            let id = service.id
             let servers = traffic.withLock { $0?[id]?.servers } ?? [:]
-            let ready = service.instances.filter { $0.isServing && $0.state != .stopping }.shuffled()
+            let ready = service.instances.filter { $0.isServing && !$0.isStopping }.shuffled()
             if let best = ready.min(by: { servers[$0.id]?.inFlight ?? 0 < servers[$1.id]?.inFlight ?? 0 }),
-                let address = best.address?.address, let port = best.specification.service?.port
+                let address = best.address, let port = best.port
             {
                 return (id, best.id, "\(address):\(port)")
             }
             let waited = began.duration(to: .now)
-            let limit = service.settings.update.progressTimeout
+            let limit = service.progressTimeout
             guard waited < limit else {
                 throw Unreachable(
                     description:
@@ -100,23 +99,30 @@ package final class ServiceCaller: Sendable {
     /// Runs `body`, or returns nil as soon as the instance loses its container, because the request would then hang.
     private func whileRunning(
         _ instance: JobID,
+        for call: JobID,
         _ body: @escaping @Sendable () async throws -> Int
     ) async throws -> Int? {
-        let subscription = hub.subscribe()
+        let subscription = hub.subscribe(toAll: true)
         defer { subscription.end() }
         subscription.wake()
         return try await withThrowingTaskGroup(of: Int?.self) { group in
             defer { group.cancelAll() }
             group.addTask(name: "call.request") { try await body() }
-            group.addTask(name: "call.instance") { [replica] in
+            group.addTask(name: "call.instance") {
                 for await _ in subscription.changes {
                     _ = subscription.takeChangedJobs()
-                    if await replica.state.job(instance)?.state.mayHaveContainer != true { return nil }
+                    if await self.current(instance, for: call)?.address == nil { return nil }
                 }
                 throw CancellationError()
             }
             return try await group.next() ?? nil
         }
+    }
+
+    /// An instance of a call's service, unless it has ended.
+    private func current(_ instance: JobID, for call: JobID) async -> ServiceEndpoints.Instance? {
+        let state = await replica.state
+        return state.job(call).flatMap(state.endpoints(calledBy:))?.instances.first { $0.id == instance }
     }
 
     private func recordCompletion(status: Int?, after time: Duration, on instance: JobID, of service: JobID) {

@@ -119,8 +119,8 @@ package struct ServiceReporter: Service {
     /// request ends.
     private var hasBackends: Bool {
         get async {
-            await loads.replica.state.services.contains {
-                !$0.settings.routes.isEmpty && $0.instances.contains(where: \.isServing)
+            await loads.replica.state.routedServices(on: node).contains {
+                $0.instances.contains(where: \.isServing)
             }
         }
     }
@@ -128,13 +128,12 @@ package struct ServiceReporter: Service {
     /// The proxy's traffic, omitting idle servers unless they are draining, so that an idle node can stop reporting.
     private func traffic() async -> [JobID: ProxyTraffic]? {
         guard let services = await proxy?.takeTraffic() else { return nil }
-        let state = await loads.replica.state
+        let instances = await loads.replica.state.routedServices(on: node).flatMap(\.instances)
+        let retiring = Set(instances.filter(\.isRetiring).map(\.id))
         return services.mapValues { unfiltered in
             var traffic = unfiltered
             traffic.servers = unfiltered.servers.filter { job, server in
-                server.inFlight > 0 || server.requests > 0
-                    || state.job(job).map { $0.instance?.retirement != nil && !$0.isAsleep && !$0.state.isFinal }
-                        == true
+                server.inFlight > 0 || server.requests > 0 || retiring.contains(job)
             }
             return traffic
         }

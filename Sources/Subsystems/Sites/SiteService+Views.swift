@@ -16,7 +16,7 @@ extension SiteService {
     private static let peerTimeout = Duration.seconds(1)
 
     private func overlayNodes() async -> [OverlayNode] {
-        let members = await replica.state.members.filter { $0.state != .left }.map(OverlayNode.init)
+        let members = await replica.state.contacts.map(OverlayNode.init)
         // The list is empty if a full disk has kept a standalone node from registering itself.
         return members.isEmpty ? [localNode] : members
     }
@@ -45,7 +45,7 @@ extension SiteService {
         let routes = relay?.routes ?? [:]
         var summary = WireSiteSummary()
         summary.site = site.rawValue
-        summary.nodeCount = UInt32(overlayNodes.count)
+        summary.nodeCount = UInt32(max(overlayNodes.count, state.memberCount(at: site)))
         summary.gateways = overlayNodes.filter(\.isGateway).map(\.node.rawValue)
         summary.partitionTimeoutSeconds =
             state.sites.partitionTimeout(of: site, atLeast: fencing.partitionTimeout).inSeconds
@@ -56,7 +56,7 @@ extension SiteService {
         summary.storageNetworks = (record.policy?.storageNetworks ?? []).map(\.description)
         summary.state = site == localNode.site ? "here" : "reached"
         guard site != localNode.site else { return summary }
-        let live = overlayNodes.filter { state.node($0.node)?.state.isLive == true }
+        let live = overlayNodes.filter { state.node($0.node)?.state.isLive ?? state.isView }
         if let route = overlayNodes.compactMap({ routes[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
             summary.roundTripSeconds = route.roundTrip.inSeconds
             summary.through = route.sitesBetween
@@ -89,8 +89,14 @@ extension SiteService {
         var reply = WireSiteShowReply()
         reply.summary = await summary(of: site, overlayNodes)
         reply.nodes = overlayNodes.map(\.node.rawValue)
+        if reply.nodes.count < reply.summary.nodeCount {
+            reply.nodes = (try? await directory.members(of: site, over: peers)) ?? reply.nodes
+        }
         reply.links = await relay?.links(of: site) ?? []
         if reply.summary.state == Self.cutOff { reply.problems = await relay?.unreachableReasons(to: [site]) ?? [] }
+        if reply.nodes.count < reply.summary.nodeCount {
+            reply.problems.append("The list of nodes may be incomplete, because this agent is not a voter or standby.")
+        }
         return reply
     }
 
@@ -111,6 +117,11 @@ extension SiteService {
         }
         let ofSite = all.filter { $0.site.rawValue == name }.min { rank($0) < rank($1) }
         guard let found = all.first(where: { $0.node.rawValue == name }) ?? ofSite else {
+            if let record = try await directory.lookUp(NodeID(rawValue: name), over: peers), record.owner == nil,
+                record.state != .left
+            {
+                return OverlayNode(NodeContact(record))
+            }
             throw Self.notFoundError("node or site", name, among: all.flatMap { [$0.node.rawValue, $0.site.rawValue] })
         }
         return found

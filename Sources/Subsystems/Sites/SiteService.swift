@@ -18,6 +18,7 @@ package struct SiteService: Sendable {
     let relay: Relay?
     let replica: Replica
     let peers: any PeerLink
+    let directory: PeerDirectory
     let fencing: FencingConfiguration
 
     package init(
@@ -25,12 +26,14 @@ package struct SiteService: Sendable {
         relay: Relay?,
         replica: Replica,
         peers: any PeerLink,
+        directory: PeerDirectory,
         fencing: FencingConfiguration
     ) {
         localNode = OverlayNode(node.node, site: node.site, isGateway: node.role == .gateway)
         self.relay = relay
         self.replica = replica
         self.peers = peers
+        self.directory = directory
         self.fencing = fencing
     }
 
@@ -45,19 +48,21 @@ package struct SiteService: Sendable {
         }
         await relay.addFallbackAddresses(saved)
         var roster = Roster()
-        var records = [NodeRecord]()
+        var contactCache = ContactCache()
+        var listed: (contacts: [NodeContact], records: [NodeRecord]) = ([], [])
         while !Task.isCancelled {
             let status = await replica.status
-            let nodes = await replica.state.members
-            if nodes != records {
-                records = nodes
-                let members = nodes.filter { $0.state != .left }
+            let state = await replica.state
+            let members = contactCache.contacts(in: state)
+            if (members, state.nodes) != listed {
+                listed = (members, state.nodes)
                 roster.overlayNodes = members.map(OverlayNode.init)
-                roster.listings = members.filter { $0.supports(.sites) }.compactMap { record in
+                roster.listings = members.filter { state.node($0.node)?.supports(.sites) ?? true }.compactMap {
+                    record in
                     try? Roster.Listing(node: record.node, address: PeerAddress(record.address))
                 }
             }
-            roster.sites = await replica.state.sites
+            roster.sites = state.sites
             roster.isLeaderless = !status.hasLeaderContact(at: replica.clock())
             let isBusy = await relay.updateRoster(roster)
             if isBusy {
@@ -91,6 +96,7 @@ extension Subsystem {
             Route(.siteList) { _, _ in await service.list() },
             Route(.siteShow) { request, _ in try await service.show(request.site) },
             Route(.siteTrace) { request, _ in try await service.trace(request) },
+            Route.nodeLookup(in: service.replica),
         ]
         return Subsystem("sites", routes: routes) {
             await service.problems().map { Problem(Reason(.siteProblem), message: $0) }
@@ -99,5 +105,5 @@ extension Subsystem {
 }
 
 extension OverlayNode {
-    init(_ record: NodeRecord) { self.init(record.node, site: record.site, isGateway: record.role == .gateway) }
+    init(_ contact: NodeContact) { self.init(contact.node, site: contact.site, isGateway: contact.isGateway) }
 }

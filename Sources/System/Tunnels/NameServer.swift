@@ -5,7 +5,9 @@ internal import LinuxSystem
 /// A DNS server for the `godwit` domain, which forwards other queries to the machine's resolvers.
 package protocol NameServer: Sendable {
     /// Serves these hosts(5) lines at a local address, and starts the server if necessary.
-    func serve(_ hosts: String, at address: IPv4Address) async throws
+    ///
+    /// `resolver` is asked for other names of the domain; without one, they do not exist.
+    func serve(_ hosts: String, at address: IPv4Address, resolver: NameResolver?) async throws
     /// Stops the server, even if an earlier agent started it.
     func stop() async
 }
@@ -24,6 +26,9 @@ package actor Dnsmasq: NameServer {
     /// Its name includes the network namespace and port, to make it unique.
     private let hostsFile: String
     private let port: UInt16
+    /// The port to which dnsmasq forwards; it is privileged, so that no job can take it while the agent is stopped.
+    private var responderPort: UInt16 { port == 53 ? 453 : 454 }
+    private var responder: DNSResponder?
     private var served: (hosts: String, address: IPv4Address, process: ProcessIdentity)?
     private var failure: (error: Failure, until: ContinuousClock.Instant)?
 
@@ -37,17 +42,31 @@ package actor Dnsmasq: NameServer {
         hostsFile = "/run/godwit-names-" + namespace + (port == 53 ? "" : "-\(port)")
     }
 
-    package func serve(_ hosts: String, at address: IPv4Address) async throws {
-        if let served, (served.hosts, served.address) == (hosts, address), served.process.isAlive { return }
+    package func serve(_ hosts: String, at address: IPv4Address, resolver: NameResolver?) async throws {
+        if let served, (served.hosts, served.address) == (hosts, address), served.process.isAlive,
+            (resolver == nil) == (responder == nil)
+        {
+            return
+        }
         if let failure, .now < failure.until { throw failure.error }
         served = nil
+        let domainOption =
+            resolver == nil ? "--local=/godwit/" : "--server=/godwit/\(DNSResponder.address)#\(responderPort)"
         if (try? FileSystem.readLine(addressFile)) != "\(address)" { stop() }
+        if let process, self.process(with: domainOption) == nil {
+            // The address file stays, so that containers which start meanwhile get this server.
+            try Pidfd(of: process).signal(SIGKILL)
+            for _ in 0..<100 where process.isAlive { try await Task.sleep(for: .milliseconds(10)) }
+        }
+        if resolver == nil { responder.take()?.stop() }
+        if let resolver, responder == nil { responder = try DNSResponder(port: responderPort, resolve: resolver) }
         try write(hosts)
-        if let process { try Pidfd(of: process).signal(SIGHUP) } else { try await start(at: address) }
+        if let process { try Pidfd(of: process).signal(SIGHUP) } else { try await start(at: address, domainOption) }
         served = process.map { (hosts, address, $0) }
     }
 
     package func stop() {
+        responder.take()?.stop()
         if let process { bestEffort("stop dnsmasq") { try Pidfd(of: process).signal(SIGTERM) } }
         for file in [addressFile, pidFile, hostsFile, hostsFile + ".next"] {
             bestEffort("delete dnsmasq's files") { try FileSystem.removeAll(file) }
@@ -66,14 +85,16 @@ package actor Dnsmasq: NameServer {
     private var pidFile: String { addressFile + ".pid" }
 
     /// The running server, recognised by its arguments because its PID may have been reused.
-    private var process: ProcessIdentity? {
+    private var process: ProcessIdentity? { process(with: "--pid-file=\(pidFile)") }
+
+    private func process(with argument: String) -> ProcessIdentity? {
         guard let number = try? Int32(FileSystem.readLine(pidFile)), let identity = ProcessIdentity(of: number),
             let commandLine = try? FileSystem.readText("/proc/\(number)/cmdline")
         else { return nil }
-        return commandLine.split(separator: "\0").contains("--pid-file=\(pidFile)") ? identity : nil
+        return commandLine.split(separator: "\0").contains(argument[...]) ? identity : nil
     }
 
-    private func start(at address: IPv4Address) async throws {
+    private func start(at address: IPv4Address, _ domainOption: String) async throws {
         func recordFailure(_ reason: String) -> Failure {
             stop()
             let error = Failure(description: "Names below godwit do not resolve: \(reason)")
@@ -86,7 +107,7 @@ package actor Dnsmasq: NameServer {
         let arguments = [
             "--conf-file=/dev/null", "--pid-file=\(pidFile)", "--user=nobody", "--bind-interfaces",
             "--listen-address=\(address)", "--port=\(port)",
-            "--no-hosts", "--addn-hosts=\(hostsFile)", "--local=/godwit/",
+            "--no-hosts", "--addn-hosts=\(hostsFile)", domainOption,
         ]
         // dnsmasq daemonises once it is listening.
         let result = try await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(20))
@@ -106,9 +127,14 @@ package actor Dnsmasq: NameServer {
 package actor InMemoryNameServer: NameServer {
     /// The hosts(5) lines; nil while the server is stopped.
     package private(set) var hosts: String?
+    /// The source of the other names.
+    package private(set) var resolver: NameResolver?
 
     package init() {}
 
-    package func serve(_ hosts: String, at address: IPv4Address) { self.hosts = hosts }
+    package func serve(_ hosts: String, at address: IPv4Address, resolver: NameResolver?) {
+        self.hosts = hosts
+        self.resolver = resolver
+    }
     package func stop() { hosts = nil }
 }

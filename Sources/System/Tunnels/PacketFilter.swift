@@ -6,11 +6,29 @@ package struct FilterTable: Sendable, Equatable {
     package let name: String
     /// The sets and chains in nft(8) syntax, which requires a newline before each closing brace.
     package let body: String
+    /// The elements of sets that `body` declares, by the name of the set.
+    package let elements: [String: [String]]
 
-    /// `body` is not escaped, so it must contain no user input.
-    package init(_ name: String, _ body: String) {
+    /// Nothing is escaped, so the arguments must contain no user input.
+    package init(_ name: String, _ body: String, elements: [String: [String]] = [:]) {
         self.name = name
         self.body = body
+        self.elements = elements
+    }
+
+    /// The nft script that installs this table in place of `current`.
+    ///
+    /// If only elements differ, it refills their sets, and the chains keep their counters.
+    func script(replacing current: FilterTable?) -> String {
+        let table = "inet godwit-\(name)"
+        let kept = current?.body == body ? current?.elements : nil
+        // Adding the table first lets the deletion succeed whether or not it existed.
+        var script = kept == nil ? "add table \(table)\ndelete table \(table)\ntable \(table) {\n\(body)\n}\n" : ""
+        for (set, members) in elements.sorted(by: { $0.key < $1.key }) where members != kept?[set] {
+            if kept != nil { script += "flush set \(table) \(set)\n" }
+            if !members.isEmpty { script += "add element \(table) \(set) { \(members.joined(separator: ", ")) }\n" }
+        }
+        return script
     }
 }
 
@@ -18,6 +36,8 @@ package struct FilterTable: Sendable, Equatable {
 package protocol PacketFilter: Sendable {
     /// Replaces a table atomically, so that each packet meets either the old or the new rules.
     func replace(_ table: FilterTable) async throws
+    /// Whether a table exists, even one of an earlier agent.
+    func has(_ name: String) async -> Bool
     /// Removes a table, if it exists.
     func remove(_ name: String) async throws
 }
@@ -26,22 +46,24 @@ package protocol PacketFilter: Sendable {
 ///
 /// Calls for the same table must not overlap.
 package actor Nftables: PacketFilter {
-    private var appliedBodies: [String: String] = [:]
+    private var appliedTables: [String: FilterTable] = [:]
 
     package init() {}
 
     package func replace(_ table: FilterTable) async throws {
         // Check that the table still exists, because reloading another firewall may remove all tables.
-        if appliedBodies[table.name] == table.body, Self.exists(table.name) { return }
-        appliedBodies[table.name] = nil
-        // Adding the table first lets the deletion succeed whether or not it existed.
-        let declaration = "table inet godwit-\(table.name)"
-        try await run("add \(declaration)\ndelete \(declaration)\n\(declaration) {\n\(table.body)\n}\n")
-        appliedBodies[table.name] = table.body
+        let current = Self.exists(table.name) ? appliedTables[table.name] : nil
+        guard current != table else { return }
+        // After a failure, the next call replaces the whole table.
+        appliedTables[table.name] = nil
+        try await run(table.script(replacing: current))
+        appliedTables[table.name] = table
     }
 
+    package func has(_ name: String) -> Bool { Self.exists(name) }
+
     package func remove(_ name: String) async throws {
-        appliedBodies[name] = nil
+        appliedTables[name] = nil
         if Self.exists(name) { try await run("delete table inet godwit-\(name)\n") }
     }
 
@@ -61,11 +83,12 @@ package actor Nftables: PacketFilter {
 
 /// Records the tables without applying them, for tests.
 package actor InMemoryFilter: PacketFilter {
-    /// The body of each table, by name.
-    package private(set) var tables: [String: String] = [:]
+    /// The tables by name.
+    package private(set) var tables: [String: FilterTable] = [:]
 
     package init() {}
 
-    package func replace(_ table: FilterTable) { tables[table.name] = table.body }
+    package func replace(_ table: FilterTable) { tables[table.name] = table }
+    package func has(_ name: String) -> Bool { tables[name] != nil }
     package func remove(_ name: String) { tables[name] = nil }
 }

@@ -22,7 +22,8 @@ extension ComponentFactory {
             context,
             dependencies.network.configuration,
             relay: dependencies.relay,
-            peers: dependencies.link
+            peers: dependencies.link,
+            directory: base.directory
         )
         let configuration = dependencies.network.configuration
         let port = configuration.listen.tunnelPort
@@ -44,6 +45,7 @@ extension ComponentFactory {
                 DNSReconciler(
                     dependencies.nameServer,
                     isolated: dependencies.isolatedNameServer,
+                    lookup: NameLookup(directory: base.directory, peers: dependencies.link),
                     domain: dependencies.userDomain
                 ),
             ]

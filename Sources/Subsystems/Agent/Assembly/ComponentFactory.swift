@@ -108,6 +108,7 @@ struct ComponentFactory: Sendable {
             nodeInfo: settings.nodeInfo,
             replica: base.replica,
             peers: dependencies.link,
+            directory: base.directory,
             routes: dependencies.relay,
             group: dependencies.group,
             profile: settings.gossip,
@@ -248,6 +249,7 @@ struct ComponentFactory: Sendable {
             relay: dependencies.relay,
             replica: base.replica,
             peers: dependencies.link,
+            directory: base.directory,
             fencing: settings.fencing
         )
     }

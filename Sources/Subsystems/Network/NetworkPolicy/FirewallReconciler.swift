@@ -9,7 +9,7 @@ package actor FirewallReconciler: NetworkReconciler {
     private let filter: any PacketFilter
     private let context: NetworkContext
     private let tunnelPort: Int
-    private var lastApplied: (firewall: Firewall, text: String)?
+    private var lastApplied: (firewall: Firewall, table: FilterTable)?
 
     package init(_ context: NetworkContext, filter: any PacketFilter, tunnelPort: Int) {
         self.context = context
@@ -18,6 +18,7 @@ package actor FirewallReconciler: NetworkReconciler {
     }
 
     package func reconcile(_ plan: NetworkPlan, _ state: ClusterState) async throws {
+        if plan.mayBeOutdated, await filter.has(Self.name) { return }
         let machine = Firewall.Machine(
             interfaces: [
                 WireGuardNames.tunnelPrefix + "*", NetworkNames.site, NetworkNames.bridge, VPNReconciler.prefix + "*",
@@ -28,9 +29,11 @@ package actor FirewallReconciler: NetworkReconciler {
         )
         let expected = state.activeJobs(on: plan.localMember.node).compactMap(\.routedAddress)
         let firewall = Firewall(plan, rules: state.networkPolicy.rules, incomingAddresses: expected, on: machine)
-        let text = lastApplied.flatMap { $0.firewall == firewall ? $0.text : nil } ?? firewall.text
-        lastApplied = (firewall, text)
-        try await filter.replace(FilterTable(Self.name, text))
+        if let lastApplied, lastApplied.firewall == firewall { return try await filter.replace(lastApplied.table) }
+        let (body, elements) = firewall.table
+        let table = FilterTable(Self.name, body, elements: elements)
+        lastApplied = (firewall, table)
+        try await filter.replace(table)
     }
 
     package func remove() async { await bestEffort("remove the firewall rules") { try await filter.remove(Self.name) } }

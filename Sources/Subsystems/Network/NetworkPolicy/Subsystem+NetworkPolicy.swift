@@ -20,7 +20,7 @@ extension Subsystem {
                 Route(.siteRuleAdd, policy.addRule), Route(.siteRuleRemove, policy.removeRule),
                 Route(.siteRuleList) { _, _ in await policy.rules() },
                 Route(.guestAdd, policy.addVPNClient), Route(.guestRemove, policy.removeVPNClient),
-                Route(.guestList) { _, _ in await policy.listVPNClients() },
+                Route(.guestList) { _, _ in await policy.listVPNClients() }, NameLookup.route(replica),
             ],
             controllers: [VPNClientExpiryController()]
         )

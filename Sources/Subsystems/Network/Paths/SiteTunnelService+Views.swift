@@ -56,9 +56,11 @@ extension SiteTunnelService {
         let members = state.networkMembers
         let named = members.first { $0.node.rawValue == name }
         if let named, named.isGateway { return [named] }
-        let found = members.filter {
-            $0.isGateway && (name.isEmpty || $0.site.rawValue == named?.site.rawValue ?? name)
+        var site = named?.site ?? SiteID(rawValue: name)
+        if state.isView, !name.isEmpty, state.network.site(site) == nil {
+            site = try await directory.lookUp(NodeID(rawValue: name), over: peers)?.site ?? site
         }
+        let found = members.filter { $0.isGateway && (name.isEmpty || $0.site == site) }
         guard found.isEmpty, !name.isEmpty else { return found }
         throw RPCFailure(.notFound, "the network has no node or site \(quoted(name)); see `godwit network show`")
     }

@@ -28,6 +28,8 @@ package actor SiteTunnelService: NetworkReconciler, Service {
 
     let context: NetworkContext
     let peers: any PeerLink
+    let directory: PeerDirectory
+    private var contactCache = ContactCache()
     private let configuration: PathConfiguration
     /// The agent's relay, or nil on an in-memory network, which needs no tunnels.
     private let relay: Relay?
@@ -38,10 +40,17 @@ package actor SiteTunnelService: NetworkReconciler, Service {
     /// When each other site first appeared in the plan.
     private(set) var siteFirstSeen: [SiteID: Duration] = [:]
 
-    package init(_ context: NetworkContext, _ agent: AgentConfiguration, relay: Relay?, peers: any PeerLink) {
+    package init(
+        _ context: NetworkContext,
+        _ agent: AgentConfiguration,
+        relay: Relay?,
+        peers: any PeerLink,
+        directory: PeerDirectory
+    ) {
         self.context = context
         self.relay = relay
         self.peers = peers
+        self.directory = directory
         configuration = PathConfiguration(
             port: UInt16(agent.listen.tunnelPort),
             endpoint: agent.cluster.tunnelAddress.flatMap { UDPEndpoint($0.text(port: agent.listen.tunnelPort)) },
@@ -65,7 +74,7 @@ package actor SiteTunnelService: NetworkReconciler, Service {
             // needed.
             return try await filter.replace(SteeringTable.rules(port: configuration.port))
         }
-        guard state.nodes.contains(where: { $0.role == .gateway }) else {
+        guard contactCache.contacts(in: state).contains(where: \.isGateway) else {
             throw NetworkProblem(
                 "Tunnels need one gateway in the cluster: `godwit ca issue --node NAME --site SITE --role gateway`."
             )

@@ -1,0 +1,85 @@
+package import JobModel
+
+/// What an ingress proxy or a warm function needs to send requests to a service.
+package struct ServiceEndpoints: Sendable, Codable, Equatable {
+    /// An instance that has not ended.
+    package struct Instance: Sendable, Codable, Equatable {
+        package let id: JobID
+        package let name: String
+        /// Nil while it has no container.
+        package let address: IPv4Address?
+        /// The port of its version of the service.
+        package let port: Int?
+        /// Whether it is ready, and neither retiring nor locked.
+        package let isServing: Bool
+        /// Whether its container is being stopped.
+        package let isStopping: Bool
+        /// Whether a migration has frozen it.
+        package let isFrozen: Bool
+        /// Whether its container finishes its open requests before it stops or sleeps.
+        package let isRetiring: Bool
+    }
+
+    package let id: JobID
+    let submitted: Timestamp
+    package let routes: [ServiceRoute]
+    /// Whether the service has a port and is not being removed.
+    package let takesCalls: Bool
+    /// The sites to which its data is restricted; nil if there is no restriction.
+    package let allowedSites: [SiteID]?
+    /// How long an instance may take to become ready.
+    package let progressTimeout: Duration
+    /// When each secret with a route's certificate was last set, by its name.
+    package let certificateTimes: [String: Timestamp]
+    /// The instances, oldest first.
+    package let instances: [Instance]
+
+    package init(_ service: ServiceView, secrets: SecretTable) {
+        id = service.record.id
+        submitted = service.record.submitted
+        routes = service.settings.routes
+        takesCalls = service.settings.port != nil && !service.isRemoving
+        allowedSites = service.allowedSites
+        progressTimeout = service.settings.update.progressTimeout
+        var times: [String: Timestamp] = [:]
+        for case .http(_, _, .secret(let name)?) in service.settings.routes {
+            times[name] = secrets.secret(name, of: service.record.submitter)?.time
+        }
+        certificateTimes = times
+        instances = service.instances.map { job in
+            Instance(
+                id: job.id,
+                name: job.specification.name,
+                address: job.state.mayHaveContainer ? job.address?.address : nil,
+                port: job.specification.service?.port ?? service.settings.port,
+                isServing: job.isServing,
+                isStopping: job.state == .stopping,
+                isFrozen: [.prepared, .handedOver].contains(job.migration?.phase),
+                isRetiring: job.instance?.retirement != nil && job.state.mayHaveContainer
+            )
+        }
+    }
+}
+
+extension ClusterState {
+    /// The services whose routes an ingress node serves, oldest first.
+    ///
+    /// The proxy sees the responses, so a service whose data is restricted to certain sites is served only there.
+    package func routedServices(on node: NodeID) -> [ServiceEndpoints] {
+        let record = self.node(node)
+        guard networkView.isEmpty else {
+            return (record.map { networkView.facts(.ingress(nil), .ingress($0.site)) } ?? []).compactMap(\.service)
+                .sorted { ($0.submitted, $0.id) < ($1.submitted, $1.id) }
+        }
+        return services.filter { !$0.settings.routes.isEmpty }.map { ServiceEndpoints($0, secrets: secrets) }
+            .filter { $0.allowedSites == nil || record?.isInAllowedSites($0.allowedSites) == true }
+    }
+
+    /// The endpoints of ``service(calledBy:)``; a view has them for the calls on its node.
+    package func endpoints(calledBy job: JobRecord) -> ServiceEndpoints? {
+        guard !networkView.isEmpty else { return service(calledBy: job).map { ServiceEndpoints($0, secrets: secrets) } }
+        return job.specification.function?.service.flatMap {
+            networkView.facts(.service($0, of: job.submitter)).first?.service
+        }
+    }
+}
