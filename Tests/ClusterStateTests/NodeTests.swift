@@ -139,11 +139,13 @@ struct NodeTests {
 
     @Test func moreNodesThanTheGroupHoldsAreRefused() {
         var bench = Bench()
-        for number in 1...NodeTable.limit { bench.register(number) }
-        #expect(bench.refusal(.node(.registerNode(Bench.registration(NodeTable.limit + 1))))?.code == .exhausted)
+        let limit = NodeTable.limitWithoutViews
+        func register(_ number: Int) -> Command { .node(.registerNode(Bench.registration(number) { $0.speaks = 10 })) }
+        for number in 1...limit { bench.apply(register(number)) }
+        #expect(bench.refusal(register(limit + 1))?.code == .exhausted)
         bench.apply(.node(.nodeLeft(NodeDeparture(node: Bench.nodeID(5), by: Bench.user, time: Bench.at(1)))))
-        bench.register(NodeTable.limit + 1)
-        #expect(bench.state.nodes.count == NodeTable.limit + 1)
+        bench.apply(register(limit + 1))
+        #expect(bench.state.nodes.count == limit + 1)
         #expect(bench.state.nodes.map(\.node) == bench.state.nodes.map(\.node).sorted())
     }
 

@@ -290,6 +290,10 @@ struct ScalingPlanTests {
 
     @Test mutating func settingsThatCannotWorkAreRefused() {
         cloud.bench.node(2) { $0.node = NodeID(rawValue: "b-1") }
+        for number in 1...9 {
+            let refusal = cloud.set("full\(number)") { $0.maximum = MachineTable.machineLimit }
+            #expect(refusal == nil)
+        }
         let refusals = [
             (cloud.set { $0.price = .nan }, "give prices"), (cloud.set { $0.dayBudget = 1 }, "needs a --price"),
             (cloud.set { $0.minimum = 4 }, "to the maximum, 3"), (cloud.set("b"), "Node b-1 has the name"),

@@ -313,7 +313,7 @@ limits:
   # Whether containers are started on this node. (true or false; default false)
   schedulesJobs: false
   # The maximum number of jobs that have not ended; further submissions are refused. (jobs;
-  # 1...250000; default 200000)
+  # 1...2000000; default 200000)
   jobs: 200000
   # The maximum number of containers on this node; further jobs wait. (jobs; 1...100000; default
   # 1000)
@@ -360,8 +360,8 @@ limits:
   # The retention time of ended jobs, archived or not. (duration; 0s...3650d; default 7d)
   endedRetention: 7d
   # The maximum number of control plane connections; a user without the admin role may have a
-  # quarter. (connections; 1...65536; default 4096)
-  connections: 4096
+  # quarter. (connections; 1...65536; default 49152)
+  connections: 49152
   # Log entries between two snapshots; fewer make startup faster, and more reduce disk writes. (log
   # entries; 16...1000000; default 4096)
   snapshotEntries: 4096

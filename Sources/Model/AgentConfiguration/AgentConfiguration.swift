@@ -296,7 +296,7 @@ package struct LimitConfiguration: Sendable, Equatable {
     /// How long an ended job is remembered.
     package var endedRetention: Duration = .seconds(7 * 86400)
     /// The maximum number of control plane connections.
-    package var connections = 4096
+    package var connections = 49_152
     /// Log entries after which a snapshot of the state is written.
     package var snapshotEntries = 4096
 }

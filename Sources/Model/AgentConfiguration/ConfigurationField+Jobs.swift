@@ -267,7 +267,7 @@ extension ConfigurationField {
             .limits,
             "jobs",
             \.limits.jobs,
-            1...250_000,
+            1...2_000_000,
             "jobs",
             "The maximum number of jobs that have not ended; further submissions are refused."
         ),

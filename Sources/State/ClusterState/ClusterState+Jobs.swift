@@ -23,6 +23,9 @@ extension ClusterState {
         return state
     }
 
+    /// Adds one part of a snapshot's job records.
+    package mutating func loadJobs(_ jobs: [JobRecord]) { jobTable.load(jobs) }
+
     /// The bounds of the state.
     package var limits: StateLimits { jobTable.limits }
 
@@ -46,6 +49,9 @@ extension ClusterState {
 
     /// The waiting jobs that have a deadline.
     package var waitingDeadlineJobs: [JobRecord] { Array(jobs(in: .waitingDeadline)) }
+
+    /// The active jobs that have a deadline, followed by the waiting ones.
+    package var deadlineJobs: [JobRecord] { Array(jobs(in: .activeDeadline)) + jobs(in: .waitingDeadline) }
 
     /// The number of ``waitingJobs``.
     package var waitingJobCount: Int { count(of: .waiting) }

@@ -6,9 +6,7 @@ extension ClusterState {
     /// A copy of the state with these nodes added or replaced, to simulate placement on planned machines.
     package func withPlannedNodes(_ plannedNodes: [(node: NodeRegistration, settings: ClassSettings)]) -> ClusterState {
         var copy = self
-        let names = Set(plannedNodes.map(\.node.node))
-        let records = nodes.filter { !names.contains($0.node) } + plannedNodes.map { NodeRecord($0.node) }
-        copy.nodeTable = NodeTable(records.sorted { $0.node < $1.node }, lastMember: nodeTable.lastMember)
+        copy.nodeTable.replace(plannedNodes.map { NodeRecord($0.node) })
         for (registration, settings) in plannedNodes { _ = copy.syncLabelsAndQueues(registration.node, to: settings) }
         return copy
     }
@@ -32,7 +30,8 @@ extension ClusterState {
         switch command {
         case .setClass(let settings, let cluster, let draw, let user, let time):
             let existingNodes = nodes.filter { $0.state != .left }.map(\.node)
-            try machines.set(settings, cluster: cluster, draw: draw, beside: existingNodes)
+            let limit = has(.workerViews) ? MachineTable.totalMachineLimit : MachineTable.machineLimit
+            try machines.set(settings, cluster: cluster, draw: draw, beside: existingNodes, limit: limit)
             auditLog.add(
                 "Class \(settings.name) is set: \(settings.minimum) to \(settings.maximum) machines of provider "
                     + "\(settings.provider) at site \(settings.site), \(settings.formatMoney(settings.price)) an hour.",

@@ -10,8 +10,23 @@ extension ClusterState {
     /// They replicate the whole state and may serve every user.
     package var members: [NodeRecord] { nodeTable.members }
 
+    /// The number of ``nodes``.
+    package var nodeCount: Int { nodes.count }
+
+    /// Whether a user owns any of the ``nodes``.
+    package var hasOwnedNodes: Bool { nodeTable.hasOwnedNodes }
+
+    /// The sites of all ``nodes``, sorted.
+    package var nodeSites: [SiteID] { nodeTable.sites }
+
+    /// The ``nodes`` of one site, sorted by name.
+    package func nodes(in site: SiteID) -> [NodeRecord] { nodeTable.nodes(in: site) }
+
+    /// The nodes whose records were added, changed or removed between two states, sorted.
+    package func changedNodes(since older: ClusterState) -> [NodeID] { nodeTable.changed(since: older.nodeTable) }
+
     /// Whether no second node is known, not even one that is lost or has left.
-    package var isSingleNode: Bool { nodes.count <= 1 }
+    package var isSingleNode: Bool { !isView && nodes.count <= 1 }
 
     /// Whether the cluster has a single node and no autoscaling.
     package var isStandalone: Bool { isSingleNode && machines.classes.isEmpty }
@@ -59,7 +74,7 @@ extension ClusterState {
         let wasLost = nodeTable[node]?.state == .lost
         let haveGPUsChanged = nodeTable[node]?.gpuDevices != registration.gpuDevices
         let isNewSite =
-            !nodes.isEmpty && registration.owner == nil && !members.contains { $0.site == registration.site }
+            !nodes.isEmpty && registration.owner == nil && !nodeTable.hasNode(in: registration.site) { $0.owner == nil }
         let isNewNodeWithoutPrivacy =
             !nodes.isEmpty && nodeTable[node] == nil && !StateFeature.privacy.exists(in: registration.speaks)
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }

@@ -4,7 +4,7 @@ package import JobModel
 
 extension ClusterState {
     /// The sites of the nodes that have not left.
-    package var knownSites: Set<SiteID> { Set(nodes.lazy.filter { $0.state != .left }.map(\.site)) }
+    package var knownSites: Set<SiteID> { Set(nodeSites.filter { nodeTable.hasNode(in: $0) { $0.state != .left } }) }
 
     /// How long a node keeps its containers running without a leader; zero means `cluster.partitionTimeout`.
     ///

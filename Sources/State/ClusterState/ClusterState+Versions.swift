@@ -34,7 +34,7 @@ extension ClusterState {
     ///
     /// Earlier releases did this only while there was no node record, and replaying their logs must give the same
     /// state.
-    var setsOwnVersion: Bool { nodes.isEmpty || isSingleNode && version >= StateVersion.initial }
+    var setsOwnVersion: Bool { isSingleNode && (nodes.isEmpty || version >= StateVersion.initial) }
 
     /// The version that a node of this release registers with.
     ///
@@ -61,8 +61,7 @@ extension ClusterState {
 
     /// Raises the version to the lowest one among the live nodes.
     mutating func raiseVersion() {
-        let commonVersion = members.lazy.filter(\.state.isLive).map(\.speaks).min() ?? version
-        version = max(version, commonVersion)
+        version = max(version, nodeTable.commonVersion ?? version)
     }
 
     /// Whether all nodes support keeping a job queued while an external problem blocks its restore.

@@ -85,6 +85,7 @@ package enum JobCommand: SubsystemCommand {
         case .requestCancel(_, nil, _, _): 9
         case .requestResize(let resize) where resize.memory == .zero: 7
         case .begin(_, _, _, .some): 5
+        case .configure(let limits) where limits.liveJobs > StateLimits.maximumJobsWithoutViews: 11
         case .configure(let limits) where limits.liveJobs > 100_000: 9
         case .archive: 9
         case .estimate, .startDeclined, .quarantine: 11
@@ -288,6 +289,11 @@ package struct AllocationChange: Sendable, Codable, Equatable {
 
 /// The limits on the jobs in the replicated state.
 package struct StateLimits: Sendable, Codable, Equatable {
+    /// The largest allowed value of ``liveJobs``.
+    package static let maximumJobs = 2_000_000
+    /// The largest allowed value while every node holds all jobs, before state format 11.
+    package static let maximumJobsWithoutViews = 250_000
+
     /// The maximum number of jobs that have not ended, from 1 to 250,000.
     package var liveJobs = 1000
     /// The maximum number of ended jobs in the state.

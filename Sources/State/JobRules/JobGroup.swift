@@ -8,6 +8,14 @@ package enum JobGroup: Sendable, Comparable {
     case ended
     /// Live jobs that have been placed at least once; their number is roughly bounded by the nodes' capacity.
     case active
+    /// Active jobs that have a deadline, even one that has passed.
+    case activeDeadline
+    /// Active jobs that are queued, or whose GPUs are unknown; a change of the nodes may change what they hold.
+    case activeQueued
+    /// Active jobs with a migration in progress.
+    case migrating
+    /// Jobs with an ``JobRecord/activeToken``.
+    case withToken
     /// Jobs that await their first placement; there may be very many.
     case waiting
     /// Waiting jobs that have a deadline to plan for, and that no scheduling gate, such as a dependency, blocks.
@@ -143,6 +151,7 @@ extension JobRecord {
         if isArchivable { groups.append(role.isSummarizedByParent ? .archivableTasks : .archivable) }
         guard !state.isFinal else { return groups + [.ended] + endedCallGroups }
         groups += [.live, awaitsFirstPlacement ? .waiting : .active]
+        if !awaitsFirstPlacement { groups += activeGroups }
         groups += flowGroups
         groups += volumeGroups
         groups += deadlineGroups
@@ -167,6 +176,18 @@ extension JobRecord {
         where !groups.contains(.on(node)) {
             groups.append(.on(node))
         }
+        return groups
+    }
+
+    /// The subsets of ``JobGroup/active`` that an active job belongs to.
+    private var activeGroups: [JobGroup] {
+        var groups: [JobGroup] = []
+        if specification.objective != nil { groups.append(.activeDeadline) }
+        if state == .queued || specification.resources.gpus > 0 && assignment?.gpus == nil {
+            groups.append(.activeQueued)
+        }
+        if migration != nil { groups.append(.migrating) }
+        if activeToken != nil { groups.append(.withToken) }
         return groups
     }
 

@@ -19,6 +19,11 @@ extension JobTable {
     /// Replaces all records.
     package mutating func replaceJobs(by jobs: [JobRecord]) { records = JobTable(jobs).records }
 
+    /// Stores records as they are, while a snapshot is read.
+    package mutating func load(_ jobs: [JobRecord]) {
+        for record in jobs { records[record.id] = record }
+    }
+
     mutating func archiveSurplus() -> Acceptance {
         var acceptance = Acceptance()
         let oldest = [jobs(in: .archivableTasks), jobs(in: .archivable)].joined()

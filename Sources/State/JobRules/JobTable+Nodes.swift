@@ -59,7 +59,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         reconcileGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
-        for job in activeJobs
+        for job in jobs(in: .activeQueued)
         where !job.specification.type.isCoscheduled && !unavailableCheckpointNodes(for: job, in: cluster).isEmpty {
             var change = JobChange(job, at: time, in: cluster)
             change.nodeReturned(node)

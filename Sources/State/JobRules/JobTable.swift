@@ -152,10 +152,12 @@ extension JobTable {
 
 extension JobTable {
     /// The maximum total size of all jobs' commands, environments and inline files, in bytes.
-    static var textLimit: Int { 256 << 20 }
+    ///
+    /// It is 1 KiB for each allowed job, and at least 256 MiB.
+    var textLimit: Int { max(256 << 20, limits.liveJobs << 10) }
 
     /// Whether the table has reached its limit of live jobs or bytes.
-    var isFull: Bool { liveJobCount >= limits.liveJobs || records.textByteCount >= Self.textLimit }
+    var isFull: Bool { liveJobCount >= limits.liveJobs || records.textByteCount >= textLimit }
 
     /// Runs a transition on a copy of a record, and stores the result unless the transition is refused.
     mutating func change(
@@ -210,9 +212,10 @@ extension JobTable {
 
 extension JobTable {
     mutating func configure(_ new: StateLimits) throws(Refusal) -> Acceptance {
-        guard (1...250_000).contains(new.liveJobs), (0...1_000_000).contains(new.endedJobs), new.endedRetention >= .zero
+        let maximum = StateLimits.maximumJobs
+        guard (1...maximum).contains(new.liveJobs), (0...1_000_000).contains(new.endedJobs), new.endedRetention >= .zero
         else {
-            throw Refusal(.invalid, "The job limits must be 1...250000 live jobs and at least 0 ended ones.")
+            throw Refusal(.invalid, "The job limits must be 1...\(maximum) live jobs and at least 0 ended ones.")
         }
         limits = new
         return Acceptance()
@@ -255,14 +258,14 @@ extension JobTable {
         if let network = submission.specification.network {
             try requireFree(network, for: submission.submitter, in: cluster)
         }
-        // The limit is half the size of the largest snapshot that a replica accepts.
+        // The limit is at most half the size of the largest snapshot that a replica accepts.
         let byteCount = records.textByteCount + (cluster.has(.listsInStateSize) ? records.listByteCount : 0)
-        guard !cluster.archivesJobs || byteCount < Self.textLimit else {
+        guard !cluster.archivesJobs || byteCount < textLimit else {
             throw Refusal(
                 .exhausted,
-                "The commands, environments and inline files of all jobs take 256 MiB, which is the cluster's limit. "
-                    + "Wait for jobs to end, or lower limits.endedJobs. Files given with `from` instead of `text` are "
-                    + "stored outside this limit."
+                "The commands, environments and inline files of all jobs take \(textLimit >> 20) MiB, which is the "
+                    + "cluster's limit. Wait for jobs to end, or lower limits.endedJobs. Files given with `from` "
+                    + "instead of `text` are stored outside this limit."
             )
         }
         guard liveJobCount < limits.liveJobs else {

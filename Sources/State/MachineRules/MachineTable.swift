@@ -3,8 +3,10 @@ package import StateCore
 
 /// The machine classes and the autoscaled machines of a cluster.
 package struct MachineTable: Sendable, Codable, Equatable {
-    /// The maximum number of machines in all classes together, which stays below the limit of 1,024 nodes.
+    /// The maximum number of machines in one class, and before state format 11 in all classes together.
     package static let machineLimit = 1000
+    /// The maximum number of machines in all classes together, which stays below the limit of nodes.
+    package static let totalMachineLimit = 10_000
     /// The maximum number of classes.
     package static let classLimit = 64
     /// The author of autoscaling decisions in the audit log.
@@ -101,16 +103,17 @@ package struct MachineTable: Sendable, Codable, Equatable {
         _ new: ClassSettings,
         cluster: ClusterID,
         draw: String,
-        beside nodes: [NodeID]
+        beside nodes: [NodeID],
+        limit: Int = totalMachineLimit
     ) throws(Refusal) {
         try new.check()
         let old = settings(new.name)
         let others = classes.filter { $0.name != new.name }
-        let available = Self.machineLimit - others.reduce(0) { $0 + machineNames(of: $1).count }
+        let available = limit - others.reduce(0) { $0 + machineNames(of: $1).count }
         guard others.count < Self.classLimit, max(new.maximum, new.nodes.count) <= available else {
             throw Refusal(
                 .exhausted,
-                "A cluster has at most \(Self.classLimit) classes with \(Self.machineLimit) machines in all, of which "
+                "A cluster has at most \(Self.classLimit) classes with \(limit) machines in all, of which "
                     + "\(available) are left. Lower a maximum, or remove a class."
             )
         }

@@ -2,6 +2,8 @@ package import ClusterModel
 package import StateCore
 
 /// A node's identity, resources and scheduling status.
+///
+/// A record is a single reference, so that lists of thousands of nodes are cheap to copy, filter and compare.
 package struct NodeRecord: Sendable, Codable, Equatable {
     /// The lifecycle state of a node.
     package enum State: String, Sendable, Codable, CaseIterable {
@@ -18,96 +20,94 @@ package struct NodeRecord: Sendable, Codable, Equatable {
         package var isLive: Bool { self == .joining || self == .active }
     }
 
-    package let node: NodeID
+    private final class Box: Sendable {
+        let fields: Fields
+
+        init(_ fields: Fields) { self.fields = fields }
+    }
+
+    private var box: Box
+
+    var fields: Fields {
+        get { box.fields }
+        set { box = Box(newValue) }
+    }
+
+    package var node: NodeID { box.fields.node }
     /// The node's number in the Raft group; never 0.
-    package internal(set) var member: UInt64
-    package internal(set) var site: SiteID
-    package internal(set) var role: NodeRole
+    package var member: UInt64 { box.fields.member }
+    package var site: SiteID { box.fields.site }
+    package var role: NodeRole { box.fields.role }
     /// Set only for a node that a user owns.
     ///
     /// Stored since state format 10.
-    package internal(set) var owner: NodeOwner?
+    package var owner: NodeOwner? { box.fields.owner }
     /// The `host:port` at which other agents reach the node.
     ///
     /// A user-owned node is reached through its ``uplink`` instead.
-    package internal(set) var address: String
+    package var address: String { box.fields.address }
     /// vCPUs that jobs may use.
-    package internal(set) var vcpus: VCPUCount
+    package var vcpus: VCPUCount { box.fields.vcpus }
     /// Memory that jobs may use.
-    package internal(set) var memory: ByteCount
+    package var memory: ByteCount { box.fields.memory }
     /// GPU devices that jobs may use.
-    package internal(set) var deviceCount: Int
+    package var deviceCount: Int { box.fields.deviceCount }
     /// The model and memory of each GPU; nil without GPUs.
     ///
     /// Stored since state format 9.
-    package internal(set) var gpus: [GPUKind]?
+    package var gpus: [GPUKind]? { box.fields.gpus }
     /// The GPUs with their IDs and health.
     ///
     /// Nil before state format 10, in which case the node assigns GPUs to jobs itself.
-    package internal(set) var gpuDevices: [GPUDevice]?
+    package var gpuDevices: [GPUDevice]? { box.fields.gpuDevices }
     /// Labels and queues from the administrators' settings, copied here so that placement needs only this record.
-    var givenLabels: [Label]?
-    var queues: [QueueID]?
+    var givenLabels: [Label]? { box.fields.givenLabels }
+    var queues: [QueueID]? { box.fields.queues }
     /// The placement order among autoscaled machines, lowest first; nil for a permanent node.
-    package internal(set) var machineRank: Int?
+    package var machineRank: Int? { box.fields.machineRank }
     /// Whether the node starts containers: it has `limits.schedulesJobs`, and its disk is not full.
-    package internal(set) var takesJobs: Bool
+    package var takesJobs: Bool { box.fields.takesJobs }
     /// The network for containers with their own IP address, if the node has one.
     ///
     /// Stored since state format 5.
-    package internal(set) var network: NodeNetwork?
+    package var network: NodeNetwork? { box.fields.network }
     /// The CPU features and kernel that checkpoints depend on.
     ///
     /// Stored since state format 6.
-    package internal(set) var platform: NodePlatform?
+    package var platform: NodePlatform? { box.fields.platform }
     /// The labels that the agent reports, sorted by key.
-    package internal(set) var labels: [Label]
+    package var labels: [Label] { box.fields.labels }
     /// The agent's release number, for display.
-    package internal(set) var version: String
+    package var version: String { box.fields.version }
     /// The newest state format that the node's agent supports.
-    package internal(set) var speaks: Int
-    package internal(set) var state: State
+    package var speaks: Int { box.fields.speaks }
+    package var state: State { box.fields.state }
     /// Whether the node is unschedulable.
-    package internal(set) var isCordoned = false
+    package var isCordoned: Bool { box.fields.isCordoned }
     /// Whether the node is being drained.
     ///
     /// A draining node is also cordoned.
-    package internal(set) var isDraining = false
+    package var isDraining: Bool { box.fields.isDraining }
     /// When it first registered.
-    package internal(set) var joined: Timestamp
+    package var joined: Timestamp { box.fields.joined }
     /// When the node entered its current state.
-    package internal(set) var since: Timestamp
+    package var since: Timestamp { box.fields.since }
     /// A message that explains the node's state; may be empty.
-    package internal(set) var reason = ""
+    package var reason: String { box.fields.reason }
 
-    package init(_ registration: NodeRegistration) {
-        node = registration.node
-        member = registration.member
-        site = registration.site
-        role = registration.role
-        owner = registration.owner
-        address = registration.address
-        vcpus = registration.vcpus
-        memory = registration.memory
-        deviceCount = registration.deviceCount
-        gpus = registration.gpus
-        gpuDevices = registration.gpuDevices
-        takesJobs = registration.takesJobs
-        network = registration.network
-        platform = registration.platform
-        labels = registration.labels
-        version = registration.version
-        speaks = registration.speaks
-        state = registration.isReady ? .active : .joining
-        joined = registration.time
-        since = registration.time
-    }
+    package init(_ registration: NodeRegistration) { box = Box(Fields(registration)) }
+
+    package init(from decoder: any Decoder) throws { box = Box(try Fields(from: decoder)) }
+
+    package func encode(to encoder: any Encoder) throws { try box.fields.encode(to: encoder) }
+
+    package static func == (left: Self, right: Self) -> Bool { left.box === right.box || left.fields == right.fields }
 
     /// Whether the node's agent has registered with a version that includes a feature.
     package func supports(_ feature: StateFeature) -> Bool { feature.exists(in: speaks) }
 
     mutating func update(_ registration: NodeRegistration) {
-        var updated = NodeRecord(registration)
+        var updated = Fields(registration)
         if state == .active { updated.state = .active }
         updated.isCordoned = isCordoned
         updated.isDraining = isDraining
@@ -123,7 +123,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
             updated.since = since
             updated.reason = reason
         }
-        self = updated
+        fields = updated
     }
 
     /// Whether new jobs may be assigned here.
@@ -140,4 +140,59 @@ package struct NodeRecord: Sendable, Codable, Equatable {
 
     /// The text of a label; nil when the node does not have it.
     package func label(_ key: String) -> String? { labels.first { $0.key == key }?.value }
+}
+
+extension NodeRecord {
+    /// The stored properties of a record.
+    struct Fields: Sendable, Codable, Equatable {
+        let node: NodeID
+        var member: UInt64
+        var site: SiteID
+        var role: NodeRole
+        var owner: NodeOwner?
+        var address: String
+        var vcpus: VCPUCount
+        var memory: ByteCount
+        var deviceCount: Int
+        var gpus: [GPUKind]?
+        var gpuDevices: [GPUDevice]?
+        var givenLabels: [Label]?
+        var queues: [QueueID]?
+        var machineRank: Int?
+        var takesJobs: Bool
+        var network: NodeNetwork?
+        var platform: NodePlatform?
+        var labels: [Label]
+        var version: String
+        var speaks: Int
+        var state: State
+        var isCordoned = false
+        var isDraining = false
+        var joined: Timestamp
+        var since: Timestamp
+        var reason = ""
+
+        init(_ registration: NodeRegistration) {
+            node = registration.node
+            member = registration.member
+            site = registration.site
+            role = registration.role
+            owner = registration.owner
+            address = registration.address
+            vcpus = registration.vcpus
+            memory = registration.memory
+            deviceCount = registration.deviceCount
+            gpus = registration.gpus
+            gpuDevices = registration.gpuDevices
+            takesJobs = registration.takesJobs
+            network = registration.network
+            platform = registration.platform
+            labels = registration.labels
+            version = registration.version
+            speaks = registration.speaks
+            state = registration.isReady ? .active : .joining
+            joined = registration.time
+            since = registration.time
+        }
+    }
 }

@@ -7,6 +7,7 @@ package struct NodeTable: Sendable, Equatable {
     package private(set) var all: [NodeRecord] = []
     /// The highest Raft member ID that any node has had.
     package private(set) var lastMember: UInt64
+    private var index = NodeIndex()
 
     /// Creates the table from stored records.
     package init(_ records: [NodeRecord] = [], lastMember: UInt64 = 0) {
@@ -23,6 +24,7 @@ package struct NodeTable: Sendable, Equatable {
         set {
             let position = position(of: node)
             let isKnown = position < all.count && all[position].node == node
+            index.replace(isKnown ? all[position] : nil, by: newValue)
             switch (newValue, isKnown) {
             case (let record?, true): all[position] = record
             case (let record?, false): all.insert(record, at: position)
@@ -33,7 +35,56 @@ package struct NodeTable: Sendable, Equatable {
     }
 
     /// The nodes that belong to the cluster rather than to a user, sorted by name.
-    package var members: [NodeRecord] { all.contains { $0.owner != nil } ? all.filter { $0.owner == nil } : all }
+    package var members: [NodeRecord] { hasOwnedNodes ? all.filter { $0.owner == nil } : all }
+
+    /// Whether a user owns any of the nodes.
+    package var hasOwnedNodes: Bool { index.ownedCount > 0 }
+
+    /// The sites of all records, sorted.
+    package var sites: [SiteID] { index.nodesBySite.keys.sorted() }
+
+    /// The lowest state format among the live nodes that no user owns.
+    package var commonVersion: Int? { index.liveCountsByVersion.keys.min() }
+
+    /// The records of a site, sorted by name.
+    package func nodes(in site: SiteID) -> [NodeRecord] { (index.nodesBySite[site] ?? []).compactMap { self[$0] } }
+
+    /// Whether a site has a record that satisfies a predicate.
+    package func hasNode(in site: SiteID, where isWanted: (NodeRecord) -> Bool) -> Bool {
+        for node in index.nodesBySite[site] ?? [] {
+            if let record = self[node], isWanted(record) { return true }
+        }
+        return false
+    }
+
+    /// The nodes that were added, changed or removed between two tables, sorted.
+    ///
+    /// It takes constant time if no record was written, and otherwise compares one pointer for each unchanged node.
+    package func changed(since older: NodeTable) -> [NodeID] {
+        guard all != older.all else { return [] }
+        var old = 0
+        var new = 0
+        var names: [NodeID] = []
+        while old < older.all.count, new < all.count {
+            if older.all[old] == all[new] {
+                old += 1
+                new += 1
+                continue
+            }
+            let oldName = older.all[old].node
+            let newName = all[new].node
+            names.append(min(oldName, newName))
+            if oldName <= newName { old += 1 }
+            if newName <= oldName { new += 1 }
+        }
+        return names + (older.all[old...] + all[new...]).map(\.node)
+    }
+
+    /// Removes and then stores records without any check, for a view or a hypothetical state.
+    package mutating func replace(_ records: [NodeRecord], removing removed: [NodeID] = []) {
+        for node in removed { self[node] = nil }
+        for record in records { self[record.node] = record }
+    }
 
     /// The index at which a node's record is stored, or would be inserted.
     private func position(of node: NodeID) -> Int { all.firstSortedIndex { $0.node >= node } }
@@ -44,11 +95,13 @@ package struct NodeTable: Sendable, Equatable {
 
 extension NodeTable {
     /// The maximum number of nodes, not counting those that have left.
-    package static let limit = 1024
+    package static let limit = 16_384
+    /// The maximum while every node is in the Raft group.
+    package static let limitWithoutViews = 1024
 
     /// The node with a Raft member ID; nil if there is none, or it has left.
     package func node(withMember member: UInt64) -> NodeRecord? {
-        all.first { $0.member == member && $0.state != .left }
+        index.node(withMember: member).flatMap { self[$0] }
     }
 
     /// Applies a registration in a cluster of the given state version, and returns whether the record changed.
@@ -87,8 +140,9 @@ extension NodeTable {
                     + "state, and the cluster is at version \(version). Install a newer godwitd there."
             )
         }
-        let otherNodeCount = all.count { $0.state != .left && $0.node != node }
-        guard otherNodeCount < Self.limit else {
+        let otherNodeCount = index.currentCount - (existing == nil || existing?.state == .left ? 0 : 1)
+        guard otherNodeCount < (StateFeature.workerViews.exists(in: version) ? Self.limit : Self.limitWithoutViews)
+        else {
             throw Refusal(.exhausted, "The cluster has \(otherNodeCount) nodes, which is the maximum.")
         }
         var record = existing ?? NodeRecord(registration)
@@ -169,9 +223,9 @@ extension NodeTable {
     /// Removes a node permanently; the caller has checked that no jobs or data depend on it.
     package mutating func leave(_ departure: NodeDeparture, audit: inout AuditLog) {
         let node = departure.node
-        self[node]?.state = .left
-        self[node]?.since = departure.time
-        self[node]?.reason = departure.by.map { "Removed by \($0)." } ?? "It left by itself."
+        self[node]?.fields.state = .left
+        self[node]?.fields.since = departure.time
+        self[node]?.fields.reason = departure.by.map { "Removed by \($0)." } ?? "It left by itself."
         audit.add(
             "Node \(node) left the cluster.",
             reason: Reason(.nodeLeft, node: node),
@@ -189,9 +243,9 @@ extension NodeTable {
     ) throws(Refusal) -> String {
         var record = try requireNode(node)
         guard record.state.isLive else { throw Refusal(.stale, "Node \(node) is \(record.state.rawValue).") }
-        record.state = .lost
-        record.since = time
-        record.reason = reason
+        record.fields.state = .lost
+        record.fields.since = time
+        record.fields.reason = reason
         self[node] = record
         let why = reason.isEmpty ? "" : ": " + (reason.hasSuffix(".") ? String(reason.dropLast()) : reason)
         let sentence = "Node \(node) is lost\(why)."
@@ -206,18 +260,20 @@ extension NodeTable {
         guard let record = self[node], record.network != network,
             record.network == nil || record.network?.isRouted == true
         else { return false }
-        self[node]?.network = network
+        self[node]?.fields.network = network
         return true
     }
 
     /// Marks a node as unschedulable, and returns whether anything changed.
-    package mutating func cordon(_ node: NodeID) throws(Refusal) -> Bool { try change(node) { $0.isCordoned = true } }
+    package mutating func cordon(_ node: NodeID) throws(Refusal) -> Bool {
+        try change(node) { $0.fields.isCordoned = true }
+    }
 
     /// Begins or ends a drain, and with it the cordon, and returns whether anything changed.
     package mutating func setDraining(_ node: NodeID, _ drains: Bool) throws(Refusal) -> Bool {
         try change(node) {
-            $0.isCordoned = drains
-            $0.isDraining = drains
+            $0.fields.isCordoned = drains
+            $0.fields.isDraining = drains
         }
     }
 
@@ -234,21 +290,21 @@ extension NodeTable {
     {
         // A node that is unknown or has left needs no update.
         let isChanged = try? change(node) {
-            $0.machineRank = rank
-            $0.givenLabels = labels.isEmpty ? nil : labels
-            $0.queues = queues.isEmpty ? nil : queues
+            $0.fields.machineRank = rank
+            $0.fields.givenLabels = labels.isEmpty ? nil : labels
+            $0.fields.queues = queues.isEmpty ? nil : queues
         }
         return isChanged ?? false
     }
 
     /// Sets the user and account whose jobs a user-owned node runs, and returns whether anything changed.
     package mutating func setOwner(_ node: NodeID, to owner: NodeOwner) -> Bool {
-        (try? change(node) { $0.owner = owner }) ?? false
+        (try? change(node) { $0.fields.owner = owner }) ?? false
     }
 
     /// Gives a node a new Raft member ID during a recovery.
     package mutating func renumber(_ node: NodeID, as member: UInt64) {
-        self[node]?.member = member
+        self[node]?.fields.member = member
         lastMember = max(lastMember, member)
     }
 
