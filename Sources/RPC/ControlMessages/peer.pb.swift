@@ -235,7 +235,7 @@ package nonisolated struct WireJoinReply: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// of the Raft group, the new one included; at most 1,024
+  /// of the Raft group, at most 1,024; a node that is not among them follows a view
   package var members: [WirePeerMember] = []
 
   /// node
@@ -370,6 +370,9 @@ package nonisolated struct WirePeerPing: Sendable {
   /// HOST:PORT of a caller that hears no leader, since it may have changed
   package var address: String = String()
 
+  /// the caller leads, is at `address`, and does not hear from the callee
+  package var leads: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -409,6 +412,18 @@ package nonisolated struct WirePeerPong: Sendable {
 
   /// for a caller that told its address: where voters may be, as HOST:PORT
   package var voterAddresses: [String] = []
+
+  /// it has no log
+  package var hasView_p: Bool = false
+
+  /// the caller's member is outside the Raft group, from state format 11
+  package var callerNeedsView: Bool = false
+
+  /// where the leader may be, as HOST:PORT
+  package var leaderAddresses: [String] = []
+
+  /// when its lineage began; absent: at the founding
+  package var recoveredUnixNanoseconds: Int64 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1778,7 +1793,7 @@ nonisolated extension WireTrustFetchReply.Revoked: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PeerPing"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}address\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}address\0\u{1}leads\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1789,6 +1804,7 @@ nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._Messag
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.nonce) }()
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.member) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.address) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.leads) }()
       default: break
       }
     }
@@ -1804,6 +1820,9 @@ nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if !self.address.isEmpty {
       try visitor.visitSingularStringField(value: self.address, fieldNumber: 3)
     }
+    if self.leads != false {
+      try visitor.visitSingularBoolField(value: self.leads, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1811,6 +1830,7 @@ nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if lhs.nonce != rhs.nonce {return false}
     if lhs.member != rhs.member {return false}
     if lhs.address != rhs.address {return false}
+    if lhs.leads != rhs.leads {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1818,7 +1838,7 @@ nonisolated extension WirePeerPing: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PeerPong"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}term\0\u{1}leads\0\u{1}leader\0\u{1}applied\0\u{1}version\0\u{3}time_unix_seconds\0\u{3}caller_left\0\u{1}voters\0\u{3}voter_addresses\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}nonce\0\u{1}member\0\u{1}term\0\u{1}leads\0\u{1}leader\0\u{1}applied\0\u{1}version\0\u{3}time_unix_seconds\0\u{3}caller_left\0\u{1}voters\0\u{3}voter_addresses\0\u{3}has_view\0\u{3}caller_needs_view\0\u{3}leader_addresses\0\u{3}recovered_unix_nanoseconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1837,6 +1857,10 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
       case 9: try { try decoder.decodeSingularBoolField(value: &self.callerLeft) }()
       case 10: try { try decoder.decodeRepeatedFixed64Field(value: &self.voters) }()
       case 11: try { try decoder.decodeRepeatedStringField(value: &self.voterAddresses) }()
+      case 12: try { try decoder.decodeSingularBoolField(value: &self.hasView_p) }()
+      case 13: try { try decoder.decodeSingularBoolField(value: &self.callerNeedsView) }()
+      case 14: try { try decoder.decodeRepeatedStringField(value: &self.leaderAddresses) }()
+      case 15: try { try decoder.decodeSingularInt64Field(value: &self.recoveredUnixNanoseconds) }()
       default: break
       }
     }
@@ -1876,6 +1900,18 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if !self.voterAddresses.isEmpty {
       try visitor.visitRepeatedStringField(value: self.voterAddresses, fieldNumber: 11)
     }
+    if self.hasView_p != false {
+      try visitor.visitSingularBoolField(value: self.hasView_p, fieldNumber: 12)
+    }
+    if self.callerNeedsView != false {
+      try visitor.visitSingularBoolField(value: self.callerNeedsView, fieldNumber: 13)
+    }
+    if !self.leaderAddresses.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.leaderAddresses, fieldNumber: 14)
+    }
+    if self.recoveredUnixNanoseconds != 0 {
+      try visitor.visitSingularInt64Field(value: self.recoveredUnixNanoseconds, fieldNumber: 15)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1891,6 +1927,10 @@ nonisolated extension WirePeerPong: SwiftProtobuf.Message, SwiftProtobuf._Messag
     if lhs.callerLeft != rhs.callerLeft {return false}
     if lhs.voters != rhs.voters {return false}
     if lhs.voterAddresses != rhs.voterAddresses {return false}
+    if lhs.hasView_p != rhs.hasView_p {return false}
+    if lhs.callerNeedsView != rhs.callerNeedsView {return false}
+    if lhs.leaderAddresses != rhs.leaderAddresses {return false}
+    if lhs.recoveredUnixNanoseconds != rhs.recoveredUnixNanoseconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
