@@ -44,6 +44,8 @@ final class ClusterBench: Sendable {
     @TaskLocal static var requireSpace: @Sendable (JobID) async throws -> Void = { _ in }
     /// Whether the agents can store uploads, data sets and kept output on disk.
     @TaskLocal static var hasNodeFiles = false
+    /// False starts agents with `voter: never`.
+    @TaskLocal static var mayVote = true
     let fencing: FencingConfiguration
     /// Has a folder for each node, with its lease and its sealing key.
     let folder = "/tmp/godwit-cluster-test-\(UInt32.random(in: 0 ... .max))"
@@ -117,6 +119,23 @@ final class ClusterBench: Sendable {
         )
         agents.withLock { $0.append(agent) }
         return agent
+    }
+
+    /// Starts an agent with `voter: never`, and waits until it is active and has a view.
+    func worker(
+        _ name: String,
+        seeds: [String],
+        store: (any StateStoring)? = nil,
+        host: SimulatedContainerHost? = nil
+    ) async throws -> ClusterAgent {
+        let worker = try await Self.$mayVote.withValue(false) {
+            try await agent(name, seeds: seeds, store: store, host: host)
+        }
+        try await Self.until {
+            let state = await worker.replica.state
+            return state.isView && state.node(worker.node)?.state == .active
+        }
+        return worker
     }
 
     /// Waits until all are active members with a vote, as far as there are votes for them, and know each other.
@@ -282,6 +301,7 @@ final class ClusterAgent: Sendable {
         )
         (settings.raft, settings.fencing, settings.voters) = (idleBackoff, bench.fencing, bench.voterPlan)
         (settings.proposalTimeout, settings.leaderTimeout) = (.seconds(60), .seconds(60))
+        settings.mayVote = ClusterBench.mayVote
         settings.nodeTimeout = .seconds(60)
         settings.controller.period = .milliseconds(100)
         settings.controller.writeRetry = Backoff(first: .milliseconds(10), maximum: .milliseconds(100))

@@ -293,6 +293,8 @@ final class RecordingDelegate: PeerDelegate {
         return JoinReply(members: [member], leader: NodeID(rawValue: "a"), keyring: [1, 2, 3], index: 7)
     }
 
+    func recordLeaderClaim(by node: NodeID, at address: PeerAddress) {}
+
     func runtimeStatus() -> PeerRuntimeStatus {
         PeerRuntimeStatus(
             member: member,

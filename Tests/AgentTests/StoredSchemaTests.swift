@@ -28,6 +28,7 @@ struct StoredSchemaTests {
         "state": ClusterState.self,
         "command": Command.self,
         // What agents send each other as JSON.
+        "viewHeader": ViewHeader.self,
         "viewUpdate": ViewUpdate.self,
         "listingOrder": ListingRequest.self,
         "serviceReport": ServiceReport.self,

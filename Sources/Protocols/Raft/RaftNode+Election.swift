@@ -60,7 +60,7 @@ extension RaftNode {
                 || plantedBugs.contains(.votesTwice)
         }
         let isGranted =
-            mayVote
+            mayVote && LogEnd(term: request.lastTerm, index: request.lastIndex) >= erasedLogEnd
             && (log.isUpToDate(lastIndex: request.lastIndex, term: request.lastTerm)
                 || plantedBugs.contains(.ignoresOlderLog))
         if isGranted, request.kind != .preVote {

@@ -30,6 +30,8 @@ package struct RaftNode: Sendable {
     package var defersToOtherCandidates = false
     /// Whether all members support quiescence, in which an idle leader sends heartbeats less often.
     package var mayQuiesce = false
+    /// The end of a log that this member has erased; it votes for no candidate that is behind it, not even for itself.
+    package var erasedLogEnd = LogEnd()
     var state = State.follower(leader: nil)
     var hardState: HardState
     var log: RaftLog
@@ -198,6 +200,7 @@ extension RaftNode {
     /// A voter may still campaign while its own removal is uncommitted. It may be the only member with that entry, in
     /// which case no other can be elected (thesis, section 4.2.2).
     var mayCampaign: Bool {
+        guard logEnd >= erasedLogEnd else { return false }
         if membership.isVoter(id) { return true }
         guard !isMembershipCommitted, memberships.count > 1 else { return false }
         return memberships[memberships.count - 2].membership.isVoter(id)

@@ -116,6 +116,23 @@ extension PeerLink {
         return pong.voterAddresses.compactMap { try? PeerAddress($0) }
     }
 
+    /// Tells a node that this agent leads, and where it is.
+    package func announceLeadership(at own: PeerAddress, to node: NodeID, timeout: Duration) async throws {
+        var ping = WirePeerPing()
+        ping.address = own.text()
+        ping.leads = true
+        _ = try await call(.peerPing, ping, on: node, timeout: timeout)
+    }
+
+    /// Asks an agent that is known only by its address for its Raft status.
+    package func ping(at address: PeerAddress, timeout: Duration) async throws -> PeerRuntimeStatus {
+        let method = Method.peerPing
+        let payload = ByteBuffer(message: WirePeerPing.with { $0.member = member.rawValue })
+        return try await PeerRuntimeStatus(
+            method.reply(call(method.descriptor, payload: payload, at: address, until: .now + timeout))
+        )
+    }
+
     /// Asks a node for its Raft status.
     package func ping(_ node: NodeID, timeout: Duration) async throws -> PeerRuntimeStatus {
         try await PeerRuntimeStatus(call(.peerPing, .with { $0.member = member.rawValue }, on: node, timeout: timeout))

@@ -1,4 +1,4 @@
-import AgentConfiguration
+package import AgentConfiguration
 package import ClusterModel
 import ClusterState
 import ControlMessages
@@ -32,6 +32,9 @@ package protocol PeerDelegate: Sendable {
 
     /// Whether this Raft member was permanently removed; called on an event loop, so it must not block.
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool
+
+    /// Notes that a node claims to lead; called on an event loop, so it must not block.
+    func recordLeaderClaim(by node: NodeID, at address: PeerAddress)
 
     /// This agent's Raft status; called on an event loop, so it must not block.
     func runtimeStatus() -> PeerRuntimeStatus
@@ -118,6 +121,15 @@ package struct GroupRoutes: Sendable {
         let node = try request.callingNode()
         var status = delegate.runtimeStatus()
         status.isCallerRemoved = ping.member != 0 && delegate.hasLeft(node, member: RaftMemberID(rawValue: ping.member))
+        if let group = status.group, request.peer.owner == nil {
+            status.callerNeedsView = !group.contains(RaftMemberID(rawValue: ping.member))
+            let ownAddresses = directory.ownAddress.map { [$0] }
+            status.leaderAddresses =
+                (status.isLeader ? ownAddresses : status.leader.map(directory.addresses(of:))) ?? []
+        }
+        if ping.leads, request.peer.owner == nil, let address = try? PeerAddress(ping.address) {
+            delegate.recordLeaderClaim(by: node, at: address)
+        }
         var pong = status.wire(nonce: ping.nonce)
         // Only known members may update their address, so that user-owned and unknown nodes cannot enter the directory.
         if !ping.address.isEmpty, request.peer.owner == nil, !directory.addresses(of: node).isEmpty {

@@ -76,7 +76,7 @@ package struct PeerMember: Sendable, Equatable {
 
 /// The reply to a successful join.
 package struct JoinReply: Sendable, Equatable {
-    /// All members including the new one; at most `Raft.Membership.memberLimit`.
+    /// The members of the Raft group; a joining node that is not among them follows a view.
     package var members: [PeerMember]
     package var leader: NodeID?
     /// The encoded gossip keyring.
@@ -114,6 +114,15 @@ package struct PeerRuntimeStatus: Sendable, Equatable {
     package var isCallerRemoved = false
     /// The voters that the agent knows; empty if its release does not report them.
     package var voters: [RaftMemberID] = []
+    /// Whether the agent has a view instead of the log.
+    package var hasView = false
+    /// The Raft group, if nodes outside it follow views; it is not sent.
+    package var group: Raft.Membership?
+    /// Whether the caller is outside that group.
+    package var callerNeedsView = false
+    package var leaderAddresses: [PeerAddress] = []
+    /// When the agent's cluster was last recovered; the epoch if it never was.
+    package var recoveredAt = Timestamp.epoch
 
     package init(
         member: RaftMemberID? = nil,
@@ -280,6 +289,10 @@ extension PeerRuntimeStatus {
             pong.version = version
             pong.timeUnixSeconds = time.seconds
             pong.callerLeft = isCallerRemoved
+            pong.hasView_p = hasView
+            pong.callerNeedsView = callerNeedsView
+            pong.leaderAddresses = leaderAddresses.map { $0.text() }
+            pong.recoveredUnixNanoseconds = recoveredAt.rawValue
             pong.voters = voters.map(\.rawValue)
         }
     }
@@ -297,6 +310,10 @@ extension PeerRuntimeStatus {
             time: Timestamp(seconds: seconds),
             isCallerRemoved: wire.callerLeft
         )
+        hasView = wire.hasView_p
+        callerNeedsView = wire.callerNeedsView
+        leaderAddresses = wire.leaderAddresses.compactMap { try? PeerAddress($0) }
+        recoveredAt = Timestamp(rawValue: wire.recoveredUnixNanoseconds)
         voters = wire.voters.map(RaftMemberID.init(rawValue:))
     }
 }

@@ -45,6 +45,15 @@ package struct ClusterRecovery: Sendable {
     ///
     /// - Throws: ``Refusal`` when there is nothing to recover, `StorageError` when the log cannot be read.
     package init(_ stored: StoredState) throws {
+        let view = try ViewDisk.load(stored.view)
+        if view.disk.hasState, stored.nextIndex <= view.disk.header.index {
+            let replicas = view.disk.header.membership.members.filter { $0.rawValue != stored.member }
+            let names = replicas.compactMap { view.state?.node(withMember: $0.rawValue)?.node.rawValue }.sorted()
+            throw Refusal(
+                description: "This node knows only its own work, and has no log to recover. Run `godwitd recover` on a "
+                    + "voter or standby (\(names.joined(separator: ", "))), or restore a backup with `godwitd restore`."
+            )
+        }
         guard let number = stored.member, stored.hardState != nil else {
             throw Refusal(description: "This node has never been a member of a cluster: there is nothing to recover.")
         }

@@ -255,8 +255,10 @@ package struct ReplicaStatus: Sendable {
     /// The leader of the term, as far as known.
     package var leader: RaftMemberID?
     package var membership: Raft.Membership
-    /// Whether this member is the whole group.
+    /// Whether this member is the whole group, and has no workers either.
     package var isAlone: Bool
+    /// Whether this node has a view; `membership` is then what the leader last reported.
+    package var isView = false
     package var applied: LogIndex
     package var committed: LogIndex
     package var lastIndex: LogIndex

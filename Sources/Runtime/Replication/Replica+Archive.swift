@@ -122,7 +122,7 @@ extension Replica {
     }
 
     private func archived(_ query: ArchiveQuery, limit: Int = 1) async throws -> [JobRecord] {
-        if let source = followedGroup?.source, case .id(let id) = query { return try await source.records(of: [id]) }
+        if let source = followedSource, case .id(let id) = query { return try await source.records(of: [id]) }
         guard state.lastArchived > 0 else { return [] }
         return try await archive().jobs(query, limit: limit).map {
             try StateCoding.decode(JobRecord.self, from: Array($0.record))
@@ -131,7 +131,7 @@ extension Replica {
 
     /// The archive sequence numbers that this agent lacks because it caught up from a snapshot instead of the log.
     package func archiveGaps() async throws -> RangeSet<UInt64> {
-        guard state.lastArchived > 0 else { return RangeSet() }
+        guard !isView, state.lastArchived > 0 else { return RangeSet() }
         let all = RangeSet(1..<state.lastArchived + 1)
         return all.subtracting(try await archive().syncedNumbers())
     }

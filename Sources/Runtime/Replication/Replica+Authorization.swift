@@ -28,7 +28,7 @@ extension Replica {
         site: SiteID,
         role: NodeRole
     ) throws(Refusal) -> RaftLogPosition? {
-        guard node.isLeader else { return nil }
+        guard node.isLeader, !isView else { return nil }
         let isTrusted = !state.mayUse(.attributedCommands) || isVoter(other)
         let admitted = isTrusted ? proposals : try attributed(proposals, to: other, site, role)
         return try? appendForwarded(admitted)
@@ -87,7 +87,7 @@ extension Replica {
     }
 
     private func isTrusted(_ message: Raft.Message) -> Bool {
-        if node.membership.isVoter(message.from) { return true }
+        if membership.isVoter(message.from) { return true }
         switch message.body {
         case .appendResponse, .heartbeatResponse, .snapshotResponse, .voteResponse:
             // A former voter may be a few terms ahead and must be able to report that. The bound of 1000 terms keeps an

@@ -5,16 +5,29 @@ package import Raft
 
 // Raft status, membership changes and leadership transfer.
 extension Replica {
-    /// Whether this is the group's only member.
-    package var isOnlyMember: Bool { node.membership.isSoleMember(member) }
+    /// Whether this is the cluster's only node, apart from owned nodes and those that a recovery has left behind.
+    package var isOnlyMember: Bool {
+        guard isWholeGroup else { return false }
+        guard state.has(.workerViews) else { return true }
+        let recovery = state.recovery
+        return !state.nodes.contains { record in
+            guard record.owner == nil, record.state != .left, record.member != member.rawValue else { return false }
+            guard let recovery else { return true }
+            return (record.state.isLive || record.since > recovery.time)
+                && !recovery.isFormerMember(record.member)
+        }
+    }
+
+    /// Whether the Raft group has no other member; there may still be nodes with a view.
+    var isWholeGroup: Bool { !isView && node.membership.isSoleMember(member) }
 
     /// The ID of this log's cluster history, which `godwitd recover` changes; nil while the log is empty.
-    package var lineage: UInt64? { membership.isEmpty ? nil : state.lineage }
+    package var lineage: UInt64? { membership.isEmpty || isView && applied == 0 ? nil : state.lineage }
 
     /// The leader, as far as this member knows.
     ///
     /// Unlike ``status``, this is cheap enough for every request.
-    package var leader: RaftMemberID? { followedGroup?.leader ?? node.leader }
+    package var leader: RaftMemberID? { isView ? followedGroup?.leader : node.leader }
 
     var membership: Raft.Membership { followedGroup?.membership ?? node.membership }
 
@@ -22,10 +35,12 @@ extension Replica {
     ///
     /// A sole voter grants leases even while it cannot lead. A member that cannot write its log forgets the leader with
     /// each failed write, so it asks the last known leader.
-    package var leaseGrantor: RaftMemberID? { leader ?? soleVoter ?? (lastFailure == nil ? nil : lastLeader) }
+    package var leaseGrantor: RaftMemberID? {
+        leader ?? followedGroup?.askedLeader ?? soleVoter ?? (lastFailure == nil ? nil : lastLeader)
+    }
 
     private var soleVoter: RaftMemberID? {
-        let membership = node.membership
+        let membership = self.membership
         return membership.voters.count == 1 && !membership.isJoint ? membership.voters.first : nil
     }
 
@@ -37,7 +52,7 @@ extension Replica {
     }
 
     /// The term that this member leads; nil when it does not lead.
-    package var leadingTerm: Term? { node.isLeader ? node.term : nil }
+    package var leadingTerm: Term? { node.isLeader && !isView ? node.term : nil }
 
     /// The last entry of this member's log, committed or not.
     package var lastIndex: LogIndex { node.lastIndex }
@@ -51,12 +66,13 @@ extension Replica {
             leader: leader,
             membership: membership,
             isAlone: isOnlyMember,
+            isView: isView,
             applied: applied,
-            committed: node.commitIndex,
-            lastIndex: node.lastIndex,
+            committed: isView ? applied : node.commitIndex,
+            lastIndex: isView ? applied : node.lastIndex,
             lastLeaderContact: [node.lastLeaderContact, lastQuorumConfirmation, followedGroup?.lastLeaderContact]
                 .compactMap(\.self).max(),
-            leaderSilenceStart: node.leaderHeardUntil,
+            leaderSilenceStart: isView ? followedGroup?.pauseEnd : node.leaderHeardUntil,
             peers: node.peers,
             haltReason: haltReason
         )
@@ -64,8 +80,10 @@ extension Replica {
 
     /// Processes Raft messages from other members.
     package func receive(_ messages: [Raft.Message]) {
-        guard haltReason == nil, !isClosed else { return }
+        guard haltReason == nil, !isClosed, !isErasingLog else { return }
         let now = clock()
+        if messages.contains(where: { $0.from == node.leader }) { lastRaftMessage = now }
+        if isView { scheduleViewUpkeep(after: .seconds(1)) }
         for message in messages { node.receive(message, now: now) }
         drainReadies()
     }
@@ -78,7 +96,12 @@ extension Replica {
 
     /// Records that a member has renewed this node's lease, which proves that it leads.
     package func recordLeaseGrant(by leader: RaftMemberID, pause: Duration) {
-        if !isView { node.recordReply(from: leader, pause: pause, now: clock()) }
+        let now = clock()
+        guard isView else { return node.recordReply(from: leader, pause: pause, now: now) }
+        // Without the leader's stream, a lease says nothing about how current the view is.
+        guard followedGroup?.leader == leader else { return }
+        followedGroup?.lastLeaderContact = now
+        followedGroup?.pauseEnd = now + pause
     }
 
     /// Records that the connection to a node has closed, for example because that node's agent was killed.

@@ -39,7 +39,7 @@ extension Replica {
             try await history.write()
             return []
         }
-        if let source = followedGroup?.source { return try await propose(commands, through: source) }
+        if term == nil, let source = followedSource { return try await propose(commands, through: source) }
         // An older member would halt at an entry that it cannot read, so such commands are refused.
         let refusals = commands.map(state.versionRefusal(to:))
         let admitted = zip(commands, refusals).filter { $0.1 == nil }.map(\.0)
@@ -59,7 +59,9 @@ extension Replica {
         let encoded = try zip(numbers, commands).map { number, command in
             try entry(of: AuditedOperation.current?.attributed(command) ?? command, number: number)
         }
-        return try await replicate(encoded, numbers: numbers, began: began, in: term)
+        let outcomes = try await replicate(encoded, numbers: numbers, began: began, in: term)
+        guard outcomes.count < commands.count else { return outcomes }
+        return try await outcomes + propose(Array(commands.dropFirst(outcomes.count)))
     }
 
     /// Throws a `Refusal` if the command, with room for a user's signature, is too large for a log entry.
@@ -83,7 +85,8 @@ extension Replica {
 
     /// Gets proposals into the leader's log and waits until they are applied here.
     ///
-    /// A proposal is retried only when it is certainly not in the log, so no command is applied twice.
+    /// A proposal is retried only when it is certainly not in the log, so no command is applied twice. If this node
+    /// gets a view meanwhile, the result lacks the outcomes of the commands that are not in the log.
     private func replicate(
         _ encoded: [[UInt8]],
         numbers: Range<UInt64>,
@@ -106,7 +109,8 @@ extension Replica {
                         + "that term's leader."
                 )
             }
-            if !node.isLeader, isOnlyMember {
+            if followedSource != nil { return done }
+            if !node.isLeader, isWholeGroup {
                 node.tick(now: clock())
                 drainReadies()
                 while isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
@@ -120,7 +124,7 @@ extension Replica {
                 } catch let error as ProposalError {
                     try await waitForLeader(until: deadline(of: began), else: "\(error)")
                 }
-            } else if let leader = node.leader {
+            } else if let leader = node.leader, !awaitsView {
                 do {
                     return try await done
                         + forward(remainingCommands, remainingNumbers, to: leader, deadline(of: began))
@@ -215,7 +219,7 @@ extension Replica {
 
     /// Limits pending and future proposals to one second, because this agent is stopping and may be unreachable.
     package func shortenTimeouts() {
-        guard !isOnlyMember, shutdownStart == nil else { return }
+        guard !isWholeGroup, shutdownStart == nil else { return }
         shutdownStart = clock()
         proposals.shortenTimeouts(until: clock() + shutdownTimeout)
         rescheduleTimer()

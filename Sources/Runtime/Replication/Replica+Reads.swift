@@ -9,8 +9,8 @@ extension Replica {
     ///
     /// With `waitsForHeartbeat`, an idle Raft group confirms the read with its next heartbeat, to save messages.
     package func isUpToDate(waitsForHeartbeat: Bool = false) async -> Bool {
-        guard node.isLeader else { return false }
-        if isOnlyMember { return true }
+        guard node.isLeader, !isView else { return false }
+        if isWholeGroup { return true }
         nextRead += 1
         let context = nextRead
         let mode: ReadMode = waitsForHeartbeat ? .nextHeartbeat : .lease
@@ -28,9 +28,10 @@ extension Replica {
     /// committing its first entry.
     package func waitUntilReady(for limit: Duration, through index: LogIndex = 0) async -> Bool {
         let deadline = clock() + limit
+        await catchUpView(through: index)
         while clock() < deadline, !Task.isCancelled {
             // Entries that the leader has truncated were never committed.
-            let known = max(index, node.commitIndex, min(lastIndexAtStartup, node.lastIndex))
+            let known = isView ? index : max(index, node.commitIndex, min(lastIndexAtStartup, node.lastIndex))
             if leader != nil, applied >= known, isView || node.commitIndex > 0 { return true }
             try? await Task.sleep(for: .milliseconds(10))
         }

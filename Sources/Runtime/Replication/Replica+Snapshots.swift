@@ -4,6 +4,7 @@ import CoreMetrics
 import Logging
 import Raft
 import Storage
+import Waiting
 
 // The history of decisions and the snapshots, which are stored beside the log.
 extension Replica {
@@ -55,9 +56,12 @@ extension Replica {
 
     /// Erases all applied entries from this node's files, keeping only the state, and records `number` in the store.
     package func eraseLog(noting number: Int) async throws {
-        pendingEraseIndex = applied
-        await saveSnapshot()
-        guard pendingEraseIndex == nil else { throw StorageError(.failed, "No snapshot could be written.") }
+        if !isView || node.lastIndex > 0 {
+            pendingEraseIndex = applied
+            await saveSnapshot()
+            guard pendingEraseIndex == nil else { throw StorageError(.failed, "No snapshot could be written.") }
+        }
+        try await viewLock.run { try await rewriteView() }
         try await store.erase(recording: number)
     }
 
@@ -77,7 +81,7 @@ extension Replica {
 
     private func save(_ state: ClusterState, as metadata: SnapshotMetadata, erasingThrough eraseIndex: LogIndex?) async
     {
-        let keepsNothing = isOnlyMember || eraseIndex != nil
+        let keepsNothing = isWholeGroup || eraseIndex != nil
         do {
             let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())
             // Wait for history writes in progress first, because a failed write requeues a batch that must be flushed.

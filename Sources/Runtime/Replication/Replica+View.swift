@@ -2,27 +2,9 @@ package import JobModel
 package import ClusterState
 package import Raft
 import Storage
+import Waiting
 
-/// An update of a view: the part of the cluster state that the leader sends to a user-owned node, which has no log.
-package struct ViewUpdate: Sendable, Codable {
-    /// The log index that this update reflects.
-    var index: UInt64
-    var term: UInt64
-    var leader: UInt64
-    var voters: [UInt64]
-    var changes: ViewChanges
-
-    /// Creates an update, where `group` is the leader's own Raft status.
-    package init(_ changes: ViewChanges, at index: LogIndex, of group: ReplicaStatus) {
-        self.changes = changes
-        self.index = index
-        term = group.term.rawValue
-        leader = group.member.rawValue
-        voters = (group.membership.voters + group.membership.outgoingVoters).map(\.rawValue)
-    }
-}
-
-/// The calls that a user-owned node's replica makes to the leader.
+/// The calls that a replica with a view makes to the leader.
 package protocol ViewSource: Sendable {
     /// Proposes commands; the outcomes are visible once the view has reached the returned index.
     func propose(
@@ -32,49 +14,125 @@ package protocol ViewSource: Sendable {
 
     /// Looks up at most 100 jobs; deleted ones are left out.
     func records(of jobs: [JobID]) async throws -> [JobRecord]
+
+    /// Asks the source to check soon whether it still follows the leader, and is still needed.
+    func checkLeader()
 }
 
-/// A user-owned node's information about the Raft group.
+/// What a node with a view knows about the Raft group.
 struct FollowedGroup {
-    let source: any ViewSource
     var membership = Raft.Membership()
     var term = Term(rawValue: 0)
     /// The leader; nil while no updates arrive.
     var leader: RaftMemberID?
+    /// The leader that has been asked for updates, which may not have sent one yet.
+    var askedLeader: RaftMemberID?
     var lastLeaderContact: ContinuousClock.Instant?
+    /// The end of the pause that the last lease request announced.
+    var pauseEnd: ContinuousClock.Instant?
+    /// The state that the log has reached during a promotion; nobody sees it until it has caught up with the view.
+    var log: (state: ClusterState, applied: LogIndex)?
 }
 
-// The replica of an owned node. It is not a member of the Raft group, and its state is a view that the leader sends.
+// The replica of a node outside the Raft group. Its state is a view that the leader sends.
 extension Replica {
-    /// Whether this replica holds an owned node's view instead of the full state.
+    /// Whether this replica holds a view instead of the full state; promotion and demotion change it.
     package var isView: Bool { followedGroup != nil }
 
-    /// Turns this into an owned node's replica.
-    ///
-    /// Call it before any other use.
-    package func becomeView(of source: any ViewSource) { followedGroup = FollowedGroup(source: source) }
+    /// The source of the view; nil on a full replica.
+    var followedSource: (any ViewSource)? { isView ? viewSource : nil }
 
-    /// Applies an update from the leader.
-    package func applyViewUpdate(_ update: ViewUpdate) {
-        guard !isClosed else { return }
-        let voters = update.voters.map { RaftMemberID(rawValue: $0) }
-        followedGroup?.membership = Raft.Membership(voters: voters, learners: [member])
-        followedGroup?.term = Term(rawValue: update.term)
-        followedGroup?.leader = RaftMemberID(rawValue: update.leader)
-        followedGroup?.lastLeaderContact = clock()
-        applied = update.index
-        if !update.changes.isEmpty { updateView(by: update.changes) }
-        for waiter in exchange(&leaderWaiters, with: [:]).values { waiter.resume() }
+    /// Sets the source that this replica uses whenever it has a view.
+    package func setViewSource(_ source: any ViewSource) { viewSource = source }
+
+    /// Makes a replica without a log wait for a view.
+    package func becomeView(of group: Raft.Membership = Raft.Membership()) {
+        if !isView, node.membership.isEmpty { followedGroup = FollowedGroup(membership: group) }
     }
 
-    /// Records that updates from the leader have stopped.
-    package func recordLeaderLoss() { followedGroup?.leader = nil }
+    /// Stores and applies the leader's update for the node `name`.
+    ///
+    /// With `mayDemote`, the update holds a whole view. A full replica that it shows to be outside the Raft group then
+    /// erases its log.
+    ///
+    /// - Returns: whether this replica has a view, and so wants further updates.
+    package func applyViewUpdate(
+        _ update: ViewUpdate,
+        isFirst: Bool,
+        mayDemote: Bool,
+        on name: NodeID
+    ) async throws -> Bool {
+        try await viewLock.run {
+            guard !isClosed, isView || mayDemote else { return false }
+            var next = isView ? state : ClusterState()
+            let jobs = update.changes.isEmpty ? [] : next.applyViewChanges(update.changes)
+            try requireContinuation(by: next, at: update.index, on: name)
+            var changedJobs = jobs
+            if isView {
+                await storeView(next, after: update)
+            } else {
+                guard try await demote(to: next, after: update) else { return false }
+                changedJobs = next.changedJobs(since: state)
+            }
+            let membership = viewDisk.header.membership
+            let hasChanges = isFirst || !update.changes.isEmpty || followedGroup?.membership != membership
+            followedGroup?.membership = membership
+            followedGroup?.term = Term(rawValue: update.term)
+            followedGroup?.leader = RaftMemberID(rawValue: update.leader)
+            followedGroup?.lastLeaderContact = clock()
+            applied = update.index
+            if hasChanges { publish(next, changedJobs: changedJobs) }
+            for waiter in exchange(&leaderWaiters, with: [:]).values { waiter.resume() }
+            finishPromotionIfCaughtUp()
+            return isView
+        }
+    }
+
+    /// Refuses a view that is older than the present state, or that is meant for another agent with this node's name.
+    private func requireContinuation(by next: ClusterState, at index: LogIndex, on name: NodeID) throws {
+        let problem: String
+        if applied > 0, next.lineage != state.lineage {
+            // An owned node keeps its member ID in a recovered cluster.
+            if name.owner != nil { return }
+            problem = "the cluster was recovered with `godwitd recover`"
+        } else if index < applied {
+            problem = "the leader's log is older than this node's state"
+        } else if name.owner == nil, next.node(name)?.member != member.rawValue {
+            problem = "the cluster does not know this agent as node \(name)"
+        } else {
+            return
+        }
+        throw ReplicationError(
+            isOutcomeUnknown: false,
+            description: "\(problem). If that persists, stop this agent, move the folder 'state' within folders.state "
+                + "aside, and start it with --join"
+        )
+    }
+
+    /// Records which leader is being asked for updates; nil when its stream has ended.
+    package func recordAskedLeader(_ leader: RaftMemberID?) {
+        followedGroup?.askedLeader = leader
+        followedGroup?.leader = nil
+        updateLeadership()
+    }
+
+    /// Records that a lease request was refused or not answered, which is how a view notices a silent leader.
+    package func recordLeaseFailure() { followedSource?.checkLeader() }
+
+    /// Has the leader advance an unchanged view to a log index, and waits briefly for that.
+    package func catchUpView(through index: LogIndex) async {
+        guard applied < index, let source = followedSource else { return }
+        let timeout = Duration.seconds(2)
+        guard let reached = try? await source.propose([], timeout: timeout).index else { return }
+        let deadline = clock() + timeout
+        while applied < reached, (try? await waitForLeader(until: deadline, else: "")) != nil {}
+    }
 
     /// Returns those of the given jobs that are not in the archive.
     ///
     /// The caller has already looked for them in the state.
     package func jobsMissingFromArchive(among jobs: [JobID]) async throws -> [JobID] {
-        guard let source = followedGroup?.source else { return try await archive().unknown(among: jobs) }
+        guard let source = followedSource else { return try await archive().unknown(among: jobs) }
         var known: Set<JobID> = []
         for start in stride(from: 0, to: jobs.count, by: 100) {
             known.formUnion(try await source.records(of: Array(jobs[start...].prefix(100))).map(\.id))
@@ -83,9 +141,10 @@ extension Replica {
     }
 
     func propose(_ commands: [Command], through source: any ViewSource) async throws -> [Outcome] {
-        scheduleHistoryWrite()
+        if !history.isEmpty { scheduleHistoryWrite() }
         let began = clock()
         while true {
+            guard isView else { return try await propose(commands) }
             guard !isClosed else {
                 throw ReplicationError(isOutcomeUnknown: false, description: "This agent has stopped; ask another one.")
             }

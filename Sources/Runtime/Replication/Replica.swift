@@ -5,12 +5,14 @@ package import Logging
 package import Raft
 package import Storage
 package import Telemetry
+import Waiting
 
 /// This node's copy of the replicated state, and the only way to change it.
 ///
 /// It drives one member of the cluster's Raft group. A change is applied, visible and acknowledged only after a quorum
 /// has it on disk. So a crash loses nothing that a caller has seen, and a full disk leaves the state unchanged. A
-/// follower forwards its proposals to the leader. A single node is its own quorum.
+/// follower forwards its proposals to the leader. A single node is its own quorum. A node outside the group has a
+/// *view* instead: the part of the state that concerns it, which the leader sends.
 ///
 /// The `RaftNode` emits its output in batches, called `Ready` values, which are processed in order. Messages that
 /// depend on no disk write are sent at once, and all others after the write. One writer persists everything that is
@@ -27,8 +29,15 @@ package actor Replica {
     package nonisolated let idleBackoff = IdleBackoff()
 
     var node: RaftNode
-    /// Set only on a user-owned node, which gets its state from the leader and is not in the Raft group.
+    /// Set while this node has a view.
     var followedGroup: FollowedGroup?
+    var viewSource: (any ViewSource)?
+    var viewDisk: ViewDisk
+    let viewLock = AsyncMutex()
+    var viewUpkeep: Task<Void, Never>?
+    /// Whether Raft is paused, because a view is replacing the log.
+    var isErasingLog = false
+    var lastRaftMessage: ContinuousClock.Instant?
     let store: any StateStoring
     let link: any RaftLink
     /// The Raft configuration before it is adjusted to the latency between sites.
@@ -65,7 +74,7 @@ package actor Replica {
     var nextRead: UInt64 = 0
     private var ticker: (task: Task<Void, Never>, at: ContinuousClock.Instant)?
     /// The error of the last log write; nil if it succeeded.
-    package private(set) var lastFailure: (any Error)?
+    package internal(set) var lastFailure: (any Error)?
     /// Set when an entry cannot be decoded: the member then halts rather than diverge from the others.
     package private(set) var haltReason: String?
     var isClosed = false
@@ -112,8 +121,17 @@ package actor Replica {
     ) async throws {
         let opened = try await ReplicaDisk.open(store, bootstraps: bootstraps)
         member = opened.member
-        state = opened.state
-        applied = opened.persisted.snapshot.metadata.index
+        let snapshotIndex = opened.persisted.snapshot.metadata.index
+        let view = try ViewDisk.load(opened.viewParts)
+        viewDisk = view.disk
+        if view.disk.hasState {
+            followedGroup = FollowedGroup(membership: view.disk.header.membership, log: (opened.state, snapshotIndex))
+            state = view.state ?? ClusterState()
+            applied = view.state == nil ? 0 : view.disk.header.index
+        } else {
+            state = opened.state
+            applied = snapshotIndex
+        }
         snapshotSchedule = SnapshotSchedule(interval: snapshotInterval, after: opened.persisted.snapshot)
         node = try RaftNode(
             id: opened.member,
@@ -137,10 +155,14 @@ package actor Replica {
     }
 
     private func begin() async {
-        records.skip(to: state, at: applied)
+        if !isView { records.skip(to: state, at: applied) }
+        node.erasedLogEnd = viewDisk.header.erasedLogEnd
         node.tick(now: clock())
         drainReadies()
         while isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
+        guard isView else { return }
+        await finishPromotion()
+        scheduleViewUpkeep(after: .zero)
     }
 
     /// Sets the listener for changed and deleted jobs; it is called after the commit, and before the proposer resumes.
@@ -150,7 +172,7 @@ package actor Replica {
 
     /// Drains the Raft node's `Ready` values, and starts processing them.
     func drainReadies() {
-        guard haltReason == nil, !isClosed else { return }
+        guard haltReason == nil, !isClosed, !isErasingLog else { return }
         let clusterTimeout = state.sites.electionTimeout
         node.extendTimeouts(
             ownTimeout: max(clusterTimeout.longer, backedOffElectionTimeout),
@@ -229,6 +251,10 @@ package actor Replica {
     private func finish(_ ready: Ready) async {
         if ready.needsPersisting { node.persisted(ready.number, now: clock()) }
         if !ready.messages.isEmpty { link.send(ready.messages) }
+        guard !isView else {
+            do { try await applyBesideView(ready) } catch { halt("The replicated log cannot be read: \(error)") }
+            return
+        }
         if let snapshot = ready.snapshot { await install(snapshot) }
         apply(ready.committed)
         waitingReads += ready.reads
@@ -262,6 +288,7 @@ package actor Replica {
                 }
             } else {
                 idleBackoff.noteChange(.cluster)
+                listener?([])
             }
             applied = entry.index
             records.add(accepted, after: state, at: applied)
@@ -283,10 +310,12 @@ package actor Replica {
         return outcome.acceptance
     }
 
-    /// Applies the leader's changes to the partial state of a user-owned node.
-    func updateView(by changes: ViewChanges) {
-        let jobs = state.applyViewChanges(changes)
-        listener?(jobs)
+    /// Replaces the state by a view, or a view by the full state.
+    func publish(_ next: ClusterState, changedJobs: [JobID]) {
+        state = next
+        idleBackoff.noteChange(.cluster)
+        updateLeadership()
+        listener?(changedJobs)
     }
 
     /// Reloads the Raft node from disk after a failed write.
@@ -302,10 +331,11 @@ package actor Replica {
                 id: member,
                 configuration: raft,
                 persisted: persisted,
-                applied: applied,
+                applied: isView ? followedGroup?.log?.applied : applied,
                 seed: .random(in: .min ... .max),
                 now: clock()
             )
+            node.erasedLogEnd = viewDisk.header.erasedLogEnd
             // Drops the old node's pending work, including any added during the reload: none of it is on disk.
             pendingReadies = []
         } catch {
@@ -313,7 +343,7 @@ package actor Replica {
         }
         // The outcome is unknown, because other members may have stored the entries that this one could not.
         let unknown = "It is not known whether the change was made: \(error)"
-        proposals.failAll(with: isOnlyMember ? error : ReplicationError(isOutcomeUnknown: true, description: unknown))
+        proposals.failAll(with: isWholeGroup ? error : ReplicationError(isOutcomeUnknown: true, description: unknown))
         failReads()
         updateLeadership()
         rescheduleTimer()
@@ -330,18 +360,19 @@ package actor Replica {
 
     private var backedOffElectionTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
 
-    private func updateLeadership() {
+    func updateLeadership() {
         // Copied once, because each access to the stored property would copy the whole node.
         let node = node
-        if node.leader != knownLeader {
-            knownLeader = node.leader
+        if leader != knownLeader {
+            knownLeader = leader
+            listener?([])
             idleBackoff.leaderChanged(isKnown: knownLeader != nil)
         }
         if let leader = node.leader {
             lastLeader = leader
             // Only voters warn: a learner cannot recognise a leadership transfer, and never starts an election.
             if electionBackoff.recordLeader(in: node.term, at: clock(), isHandedOver: node.transferTerm == node.term),
-                !isOnlyMember,
+                !isWholeGroup,
                 node.membership.isVoter(member)
             {
                 logger.warning(
@@ -374,6 +405,7 @@ package actor Replica {
         let node = node
         if node.isLeader { lastQuorumConfirmation = node.lastLeaderContact }
         var next = node.isLeader && node.membership.isSoleMember(member) ? nil : node.deadline
+        if isView, node.lastIndex == 0 { next = nil }
         if !proposals.isEmpty {
             let sweep = clock() + .seconds(1)
             next = min(next ?? sweep, sweep)
@@ -391,7 +423,7 @@ package actor Replica {
     private func tick() {
         ticker = nil
         let now = clock()
-        node.tick(now: now)
+        if !isErasingLog { node.tick(now: now) }
         proposals.failExpired(
             at: now,
             with: ReplicationError(
@@ -419,5 +451,6 @@ package actor Replica {
         historyTimer?.cancel()
         records.timer?.cancel()
         snapshotTask?.cancel()
+        viewUpkeep?.cancel()
     }
 }

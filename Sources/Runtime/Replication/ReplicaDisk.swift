@@ -14,6 +14,7 @@ enum ReplicaDisk {
         var member: RaftMemberID
         var persisted: PersistedState
         var state: ClusterState
+        var viewParts: [[UInt8]]
     }
 
     /// Loads a store, and initialises an empty one.
@@ -27,7 +28,7 @@ enum ReplicaDisk {
             member = .random(using: &generator)
             try await store.bind(toMember: member.rawValue)
         }
-        if stored.hardState == nil {
+        if stored.hardState == nil, stored.view.isEmpty {
             // The store is empty, or from a release without Raft, whose commands become the group's initial state.
             let (state, last) = try replayPreRaftLog(stored)
             if bootstraps || last > 0 {
@@ -43,7 +44,12 @@ enum ReplicaDisk {
             }
         }
         let persisted = try persistedState(stored)
-        return LoadedReplica(member: member, persisted: persisted, state: try state(of: persisted.snapshot))
+        return LoadedReplica(
+            member: member,
+            persisted: persisted,
+            state: try state(of: persisted.snapshot),
+            viewParts: stored.view
+        )
     }
 
     /// Replays the log of a single-node release without Raft, whose entries are plain commands.

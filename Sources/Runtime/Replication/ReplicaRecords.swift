@@ -54,6 +54,7 @@ extension Replica {
 
     /// The numbers of the records that this agent lacks.
     package func recordGaps(in series: RecordSeries) async throws -> RangeSet<UInt64> {
+        guard !isView else { return RangeSet() }
         let skipped = records.skippedThrough
         let all = RecordPage.numbers(of: series, throughIndex: skipped.index, audit: skipped.audit)
         return RangeSet(all).subtracting(try await recordStore().numbers(of: series))

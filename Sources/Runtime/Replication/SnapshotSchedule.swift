@@ -11,6 +11,8 @@ struct SnapshotSchedule {
     ///
     /// A failed snapshot advances it too, to delay the retry.
     private(set) var index: LogIndex
+    /// The log index of the newest snapshot that is on disk.
+    private(set) var savedIndex: LogIndex
     /// Bytes of the newest snapshot, and of the entries that were applied since.
     private(set) var byteCount: (last: Int, since: Int)
 
@@ -26,6 +28,7 @@ struct SnapshotSchedule {
     init(interval: Int, after snapshot: Raft.Snapshot) {
         self.interval = UInt64(max(1, interval))
         index = snapshot.metadata.index
+        savedIndex = index
         byteCount = (snapshot.data.count, 0)
     }
 
@@ -49,6 +52,7 @@ struct SnapshotSchedule {
     /// Records a snapshot that was saved, or came from the leader.
     mutating func noteSaved(_ snapshot: Raft.Snapshot) {
         index = snapshot.metadata.index
+        savedIndex = index
         byteCount = (snapshot.data.count, 0)
     }
 

@@ -4,6 +4,7 @@ import Storage
 extension StoredState {
     /// Whether this is the log of a single-node cluster; false for an empty store.
     package func isSingleNodeCluster() throws -> Bool {
+        guard view.count <= 1 else { return false }
         // The earliest releases were single-node only, and stored no Raft terms.
         guard let member, hardState != nil else { return nextIndex > 1 }
         let persisted = try ReplicaDisk.persistedState(self)

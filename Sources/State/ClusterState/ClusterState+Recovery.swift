@@ -15,6 +15,11 @@ package struct Recovery: Sendable, Codable, Equatable {
         self.node = node
         self.time = time
     }
+
+    /// Whether a Raft member ID is one of ``formerMembers``.
+    package func isFormerMember(_ member: UInt64) -> Bool {
+        formerMembers[formerMembers.firstSortedIndex { $0 >= member }...].first == member
+    }
 }
 
 extension ClusterState {
@@ -33,7 +38,7 @@ extension ClusterState {
     package var awaitsOldLeases: Bool { recovery != nil && nodeTable.all.contains(where: mayHoldOldLease) }
 
     func mayHoldOldLease(_ record: NodeRecord) -> Bool {
-        guard let recovery, record.state.isLive, recovery.formerMembers.contains(record.member) else { return false }
+        guard let recovery, record.state.isLive, recovery.isFormerMember(record.member) else { return false }
         // A user-owned node has no log to discard, so it rejoins with its old member ID.
         return record.owner == nil || record.since <= recovery.time
     }

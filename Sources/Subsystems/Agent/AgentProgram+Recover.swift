@@ -1,6 +1,7 @@
 import AgentConfiguration
 import JobModel
 import ClusterState
+import ControlMessages
 import Glibc
 import LinuxSystem
 import NIO
@@ -8,6 +9,8 @@ import Raft
 import Replication
 import Secrets
 import Storage
+import SwiftProtobuf
+import TLS
 import Transport
 
 // `godwitd recover`: recovery from a permanent loss of quorum.
@@ -49,7 +52,7 @@ extension AgentProgram {
         if let missingKeysMessage = try NodeKeyring(folder: folder).undecryptableJobsMessage(in: recovery.state) {
             write("This node did not vote: if a voter is left, recover that one instead. \(missingKeysMessage)\n")
         }
-        try await requireStopped(recovery.otherMembers)
+        try await requireStopped(recovery.otherMembers, configuration)
         if !isConfirmed { try confirm(recovery.node, loss: "Writes that are missing from this node's log are lost.") }
 
         let copy = "\(folder)/state.before-recovery-\(folderTimestamp(now))"
@@ -88,6 +91,7 @@ extension AgentProgram {
         Start the agent of \(recovery.node). It starts no container for up to \(lossDelay(of: recovery, configuration).text), until the leases \
         of the other nodes have expired; then their jobs are queued again. If `godwit site set` has raised a partition timeout beyond \
         that, wait that long before you start it.
+        Workers without a log restart and join by themselves.
         On every other node, move the directory 'state' within folders.state aside, and start the agent with --join. It joins as a new \
         member. Leave its other files in place.
         Then `godwit cluster unknown list` shows the newer checkpoints, data sets and volumes. Repeat later revocations and withdrawals.
@@ -95,14 +99,41 @@ extension AgentProgram {
         """
     }
 
-    /// Refuses while an agent of the old cluster accepts connections.
-    static func requireStopped(_ nodes: [(node: NodeID, address: String)]) async throws {
-        let answering = await agents(answeringAmong: nodes)
+    /// Refuses while an agent of the old cluster accepts connections, unless it is a worker that has lost its leader.
+    static func requireStopped(
+        _ nodes: [(node: NodeID, address: String)],
+        _ configuration: AgentConfiguration
+    ) async throws {
+        let tls = try? TLSContext(.client, IdentityBundle.load(configuration.identity.bundle))
+        let answering = try await nodes.concurrentMap(limit: probeConcurrency) { other in
+            let found = await agents(answeringAmong: [other])
+            guard !found.isEmpty, let tls else { return found }
+            return await isWaitingWorker(at: other.address, tls) ? [] : found
+        }.joined().sorted { $0.node < $1.node }
         guard !answering.isEmpty else { return }
-        let names = answering.map { "\($0.node) (\($0.address))" }.joined(separator: ", ")
+        let names = answering.prefix(10).map { "\($0.node) (\($0.address))" }.joined(separator: ", ")
         throw Failure(
             "an agent of the old cluster still answers: \(names). Stop it first, or jobs could run twice. Nothing was changed"
         )
+    }
+
+    /// How many agents are probed at once.
+    private static let probeConcurrency = 256
+
+    /// Whether the agent at an address has a view and no leader, so that it can neither grant nor get a lease.
+    private static func isWaitingWorker(at text: String, _ tls: TLSContext) async -> Bool {
+        guard let address = try? PeerAddress(text),
+            let client = try? await RPCClient.connect(
+                host: address.host,
+                port: address.port ?? PeerAddress.standardPort,
+                tls: tls,
+                configuration: RPCClientConfiguration(software: "godwitd \(productVersion)"),
+                group: MultiThreadedEventLoopGroup.singleton
+            )
+        else { return false }
+        let pong: WirePeerPong? = try? await client.call(.peerPing, WirePeerPing(), timeout: .seconds(10))
+        await client.close()
+        return pong.map { $0.hasView_p && $0.member == 0 && $0.leader.isEmpty } ?? false
     }
 
     /// Asks for the node's name on the terminal.

@@ -31,7 +31,7 @@ extension AgentProgram {
         )
         try requireNoOrphans(configuration)
         try await restore(backup, as: bundle.identity, configuration) { recovery, addresses in
-            try await requireStopped(addresses)
+            try await requireStopped(addresses, configuration)
             if !isConfirmed { try confirm(recovery.node, loss: "Every change since the backup is lost.") }
             guard recovery.otherMembers.allSatisfy({ recovery.state.node($0.node)?.state.isLive != true }) else {
                 return

@@ -24,7 +24,15 @@ extension AgentProgram {
     ///
     /// `settings` are arguments of the form `section.key=value`, which override the file and the environment.
     package static func run(configurationPath: String, settings: [String] = []) async throws {
-        let (configuration, storedBundle) = try readIdentity(configurationPath: configurationPath, settings: settings)
+        var (configuration, storedBundle) = try readIdentity(configurationPath: configurationPath, settings: settings)
+        configuration.cluster.join.insert(
+            contentsOf: RejoinMarker(folder: configuration.folders.state).addresses,
+            at: 0
+        )
+        try await run(configuration, storedBundle)
+    }
+
+    private static func run(_ configuration: AgentConfiguration, _ storedBundle: IdentityBundle) async throws {
         let watchdog = PilotWatchdog(configuration.machines)
         let bundle = try await enrol(storedBundle, configuration)
         guard let node = bundle.identity.node, let site = bundle.identity.siteAndNode?.site else {
@@ -115,6 +123,13 @@ extension AgentProgram {
         let departure = try await agent.run()
         agent.host.releaseHelpers()
         try await store.close()
+        if let departure, !agent.rejoinAddresses.isEmpty {
+            try RejoinMarker(folder: configuration.folders.state).prepare(toJoinAt: agent.rejoinAddresses)
+            throw Failure(
+                "\(departure) Start this agent again, unless systemd does: it then joins as a new member",
+                exitCode: RejoinMarker.exitCode
+            )
+        }
         if let departure {
             try marker.recordDeparture(departure, now: base.now())
             logger.notice("node.left", metadata: ["reason": "\(departure)"])

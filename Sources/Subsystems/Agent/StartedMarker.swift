@@ -17,7 +17,8 @@ struct StartedMarker {
 
     /// An error message if the agent must not start with this database; otherwise nil.
     func startupError(for stored: StoredState) -> String? {
-        guard stored.hardState == nil, stored.nextIndex == 1, configuration.cluster.join.isEmpty else { return nil }
+        guard stored.hardState == nil, stored.nextIndex == 1, stored.view.isEmpty, configuration.cluster.join.isEmpty
+        else { return nil }
         let folder = configuration.folders.state
         let existingFiles = [marker, "\(folder)/\(NodeKeyring.fileName)"].filter { FileSystem.exists($0) }
         guard !existingFiles.isEmpty else { return nil }

@@ -207,6 +207,9 @@ struct SystemAgent: Sendable {
                 ?? place
         }
         if try await joinCluster(notifying: notifier) {
+            await bestEffort("remove the rejoin marker") {
+                try RejoinMarker(folder: configuration.folders.state).remove()
+            }
             // An unnamed service would be described by reflection, which is slow and unfit for a log.
             let namedServices = (services + [shutdown, notifier]).map {
                 ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: "\(type(of: $0))")
@@ -229,7 +232,7 @@ struct SystemAgent: Sendable {
         } else {
             await server.shutdown(grace: .zero)
         }
-        if assembly.departure.reason != nil, base.settings.nodeInfo.owner == nil {
+        if assembly.departure.reason != nil, rejoinAddresses.isEmpty, base.settings.nodeInfo.owner == nil {
             await assembly.ingress?.remove()
             await assembly.network.remove()
         }
@@ -300,6 +303,9 @@ struct SystemAgent: Sendable {
         if isMember { assembly.readiness.markReady() }
         return isMember
     }
+
+    /// Where to join at the next start, if the agent has stopped because its cluster was recovered.
+    var rejoinAddresses: [PeerAddress] { assembly.departure.rejoinAddresses }
 
     /// Whether this node holds a valid lease.
     var hasLease: Bool { assembly.fence.mayRun }

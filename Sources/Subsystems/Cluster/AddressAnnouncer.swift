@@ -21,11 +21,12 @@ struct AddressAnnouncer: Sendable {
     /// The maximum number of addresses from replies that are tried in one round.
     private static let hintLimit = 16
 
-    /// Runs until it is cancelled.
+    /// Runs until it is cancelled; a node with a view announces nothing, because it calls the leader itself.
     func run() async {
         var delay = Duration.zero
         while (try? await replica.idleBackoff.wait(.seconds(1), wakingOn: .cluster)) != nil {
-            if await replica.status.hasLeaderContact(at: replica.clock()) {
+            let status = await replica.status
+            if status.isView || status.hasLeaderContact(at: replica.clock()) {
                 delay = .zero
                 continue
             }

@@ -1,8 +1,9 @@
-import AgentConfiguration
+package import AgentConfiguration
 package import SubsystemCore
 package import ClusterModel
 import ClusterState
 package import Peers
+import Placement
 package import Raft
 import Replication
 import Synchronization
@@ -102,10 +103,11 @@ extension ClusterNode: PeerDelegate {
         cache.withLock { $0.isAdmittingSecondMember = true }
         defer { cache.withLock { $0.isAdmittingSecondMember = false } }
         fence.update(isSingleNode: false, applied: await replica.status.applied)
-        try await addLearner(request.member)
+        try await addLearnerIfPlanned(node)
         await updateDirectory()
         let status = await replica.status
-        let records = await replica.state.members.filter { $0.state != .left }
+        let state = await replica.state
+        let records = status.membership.members.compactMap { state.node(withMember: $0.rawValue) }
         return JoinReply(
             members: records.compactMap { record in
                 guard let address = try? PeerAddress(record.address) else { return nil }
@@ -120,7 +122,7 @@ extension ClusterNode: PeerDelegate {
             leader: localNode.node,
             keyring: [],
             index: status.lastIndex,
-            lineage: await replica.state.lineage
+            lineage: state.lineage
         )
     }
 
@@ -128,11 +130,21 @@ extension ClusterNode: PeerDelegate {
         if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
     }
 
-    /// Adds a Raft learner, batched with all other nodes that are joining.
+    /// Adds a node as a Raft learner if another full replica is wanted, batched with other nodes that are joining.
     ///
     /// Retries while another membership change is in progress.
-    private func addLearner(_ member: RaftMemberID) async throws {
-        cache.withLock { _ = $0.joiningMembers.insert(member) }
+    private func addLearnerIfPlanned(_ node: NodeID) async throws {
+        let state = await replica.state
+        let group = await replica.status.membership.members
+        guard let record = state.node(node) else { return }
+        let member = RaftMemberID(rawValue: record.member)
+        let isWanted = cache.withLock { cache in
+            let size = cache.joiningMembers.union(group).subtracting([member]).count
+            guard replicaPlan.joinsWithLog(record, groupSize: size, in: state) else { return false }
+            cache.joiningMembers.insert(member)
+            return true
+        }
+        guard isWanted else { return }
         defer { cache.withLock { _ = $0.joiningMembers.remove(member) } }
         let deadline = replica.clock() + .seconds(10)
         while true {
@@ -152,6 +164,10 @@ extension ClusterNode: PeerDelegate {
                 try await Task.sleep(for: .milliseconds(20))
             }
         }
+    }
+
+    package func recordLeaderClaim(by node: NodeID, at address: PeerAddress) {
+        locator.recordClaim(by: node, at: address)
     }
 
     package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool {

@@ -5,6 +5,7 @@ import ClusterState
 package import Gossip
 package import Logging
 package import Peers
+package import Placement
 import Raft
 package import Replication
 import ServiceLifecycle
@@ -31,8 +32,9 @@ package final class ClusterNode: Service {
     let peers: any PeerLink
     /// The resources and labels that this node offers to jobs.
     private let offer: NodeOffer
-    /// The source of the state on a user-owned node, which has no Raft log; nil on other nodes.
-    private let viewFollower: ViewFollower?
+    private let viewFollower: ViewFollower
+    let locator: LeaderLocator
+    let replicaPlan: ReplicaPlan
     private let renewer: LeaseRenewer
     private let voterVerifier: VoterVerifier
     private let logger: Logger
@@ -45,7 +47,9 @@ package final class ClusterNode: Service {
     /// Cached status, so that other agents can be answered without waiting for the replica.
     struct Cache {
         var cachedStatus: PeerRuntimeStatus?
-        var isSingleNode = true
+        /// The leader and the Raft group that `cachedStatus` was made from.
+        var leader: RaftMemberID?
+        var membership = Raft.Membership()
         var joinProblem: String?
         /// Whether a second member is being admitted.
         ///
@@ -53,8 +57,6 @@ package final class ClusterNode: Service {
         var isAdmittingSecondMember = false
         /// Members that are to become learners.
         var joiningMembers: Set<RaftMemberID> = []
-        /// The values last written to the directory.
-        var directoryInputs: (nodes: [NodeRecord], membership: Raft.Membership)?
         var leftMembers = Memoized<NodeRecord, [(NodeID, RaftMemberID)]>()
         /// The nodes that have left the cluster and have been removed from the Raft group.
         var removedMembers: [NodeID: RaftMemberID] = [:]
@@ -74,7 +76,8 @@ package final class ClusterNode: Service {
         peers: any PeerLink,
         gossip: GossipService,
         offer: NodeOffer,
-        viewFollower: ViewFollower? = nil,
+        voters: VoterPlan = VoterPlan(),
+        uplink: @escaping @Sendable () -> NodeID? = { nil },
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -87,7 +90,15 @@ package final class ClusterNode: Service {
         self.directory = directory
         self.peers = peers
         self.offer = offer
-        self.viewFollower = viewFollower
+        replicaPlan = ReplicaPlan(voters)
+        viewFollower = ViewFollower(node: localNode.node, link: peers, directory: directory, logger: logger)
+        locator = LeaderLocator(
+            seeds: seeds,
+            replica: replica,
+            directory: directory,
+            link: peers,
+            uplink: localNode.owner == nil ? nil : uplink
+        )
         self.logger = logger
         self.now = now
         registrar = NodeRegistrar(
@@ -97,7 +108,7 @@ package final class ClusterNode: Service {
             directory: directory,
             gossip: gossip,
             offer: offer,
-            viewFollower: viewFollower,
+            uplink: uplink,
             logger: logger,
             now: now
         )
@@ -160,7 +171,7 @@ package final class ClusterNode: Service {
     }
 
     /// Why this agent cannot join its cluster; nil if nothing prevents it.
-    package var joinProblem: String? { viewFollower?.problem ?? cache.withLock(\.joinProblem) }
+    package var joinProblem: String? { viewFollower.problem ?? cache.withLock(\.joinProblem) }
 
     private static let notCaughtUpMessage =
         "It has not caught up with a leader: a quorum of the voters must answer, and the leader must reach it "
@@ -182,7 +193,7 @@ package final class ClusterNode: Service {
     ///
     /// Retries until it succeeds or is cancelled.
     func join() async throws {
-        guard viewFollower == nil, await replica.status.membership.isEmpty else { return }
+        guard localNode.owner == nil, await replica.status.membership.isEmpty else { return }
         guard let address = registrar.advertised else { preconditionFailure("an agent joins after it listens") }
         var backoff = Backoff(first: .milliseconds(200), maximum: .seconds(10))
         while true {
@@ -203,6 +214,13 @@ package final class ClusterNode: Service {
                     let answer = try await peers.join(request, at: seed, timeout: .seconds(15))
                     directory.replace(with: answer.members, from: .joined)
                     voterVerifier.recordJoin(answer)
+                    locator.recordJoin(answer)
+                    if !answer.members.contains(where: { $0.member == replica.member }) {
+                        let voters = answer.members.filter(\.isVoter).map(\.member)
+                        await replica.becomeView(
+                            of: Raft.Membership(voters: voters, learners: answer.members.map(\.member))
+                        )
+                    }
                     directory.lineage = answer.lineage
                     logger.notice(
                         "cluster.joined",
@@ -219,12 +237,41 @@ package final class ClusterNode: Service {
         }
     }
 
-    /// Feeds incoming Raft messages to the replica; it starts before the join.
+    /// Feeds Raft messages or the leader's view to the replica until cancelled; it starts before the join.
     package func receiveMessages() async {
-        if let viewFollower { return await viewFollower.follow(into: replica) { await self.updateDirectory() } }
+        await replica.setViewSource(viewFollower)
+        await withDiscardingTaskGroup { group in
+            if localNode.owner == nil { group.addTask(name: "cluster.raft") { await self.receiveRaftMessages() } }
+            // A new node learns from its join whether it gets a view.
+            while directory.lineage == nil, await !replica.isView, !Task.isCancelled {
+                try? await Task.sleep(for: .milliseconds(50))
+            }
+            while !Task.isCancelled {
+                if await replica.isView { await followView() } else { await runAsFullReplica() }
+            }
+        }
+    }
+
+    /// Sets the function that gets the leader's addresses when a worker finds that its cluster has been recovered.
+    package func onRecovery(_ handler: @escaping @Sendable ([PeerAddress]) -> Void) { viewFollower.onRecovery(handler) }
+
+    private func followView() async {
+        await viewFollower.follow(into: replica, locator) { await self.updateDirectory() }
+    }
+
+    /// Keeps in touch with the other nodes, and becomes a view if this node is taken out of the Raft group.
+    private func runAsFullReplica() async {
         let announcer = AddressAnnouncer(seeds: seeds, replica: replica, directory: directory, peers: peers)
         let announcing = Task(name: "cluster.announce") { await announcer.run() }
         defer { announcing.cancel() }
+        let workers = LeaderAnnouncer(replica: replica, leadership: leadership, directory: directory, peers: peers)
+        while await !replica.isView, (try? await replica.idleBackoff.wait(.seconds(1), wakingOn: .cluster)) != nil {
+            await workers.announce()
+            if await replica.mayBeOutsideGroup { await followView() }
+        }
+    }
+
+    private func receiveRaftMessages() async {
         for await messages in inbox {
             guard let sender = messages.first?.from else { continue }
             if await !replica.receive(messages, isConfirmedVoter: voterVerifier.isConfirmed(sender)) {
@@ -242,6 +289,11 @@ package final class ClusterNode: Service {
             for await _ in subscription.changes {
                 _ = subscription.takeChangedJobs()
                 await updateDirectory()
+                // Workers ask who leads, so a change must not wait for the next pass.
+                let status = await replica.status
+                if cache.withLock({ $0.leader != status.leader || $0.membership != status.membership }) {
+                    await cacheStatus(status)
+                }
             }
         }
         await cancelWhenGracefulShutdown { [self] in
@@ -279,37 +331,12 @@ package final class ClusterNode: Service {
     ///
     /// It must run before the agent's port opens, or any node could claim any Raft member ID.
     package func updateDirectory() async {
-        let voters = await replica.status.membership
-        // The lineage is the ID of the cluster's history, and a disaster recovery changes it.
-        // Only a user-owned node updates it here.
-        // A Raft member keeps the lineage from its start or join, because its state has no lineage until the first
-        // snapshot is applied.
-        if viewFollower != nil, let lineage = await replica.lineage { directory.lineage = lineage }
-        // Nodes that have left are included, because their votes are needed until they are removed from the Raft group.
-        let nodeRecords = await replica.state.nodes
-        // This runs after every change, but comparing an unchanged list is cheap.
-        cache.withLock { cache in
-            guard cache.directoryInputs.map({ $0.nodes != nodeRecords || $0.membership != voters }) ?? true else {
-                return
-            }
-            cache.directoryInputs = (nodeRecords, voters)
-            // Write under the lock. Otherwise a caller with older data could write last, while the cache records the
-            // newer data as written.
-            fillDirectory(with: nodeRecords, voters)
-        }
-    }
-
-    private func fillDirectory(with nodeRecords: [NodeRecord], _ voters: Raft.Membership) {
-        let records = nodeRecords.filter { $0.state != .left || voters.contains(RaftMemberID(rawValue: $0.member)) }
-        directory.uplinks = Dictionary(records.compactMap { record in record.uplink.map { (record.node, $0) } }) { $1 }
-        directory.replace(
-            with: records.compactMap { record in
-                guard record.owner == nil, let address = try? PeerAddress(record.address) else { return nil }
-                let member = RaftMemberID(rawValue: record.member)
-                return PeerMember(node: record.node, member: member, address: address, isVoter: voters.isVoter(member))
-            },
-            from: .replicated
-        )
+        let status = await replica.status
+        // A full replica keeps the lineage from its start or join, because its state has none until the first snapshot
+        // is applied.
+        if status.isView, let lineage = await replica.lineage { directory.lineage = lineage }
+        let (state, index) = await replica.indexedState
+        directory.update(from: state, at: index, group: status.membership, leader: status.leader)
     }
 
     private func cacheStatus(_ status: ReplicaStatus) async {
@@ -323,14 +350,19 @@ package final class ClusterNode: Service {
             time: now()
         )
         cachedStatus.voters = status.membership.voters + status.membership.outgoingVoters
-        let records = await replica.state.nodes
+        let state = await replica.state
+        cachedStatus.hasView = status.isView
+        cachedStatus.group = state.has(.workerViews) ? status.membership : nil
+        cachedStatus.recoveredAt = state.recovery?.time ?? .epoch
+        let records = state.nodes
         cache.withLock { cache in
             let left = cache.leftMembers.value(of: records) { records in
                 records.filter { $0.state == .left }.map { ($0.node, RaftMemberID(rawValue: $0.member)) }
             }
             let departed = Dictionary(left.filter { !status.membership.contains($0.1) }) { first, _ in first }
             cache.cachedStatus = cachedStatus
-            cache.isSingleNode = status.isAlone
+            cache.leader = status.leader
+            cache.membership = status.membership
             cache.removedMembers = departed
         }
     }

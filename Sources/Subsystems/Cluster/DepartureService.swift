@@ -1,3 +1,4 @@
+package import AgentConfiguration
 import SubsystemCore
 package import ClusterModel
 package import ClusterState
@@ -36,6 +37,7 @@ package final class DepartureService: Service {
 
     private struct State {
         var reason: String?
+        var rejoinAddresses: [PeerAddress] = []
         var stop: (@Sendable () -> Void)?
         /// For each departed member, the number of reconcile passes since its departure was first seen.
         var passesSinceDeparture: [RaftMemberID: Int] = [:]
@@ -69,6 +71,16 @@ package final class DepartureService: Service {
     /// The reason why this node has left the cluster; nil while it is a member.
     package var reason: String? { state.withLock(\.reason) }
 
+    /// Where this node joins its recovered cluster at the next start; empty if it ends for another reason.
+    package var rejoinAddresses: [PeerAddress] { state.withLock(\.rejoinAddresses) }
+
+    /// Stops the agent of a worker whose cluster has been recovered, and is now led by the agent at these addresses.
+    package func stopAgent(toRejoinAt addresses: [PeerAddress]) {
+        guard reason == nil, !addresses.isEmpty else { return }
+        state.withLock { $0.rejoinAddresses = addresses }
+        stopAgent(because: "The cluster was recovered with `godwitd recover` or `godwitd restore`.")
+    }
+
     /// Sets the function that stops the agent.
     package func onEnd(_ stop: @escaping @Sendable () -> Void) {
         let hasLeft = state.withLock { state in
@@ -94,9 +106,15 @@ package final class DepartureService: Service {
                 "node \(node) is the cluster's only node: stop its agent instead"
             )
         }
-        let successors = others.filter { clusterState.access.mayVote($0.node) }
-        guard !successors.isEmpty else {
-            throw RPCFailure(.conflict, "no node but \(node) may vote: name another with `godwit access voters` first")
+        let successors = others.filter {
+            clusterState.access.mayVote($0.node) && ($0.mayHoldLog || !clusterState.has(.workerViews))
+        }
+        guard await replica.isView || !successors.isEmpty else {
+            throw RPCFailure(
+                .conflict,
+                "no node but \(node) may vote: name another with `godwit access voters` first, and see that its "
+                    + "cluster.voter is not `never`"
+            )
         }
         let jobs = clusterState.jobsLeft(on: node)
         guard jobs.isEmpty else {
@@ -200,7 +218,9 @@ package final class DepartureService: Service {
     }
 
     private func isRemovalConfirmed(by others: [NodeID]) async -> Bool {
-        for other in others.prefix(5) {
+        // Voters are asked first, because a node with a view may not know of the removal.
+        let voters = await replica.status.membership.voters.compactMap(directory.node(of:)).filter { $0 != node }
+        for other in (voters + others.filter { !voters.contains($0) }).prefix(5) {
             if (try? await peers.ping(other, timeout: .seconds(2)))?.isCallerRemoved == true { return true }
         }
         return false

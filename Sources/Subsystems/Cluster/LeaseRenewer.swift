@@ -94,7 +94,7 @@ final class LeaseRenewer: Sendable {
         request.report = report(for: member)
         let timeout = max(Self.shortestTimeout, fence.scale.leasePeriod(fence.configuration))
         guard let grant = try? await peers.requestLease(request, from: leader, timeout: timeout) else {
-            await replica.recordLeaseFailure(from: member)
+            await replica.recordLeaseFailure()
             return nil
         }
         delivered.withLock { $0 = (member, grant.problemsRevision) }

@@ -17,8 +17,8 @@ package final class NodeRegistrar: Sendable {
     private let directory: PeerDirectory
     private let gossip: GossipService
     private let offer: NodeOffer
-    /// Set only on a user-owned node, which gets a view of the state instead of the Raft log.
-    private let viewFollower: ViewFollower?
+    /// Returns the agent through which an owned node is connected to the cluster.
+    private let uplink: @Sendable () -> NodeID?
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
 
@@ -33,7 +33,7 @@ package final class NodeRegistrar: Sendable {
         directory: PeerDirectory,
         gossip: GossipService,
         offer: NodeOffer,
-        viewFollower: ViewFollower?,
+        uplink: @escaping @Sendable () -> NodeID?,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -43,7 +43,7 @@ package final class NodeRegistrar: Sendable {
         self.directory = directory
         self.gossip = gossip
         self.offer = offer
-        self.viewFollower = viewFollower
+        self.uplink = uplink
         self.logger = logger
         self.now = now
     }
@@ -111,7 +111,7 @@ package final class NodeRegistrar: Sendable {
     /// The registration to propose if the node's record is out of date, for example after it was marked as lost.
     private func pendingRegistration() async -> NodeRegistration? {
         await reviewAddress()
-        guard fence.mayRun, viewFollower == nil || viewFollower?.uplink() != nil else { return nil }
+        guard fence.mayRun, localNode.owner == nil || uplink() != nil else { return nil }
         let state = await replica.state
         let desired = registration(in: state)
         if let record = state.node(localNode.node), record.state == .active, record.member == desired.member,
@@ -177,7 +177,7 @@ package final class NodeRegistrar: Sendable {
             registration.gpuDevices = devices.isEmpty ? nil : devices
             registration.gpus = registration.gpuDevices?.map(\.kind)
         }
-        if let user = localNode.owner, let uplink = viewFollower?.uplink() {
+        if let user = localNode.owner, let uplink = self.uplink() {
             registration = registration.owned(by: NodeOwner(user: user), through: uplink)
         }
         return registration.reduced(to: state.usableStateVersion)

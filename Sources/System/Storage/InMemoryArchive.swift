@@ -16,6 +16,8 @@ final class InMemoryArchive: JobArchive {
         }
     }
 
+    func removeAll() { contents.withLock { $0 = ([:], RangeSet()) } }
+
     func jobs(_ query: ArchiveQuery, limit: Int) -> [ArchivedJob] {
         let found =
             switch query {

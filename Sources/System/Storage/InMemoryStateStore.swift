@@ -49,6 +49,8 @@ package final class InMemoryStateStore: StateStoring {
             let entries = contents.stored.entries
             var range = LogRange(contents.stored)
             let deletion = try range.apply(batch) { index in entries.first { $0.index == index }?.term }
+            if let view = batch.view { write(view, to: &contents) }
+            let history = range.storedPart(of: batch)
             contents.stored.member = range.member
             if let hardState = batch.hardState { contents.stored.hardState = hardState }
             if let snapshot = batch.snapshot { contents.stored.snapshot = snapshot }
@@ -58,13 +60,13 @@ package final class InMemoryStateStore: StateStoring {
             }
             if let from = deletion.from { contents.stored.entries.removeAll { $0.index >= from } }
             contents.stored.entries += batch.entries
-            for numbered in batch.decisions {
+            for numbered in history.decisions {
                 var decision = numbered.decision
                 decision.numbers.removeAll { !$0.value.isFinite }
                 contents.decisions[numbered.sequence] = decision
             }
             for sample in batch.samples { contents.samples[sample.job, default: [:]][sample.time] = sample }
-            jobArchive.write(batch)
+            jobArchive.write(history)
             for job in batch.purgedJobs {
                 contents.samples[job] = nil
                 contents.decisions = contents.decisions.filter { $0.value.job != job }
@@ -72,6 +74,16 @@ package final class InMemoryStateStore: StateStoring {
             contents.statistics.batchCount += 1
             contents.statistics.transactionCount += 1
         }
+    }
+
+    private func write(_ view: ViewWrite, to contents: inout Contents) {
+        if view.erasesLog {
+            contents.stored = StoredState(hardState: contents.stored.hardState)
+            contents.decisions = [:]
+            jobArchive.removeAll()
+        }
+        if !view.isAppend { contents.stored.view = [] }
+        contents.stored.view += view.parts
     }
 
     package func save(_ snapshot: StoredSnapshot, keeping count: Int) async throws {

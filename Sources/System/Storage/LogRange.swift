@@ -13,6 +13,7 @@ struct LogRange: Sendable, Equatable {
     var snapshotTerm = Term(rawValue: 0)
     /// The last index of the log, or the snapshot's index if no entry follows the snapshot.
     var lastIndex: UInt64 = 0
+    private var hasView = false
 
     init() {}
 
@@ -21,6 +22,17 @@ struct LogRange: Sendable, Equatable {
         snapshotIndex = stored.snapshot?.index ?? 0
         snapshotTerm = stored.snapshot?.term ?? Term(rawValue: 0)
         lastIndex = stored.nextIndex - 1
+        hasView = !stored.view.isEmpty
+    }
+
+    /// The part of an applied batch to write: history that arrives after the log was erased is dropped.
+    func storedPart(of batch: StateBatch) -> StateBatch {
+        guard hasView, lastIndex == 0 else { return batch }
+        var batch = batch
+        batch.decisions = []
+        batch.archived = []
+        batch.syncedRanges = []
+        return batch
     }
 
     /// The entries to delete before a batch is written.
@@ -33,7 +45,8 @@ struct LogRange: Sendable, Equatable {
 
     /// Validates and applies a batch, or throws and changes nothing; `term` returns the term of a stored entry.
     mutating func apply(_ batch: StateBatch, term: (UInt64) throws -> Term?) throws -> Deletion {
-        var next = self
+        var next = batch.view?.erasesLog == true ? LogRange(StoredState(member: member)) : self
+        if batch.view != nil { next.hasView = true }
         var deletion = Deletion()
         if let number = batch.member { try next.apply(member: number) }
         if let snapshot = batch.snapshot {

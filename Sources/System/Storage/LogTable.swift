@@ -9,6 +9,7 @@ enum LogTable {
 
     /// Writes one batch within a transaction, after the deletion that `LogRange` found necessary.
     static func write(_ batch: StateBatch, deleting deletion: LogRange.Deletion, to database: Database) throws {
+        if let view = batch.view { try ViewTable.write(view, to: database) }
         if let member = batch.member {
             try writeSingleRow("member (only, checksum, number)", bytes(of: member), to: database)
         }
@@ -80,6 +81,7 @@ enum LogTable {
 
     static func load(_ database: Database, file: String) throws -> StoredState {
         var stored = StoredState()
+        stored.view = try ViewTable.load(database, file: file)
         try database.forEachRow("SELECT checksum, number FROM member") {
             stored.member = number(of: try checked($0, 0, 1, what: "the member number", file: file))
         }

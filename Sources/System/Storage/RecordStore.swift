@@ -1,6 +1,7 @@
 package import ClusterModel
 import Glibc
 package import StateCore
+import Synchronization
 
 /// The audit log, the usage records and the provenance records of the cluster, in a SQLite file of their own.
 ///
@@ -9,6 +10,7 @@ package import StateCore
 package final class RecordStore: Sendable {
     private let pool: DatabasePool
     private let file: String
+    private let dropsWrites = Atomic(false)
 
     private static let schema = """
         CREATE TABLE IF NOT EXISTS held (series TEXT NOT NULL, first INTEGER NOT NULL, beyond INTEGER NOT NULL);
@@ -26,7 +28,8 @@ package final class RecordStore: Sendable {
     /// Stores the records whose numbers are new, and returns when they are durable.
     package func write(_ page: RecordPage) async throws {
         try await withPool("write") { pool in
-            try await pool.write { database in
+            try await pool.write { [self] database in
+                guard !dropsWrites.load(ordering: .sequentiallyConsistent) else { return }
                 for series in RecordSeries.allCases where !page.numbers(of: series).isEmpty {
                     let covered = try Self.coveredRanges(series, in: database)
                     let new = page.numbers(of: series).subtracting(covered)
@@ -111,6 +114,21 @@ package final class RecordStore: Sendable {
             {}
         }
     }
+
+    /// Deletes all records so that no trace of them remains, and drops later writes until ``resumeWrites()``.
+    package func erase() async throws {
+        dropsWrites.store(true, ordering: .sequentiallyConsistent)
+        try await withPool("rewrite") { pool in
+            try await pool.write { try $0.emptyTables() }
+            try await pool.writeWithoutTransaction { database in
+                try database.run(script: "VACUUM")
+                try database.emptyWAL()
+            }
+        }
+    }
+
+    /// Accepts records again after an erasure.
+    package func resumeWrites() { dropsWrites.store(false, ordering: .sequentiallyConsistent) }
 
     /// Renames an existing file by appending `.old`.
     ///

@@ -24,6 +24,7 @@ enum Schema {
                 try database.execute("INSERT INTO grdb_migrations VALUES (?)", .text(name))
             }
             try database.run(script: ArchiveTable.schema)
+            try database.run(script: ViewTable.schema)
             try DecisionTable.addReasonColumn(to: database)
         }
     }

@@ -53,7 +53,7 @@ extension StateStore {
         precondition(batch.member != nil && batch.hardState != nil && batch.snapshot != nil && batch.entries.isEmpty)
         do {
             try await pool.write { database in
-                for table in ["member", "hardState", "snapshot", "log"] {
+                for table in ["member", "hardState", "snapshot", "log", "viewPart"] {
                     try database.execute("DELETE FROM \(table)")
                 }
                 try LogTable.write(batch, deleting: LogRange.Deletion(), to: database)

@@ -121,7 +121,7 @@ extension StateStore {
             } catch let rejection as StorageError {
                 return rejection
             }
-            try LogTable.write(batch, deleting: deletion, to: database)
+            try LogTable.write(range.storedPart(of: batch), deleting: deletion, to: database)
         case .compaction(let snapshot, let count):
             let through: UInt64?
             do {

@@ -12,6 +12,8 @@ package struct StoredState: Sendable, Equatable {
     package var retainedEntries: [LogEntry]
     /// The entries after the snapshot, in order and without gaps.
     package var entries: [LogEntry]
+    /// The parts of the stored view; empty on a node that has never had one.
+    package var view: [[UInt8]] = []
 
     package init(
         member: UInt64? = nil,
@@ -91,6 +93,8 @@ package struct StateBatch: Sendable, Equatable {
     package var syncedRanges: [Range<UInt64>] = []
     /// Jobs whose decisions, samples and archived records are deleted.
     package var purgedJobs: [JobID] = []
+    /// A change of the stored view, which is made before the other changes.
+    package var view: ViewWrite?
 
     package init(
         member: UInt64? = nil,

@@ -70,6 +70,7 @@ struct AgentBase: Sendable {
             summary: \.archivedSummary,
             clock: clock
         )
+        if settings.nodeInfo.owner != nil { await replica.becomeView() }
         try await replica.state.requireResidency(of: settings.nodeInfo.node, at: settings.nodeInfo.site)
         isSingleNode = await replica.isOnlyMember
         await replica.setChangeListener { [hub] jobs in hub.publish(jobs) }

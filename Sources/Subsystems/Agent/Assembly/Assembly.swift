@@ -51,9 +51,9 @@ struct Assembly: Sendable {
     init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
         let parts = ComponentFactory(base, dependencies)
         let settings = base.settings
-        let follower = await parts.follower()
+        let isOwned = settings.nodeInfo.owner != nil
         func unlessUserOwned(_ subsystem: Subsystem) -> Subsystem {
-            follower == nil ? subsystem : subsystem.forwardingOnly
+            isOwned ? subsystem.forwardingOnly : subsystem
         }
         let endpoint = MigrationEndpoint(
             bytesPerSecond: settings.rates.migrations.rawValue,
@@ -68,8 +68,9 @@ struct Assembly: Sendable {
         let gossip = parts.gossip(controller)
         let leadership = parts.leadership(gossip)
         let serviceLoads = ServiceLoads(replica: base.replica, leadership: leadership, now: base.now)
-        cluster = parts.cluster(leadership, fence, gossip, replicator, follower)
+        cluster = parts.cluster(leadership, fence, gossip, replicator)
         departure = parts.departure()
+        cluster.onRecovery { [departure] in departure.stopAgent(toRejoinAt: $0) }
         sites = parts.sites()
         let networking = parts.network(cluster)
         network = networking.service
@@ -239,7 +240,7 @@ struct Assembly: Sendable {
                 signer: dependencies.signer,
                 now: base.now
             ),
-            auditor: follower == nil ? auditor : nil,
+            auditor: isOwned ? nil : auditor,
             leaderTimeout: settings.leaderTimeout
         )
         await cluster.updateDirectory()

@@ -134,8 +134,7 @@ struct ComponentFactory: Sendable {
         _ leadership: Leadership,
         _ fence: LeaderFence,
         _ gossip: GossipService,
-        _ keeper: CheckpointReplicator,
-        _ follower: ViewFollower?
+        _ keeper: CheckpointReplicator
     ) -> ClusterNode {
         let node = settings.controller
         let missing = NodeFeature.labels(missing: node.missingFeatures)
@@ -174,7 +173,8 @@ struct ComponentFactory: Sendable {
             peers: dependencies.link,
             gossip: gossip,
             offer: offer,
-            viewFollower: follower,
+            voters: settings.voters,
+            uplink: dependencies.uplink,
             logger: base.logger,
             now: base.now
         )
@@ -252,14 +252,6 @@ struct ComponentFactory: Sendable {
             directory: base.directory,
             fencing: settings.fencing
         )
-    }
-
-    /// Makes a user-owned node follow a filtered view of the state instead of the Raft log; nil on other nodes.
-    func follower() async -> ViewFollower? {
-        guard settings.nodeInfo.owner != nil else { return nil }
-        let follower = ViewFollower(link: dependencies.link, uplink: dependencies.uplink, logger: base.logger)
-        await base.replica.becomeView(of: follower)
-        return follower
     }
 
     /// The subsystem that serves user-owned nodes with their filtered views of the state and their tunnels.
