@@ -1,4 +1,4 @@
-import JobModel
+package import JobModel
 
 extension ViewSections {
     /// The sections for trust, users, access rules and accounts.
