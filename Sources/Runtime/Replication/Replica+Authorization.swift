@@ -47,27 +47,9 @@ extension Replica {
                 "node \(other) proposed a command that the leader cannot read; upgrade the older one"
             )
             guard var logged = try? LoggedCommand(decoding: bytes) else { throw unreadable }
-            if let refusal = state.versionRefusal(to: logged.command) { throw refusal }
-            guard let record = state.node(other), record.state != .left, record.member == logged.proposer.rawValue
-            else {
-                throw Refusal(
-                    .invalid,
-                    "node \(other) is not member \(logged.proposer) of this cluster; join with --join"
-                )
-            }
-            var isAllowed = logged.command.mayBeSent(from: other)
-            if case .node(.registerNode(let registration)) = logged.command {
-                isAllowed =
-                    isAllowed
-                    && (registration.member, registration.site, registration.role) == (record.member, site, role)
-            }
-            guard isAllowed else {
-                throw Refusal(
-                    .invalid,
-                    "node \(other) may not propose this: a node may only report on itself, as its certificate "
-                        + "describes it, and on its own jobs. Anything else requires a voter, which an administrator "
-                        + "allows with `godwit access voters`"
-                )
+            let member = logged.proposer.rawValue
+            if let refusal = state.refusal(of: logged.command, from: other, member: member, site: site, role: role) {
+                throw refusal
             }
             logged.command = .attributed(.ofNode(node: other, command: logged.command))
             guard let encoded = try? logged.encoded() else { throw unreadable }
