@@ -85,3 +85,20 @@ package struct ReplicaPlan: Sendable {
         return chosen
     }
 }
+
+extension VoterMember {
+    /// A responsive node outside the Raft group.
+    package init(candidate record: NodeRecord, mayVote: Bool) {
+        self.init(
+            node: record.node,
+            member: record.member,
+            site: record.site,
+            role: record.role,
+            isVoter: false,
+            health: .live(.zero),
+            isCaughtUp: false,
+            mayVote: mayVote
+        )
+        hasLog = false
+    }
+}

@@ -93,7 +93,8 @@ extension Problem {
         reportedBy = wire.reportedBy.map { NodeID(rawValue: $0) }
     }
 
-    fileprivate var wire: WireProblem {
+    /// The problem as a message.
+    package var wire: WireProblem {
         .with {
             $0.reason = reason.wire
             $0.severity = severity.rawValue

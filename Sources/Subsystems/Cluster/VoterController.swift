@@ -8,11 +8,12 @@ import Replication
 import Secrets
 import TLS
 
-/// Chooses the voters with `VoterPlan`, and the election timeout with `ElectionTimeoutPlan`.
+/// Chooses the voters with `VoterPlan`, the standbys, and the election timeout with `ElectionTimeoutPlan`.
 struct VoterController: LeaderController {
     let name = "voters"
     private let cluster: ClusterID
     private let plan: VoterPlan
+    private var standbys: StandbyReview
     private var timing: ElectionTimeoutPlan
     /// For each member, the time since which it has answered this leader without interruption.
     private var responsiveSince: [RaftMemberID: ContinuousClock.Instant] = [:]
@@ -26,6 +27,7 @@ struct VoterController: LeaderController {
 
     init(cluster: ClusterID, plan: VoterPlan, keys: NodeKeyring, raft: RaftConfiguration = RaftConfiguration()) {
         timing = ElectionTimeoutPlan(defaultTimeout: raft.electionTimeout)
+        standbys = StandbyReview(plan: plan)
         self.cluster = cluster
         self.plan = plan
         self.keys = keys
@@ -36,13 +38,10 @@ struct VoterController: LeaderController {
         let state = view.state
         let moment = view.monotonicNow
         guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
-        let departedMembers = Set(state.members.filter { $0.state == .left }.map(\.member))
-        let records = Dictionary(state.members.filter { $0.state != .left }.map { ($0.member, $0) }) { first, _ in first
-        }
         let peers = Dictionary(uniqueKeysWithValues: status.peers.map { ($0.id, $0) })
         var members: [VoterMember] = []
         for member in status.membership.members {
-            let record = records[member.rawValue]
+            let record = state.node(withMember: member.rawValue)
             let peer = peers[member]
             members.append(
                 VoterMember(
@@ -54,19 +53,21 @@ struct VoterController: LeaderController {
                     health: health(
                         of: member,
                         peer,
-                        hasLeft: record == nil && departedMembers.contains(member.rawValue),
+                        hasLeft: record == nil && state.nodes.contains { $0.member == member.rawValue },
                         record: record,
                         in: view
                     ),
                     // A member counts as caught up within 1,000 entries of the leader's log.
-                    isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
+                    isCaughtUp: member == status.member
+                        || peer.map { $0.match > 0 && $0.match + 1000 >= status.lastIndex } ?? false,
                     isResponding: peer.map { $0.silentSince.duration(to: moment) < responseTimeout } ?? false,
-                    mayVote: record?.label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value
-                        && record?.machineRank == nil
-                        && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
+                    mayVote: record.map { $0.mayHoldLog && state.access.mayVote($0.node) }
+                        ?? state.access.voters.isEmpty
                 )
             )
+            members[members.count - 1].mayHoldLog = record?.mayHoldLog ?? true
         }
+        let replicas = members
         // A voter must be able to decrypt secrets, which cannot be encrypted for a node until it has registered its
         // key. Until then, treat the node as not caught up, so that it is not promoted.
         let membersWithKey = state.membersWithEncryptionKey
@@ -83,6 +84,7 @@ struct VoterController: LeaderController {
             advice.step = .promote([successor.member])
             advice.reason = "Node \(successor.node) becomes a voter: node \(view.node), which leads, may not vote."
         }
+        if let step = standbys.step(for: replicas, isVoterChangeDue: advice.step != nil, in: view) { return [step] }
         let distantVoters = ElectionTimeoutPlan.remoteVoters(members, from: status.member.rawValue, after: advice.step)
         let roundTrips = distantVoters.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
         if let command = timing.command(state, roundTrips: roundTrips, at: moment, now: view.now) {

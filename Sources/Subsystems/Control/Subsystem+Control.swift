@@ -8,6 +8,7 @@ package import Logging
 import Methods
 package import Peers
 package import Replication
+import ServiceLifecycle
 package import Storage
 package import SubsystemCore
 import SwiftProtobuf
@@ -164,27 +165,33 @@ extension Subsystem {
         summaries: JobSummaries,
         resources: ResourceMonitor,
         departure: DepartureService? = nil,
+        problems: AgentProblems? = nil,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
         let liveness = summaries.liveness
+        let nodes = NodeHandler(
+            node: node,
+            replica: replica,
+            controller: summaries.controller,
+            resources: resources,
+            liveness: liveness,
+            summaries: summaries,
+            gossip: liveness.gossip,
+            otherNodes: summaries.otherNodes,
+            now: now
+        )
+        var services: [any Service] = []
+        if let problems, let reports = liveness.leader?.reports {
+            services.append(NodeReporter(problems: problems, reports: reports) { await nodes.wireNode() })
+        }
         let routes = [
-            NodeHandler(
-                node: node,
-                replica: replica,
-                controller: summaries.controller,
-                resources: resources,
-                liveness: liveness,
-                summaries: summaries,
-                gossip: liveness.gossip,
-                otherNodes: summaries.otherNodes,
-                now: now
-            ).routes,
+            nodes.routes,
             NodeAdminHandler(node: node, replica: replica, leader: liveness.leader, departure: departure, now: now)
                 .routes,
             MembersHandler(node: node, replica: replica, gossip: liveness.gossip, leader: liveness.leader).routes,
             EventsHandler(replica: replica).routes,
         ]
-        return Subsystem("nodes", routes: routes.flatMap(\.self))
+        return Subsystem("nodes", routes: routes.flatMap(\.self), services: services)
     }
 
     /// Answers `godwit status`, and the echo with which clients test a connection.

@@ -36,7 +36,7 @@ extension NodeController {
             for record in records { runners[record.id]?.measure(record) }
         }
         recordHistory(records, at: moment)
-        write(changes, for: records, at: moment)
+        write(changes, for: records, in: state, at: moment)
         var pending: [JobID] = []
         for record in records {
             let runner = runners[record.id]
@@ -195,6 +195,7 @@ extension NodeController {
         }
         metrics.controlPass.record(duration: began.duration(to: .now))
         var changes: [AllocationChange] = []
+        let logsLedgers = areLedgersDue(in: state)
         for (record, allocation) in zip(records, allocations) {
             CurrentJob.$id.withValue(record.id) {
                 runner(for: record.id).apply(allocation, to: record, decidedAt: began)
@@ -213,7 +214,8 @@ extension NodeController {
                     AllocationChange(job: record.id, allocation: allocation.allocation, decision: decision)
                 )
             }
-            if isReportedHere, decisions.isEmpty, hasChanged, isHistoryDue {
+            let isFirstAllocationDue = isHistoryDue && record.allocation == .zero
+            if isReportedHere, decisions.isEmpty, hasChanged, logsLedgers || isFirstAllocationDue {
                 changes.append(AllocationChange(job: record.id, allocation: allocation.allocation))
             }
         }
@@ -243,6 +245,15 @@ extension NodeController {
         lastHistoryWrite.map { $0.duration(to: monotonicNow()) >= settings.historyPeriod } ?? true
     }
 
+    private func areLedgersDue(in state: ClusterState) -> Bool {
+        guard isHistoryDue else { return false }
+        return ledgerSchedule.isDue(
+            at: monotonicNow(),
+            scale: scale,
+            timesLeft: LedgerSchedule.timesLeft(on: node, in: state, now: now())
+        )
+    }
+
     /// Adds a sample to each running job's history, if one is due.
     private func recordHistory(_ records: [JobRecord], at moment: Timestamp) {
         guard isDue(lastHistoryPoint, every: settings.recordPeriod) else { return }
@@ -254,10 +265,17 @@ extension NodeController {
     }
 
     /// Passes the allocation changes, and any CPU time readings that are due, to the writer.
-    private func write(_ changes: [AllocationChange], for records: [JobRecord], at moment: Timestamp) {
+    private func write(
+        _ changes: [AllocationChange],
+        for records: [JobRecord],
+        in state: ClusterState,
+        at moment: Timestamp
+    ) {
         let isDue = isHistoryDue
+        let logsLedgers = isDue && areLedgersDue(in: state)
+        if logsLedgers { ledgerSchedule.lastWrite = monotonicNow() }
         writer.add(changes, at: moment)
-        writer.add(records.compactMap { runners[$0.id]?.ledgerReading($0, isDue: isDue) }, at: moment)
+        writer.add(records.compactMap { runners[$0.id]?.ledgerReading($0, isDue: logsLedgers) }, at: moment)
         if isDue {
             lastHistoryWrite = monotonicNow()
             savePolicyIfDue()
@@ -275,12 +293,16 @@ extension NodeController {
     func writeHistory(at moment: Timestamp) async {
         let state = await newestState
         lastHistoryWrite = nil
+        ledgerSchedule.lastWrite = nil
         policySavedAt = nil
-        write([], for: relevantJobs(state), at: moment)
+        write([], for: relevantJobs(state), in: state, at: moment)
         await writer.drain()
     }
 
     // MARK: Queries from the control plane
+
+    /// The cluster's size, as the leader reported it with the latest lease.
+    package nonisolated var scale: ClusterScale { fence.scale }
 
     /// Runs admission control for a job before it is submitted, against `other` or, if that is nil, this node.
     package func admission(
@@ -291,7 +313,7 @@ extension NodeController {
     ) async -> AdmissionSummary {
         let candidate = JobView(id: JobID(rawValue: "candidate"), specification: specification, submitted: moment)
         let state = await newestState
-        // For another node's jobs only the replicated CPU time is known, which is seconds old.
+        // For another node's jobs only the replicated CPU time is known, which is as old as its last ledger.
         let others =
             other.map { record in
                 state.activeJobs(on: record.node).filter {

@@ -69,6 +69,7 @@ package import Waiting
     /// When the search for the job that crashed the agent ends.
     var crashSearchEnd: ContinuousClock.Instant?
     var lastHistoryWrite: ContinuousClock.Instant?
+    var ledgerSchedule = LedgerSchedule()
     /// When the CPU policy's state was last saved.
     ///
     /// Each decision resets this to nil to force a save, so that a restarted agent does not repeat the decision.

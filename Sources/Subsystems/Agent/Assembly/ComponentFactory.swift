@@ -438,6 +438,7 @@ struct ComponentFactory: Sendable {
                 summaries: summaries,
                 resources: dependencies.monitor,
                 departure: departure,
+                problems: problems,
                 now: now
             ),
             .status(on: node, replica: replica, summaries: summaries, problems: problems, trust: trust, now: now),

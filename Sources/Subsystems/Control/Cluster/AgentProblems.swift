@@ -44,7 +44,7 @@ package struct AgentProblems: Sendable {
                 node.recheckPrerequisites().contains { $0.name == missing.name } ? "" : " Then restart the agent."
             add(.prerequisiteMissing, "\(missing.cost) \(missing.remedy)\(restart)")
         }
-        let statuses = await controller.allRuntimeStatuses
+        let atRisk = await jobsAtRisk()
         let state = await replica.state
         if state.access.isEnforced(.privacy),
             let missingCapability = node.capabilities.first(where: {
@@ -53,17 +53,35 @@ package struct AgentProblems: Sendable {
         {
             add(.noUserNamespaces, "\(missingCapability.cost) \(missingCapability.remedy)")
         }
-        for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
+        let active = state.activeJobs { $0.restoreRetry != nil || atRisk.contains($0.id) }
+        for record in active + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
             // Report a blocked restore only after several attempts, because the first retries often succeed.
             if let retryState = record.restoreRetry, retryState.tries > 2 {
                 let names = ["jobName": name, "detail": retryState.reason]
                 problems.append(Problem(Reason(.restoreStuck, job: record.id, names: names)))
             }
-            if statuses[record.id]?.condition == "atrisk" {
+            if atRisk.contains(record.id) {
                 problems.append(Problem(Reason(.deadlineAtRisk, job: record.id, names: ["jobName": name])))
             }
         }
         return problems
+    }
+
+    /// The jobs whose deadlines this node expects to be missed.
+    func jobsAtRisk() async -> Set<JobID> {
+        Set(await controller.allRuntimeStatuses.filter { $0.value.condition == "atrisk" }.keys)
+    }
+}
+
+extension ClusterState {
+    /// The active jobs that meet a condition, without copying the others.
+    func activeJobs(where isIncluded: (JobRecord) -> Bool) -> [JobRecord] {
+        var found: [JobRecord] = []
+        visit(.active) { job in
+            if isIncluded(job) { found.append(job) }
+            return true
+        }
+        return found
     }
 }

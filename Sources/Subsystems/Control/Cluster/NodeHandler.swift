@@ -38,36 +38,42 @@ struct NodeHandler: Sendable {
         let records = state.nodes.filter { record in
             record.state != .left && record.owner.map { viewer.includes(owner: $0.user, account: $0.account) } != false
         }
-        let queriedNodes = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(
-            PeerQueries.limit
-        )
-        let reports = await otherNodes?.fanOut(for: call)?.reports(of: Array(queriedNodes))
-        // A user-owned node that the leader refuses still answers requests but gets no lease, so show it as suspect.
-        var refusedNodes: Set<NodeID> = []
-        for record in records where record.owner != nil && record.state == .active {
-            if await liveness.leader?.isRenewingLease(record.node) == false { refusedNodes.insert(record.node) }
-        }
+        let otherActive = records.filter { $0.state == .active && $0.node != node.node }
+        let (measured, suspects) = await measurements(of: otherActive, in: state, for: call)
         reply.nodes =
             records.isEmpty
             ? [localNode]
             : records.map { record in
                 if record.node == node.node { return localNode }
                 var wire = record.wire(state, factsByNode[record.node], now: now())
-                guard let reports, queriedNodes.contains(record.node) else { return wire }
-                guard let report = reports[record.node]?.node, !refusedNodes.contains(record.node) else {
+                if suspects.contains(record.node) {
                     wire.markSuspect()
-                    return wire
+                } else if let report = measured[record.node], record.state == .active {
+                    wire.takeMeasurements(from: report)
                 }
-                wire.usedVcpus = report.usedVcpus
-                wire.allocatedVcpus = report.allocatedVcpus
-                wire.memoryBytes = report.memoryBytes
-                wire.memoryUsedBytes = report.memoryUsedBytes
-                wire.gpus = report.gpus
-                wire.uptimeSeconds = report.uptimeSeconds
-                wire.kernel = report.kernel
                 return wire
             }
         return reply
+    }
+
+    /// What other nodes have measured, and which of them do not answer; the leader of a large cluster calls none.
+    private func measurements(
+        of records: [NodeRecord],
+        in state: ClusterState,
+        for call: RPCCall
+    ) async -> (measured: [NodeID: WireNode], suspects: Set<NodeID>) {
+        let overdue = await liveness.leader?.overdueNodes(in: state) ?? []
+        if controller.scale.usesNodeReports, let leader = liveness.leader, await replica.leadingTerm != nil {
+            let suspects = overdue.union(await gossip?.suspects() ?? []).intersection(records.map(\.node))
+            return (leader.reports.all.filter(\.value.hasUsage).mapValues(\.usage), suspects)
+        }
+        let queried = records.prefix(PeerQueries.limit)
+        guard let reports = await otherNodes?.fanOut(for: call)?.reports(of: queried.map(\.node)) else {
+            return ([:], [])
+        }
+        // A user-owned node that the leader refuses still answers requests but gets no lease, so show it as suspect.
+        let suspects = queried.filter { reports[$0.node] == nil || $0.owner != nil && overdue.contains($0.node) }
+        return (reports.mapValues(\.node), Set(suspects.map(\.node)))
     }
 
     func nodeShow(_ request: WireNodeShowRequest, _ call: RPCCall) async throws -> WireNodeShowReply {
@@ -131,7 +137,7 @@ struct NodeHandler: Sendable {
         }
     }
 
-    private func wireNode() async -> WireNode {
+    func wireNode() async -> WireNode {
         let jobs = await liveness.confirmedRunning(
             replica.state.activeJobs(on: node.node).filter { $0.node == node.node }
         )

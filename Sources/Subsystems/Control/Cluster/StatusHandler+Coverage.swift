@@ -1,9 +1,44 @@
 import ClusterState
+import ControlMessages
 import JobModel
+import Methods
 import Peers
+import Raft
+import Replication
+import SubsystemCore
 
 // Warnings about nodes that `godwit status` does not query, and about sites without a voter.
 extension StatusHandler {
+    /// The end of the warning about missing reports, by which other agents find it in the leader's answer.
+    static let missingReportsRemedy = "That takes some seconds after a node starts or the leader changes."
+
+    /// Adds what the leader knows from lease requests about the nodes outside the Raft group.
+    func addReports(to survey: inout Survey, _ state: ClusterState, _ raftStatus: ReplicaStatus) async {
+        guard let leader = liveness.leader else { return }
+        let reports = leader.reports.all
+        let overdue = await leader.overdueNodes(in: state)
+        var missingCount = 0
+        var atRiskCount = await agentProblems.jobsAtRisk().count
+        for record in state.nodes where record.state == .active && record.node != node.node {
+            let report = reports[record.node]
+            if let count = report?.jobsAtRisk, count > 0 {
+                atRiskCount += min(Int(count), state.count(of: .on(record.node)))
+            }
+            guard record.owner == nil, !raftStatus.membership.contains(RaftMemberID(rawValue: record.member)),
+                !state.isExpectedOffline(record.node)
+            else { continue }
+            if report == nil, !overdue.contains(record.node) { missingCount += 1 }
+            for var wire in report?.problems ?? [] {
+                wire.reportedBy = []
+                survey.reported[record.node, default: []].append(Problem(wire))
+            }
+        }
+        survey.jobsAtRisk = UInt32(clamping: atRiskCount)
+        guard missingCount > 0 else { return }
+        let subject = missingCount == 1 ? "One node has" : "\(missingCount) nodes have"
+        survey.warnings = ["\(subject) not been checked for local problems yet. \(Self.missingReportsRemedy)"]
+    }
+
     /// Warns if the cluster has more nodes than `godwit status` queries.
     static func surveyWarnings(liveNodes: Int) -> [String] {
         guard liveNodes > PeerQueries.limit + 1 else { return [] }
@@ -16,7 +51,9 @@ extension StatusHandler {
     /// Warns if the caller's jobs are restricted to sites that have no voter to collect and keep their output.
     static func residencyWarnings(_ state: ClusterState, voters: [String], for viewer: Visibility) -> [String] {
         let voterSites = Set(voters.compactMap { state.node(NodeID(rawValue: $0))?.site })
-        let restrictions = state.activeJobs.filter(viewer.includes).compactMap(\.specification.allowedSites)
+        let restrictions = state.activeJobs { $0.specification.allowedSites != nil && viewer.includes($0) }.compactMap(
+            \.specification.allowedSites
+        )
         let sitesWithoutVoter = Set(restrictions.filter { voterSites.isDisjoint(with: $0) }.joined()).sorted()
         guard !sitesWithoutVoter.isEmpty else { return [] }
         return [

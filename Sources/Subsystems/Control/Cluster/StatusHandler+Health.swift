@@ -1,6 +1,5 @@
 import Gossip
 import Certificates
-import Cluster
 import ClusterState
 import ControlMessages
 import JobModel
@@ -21,13 +20,20 @@ extension StatusHandler {
         var answers: [NodeID: PeerQueries.StatusProbe] = [:]
         /// The nodes that the leader reports as unreachable.
         var unreachableNodes: Set<String> = []
+        /// On the leader of a large cluster, the problems that nodes have sent with their lease requests.
+        var reported: [NodeID: [Problem]] = [:]
+        /// In a large cluster, the leader's count of jobs whose deadlines are at risk.
+        var jobsAtRisk: UInt32 = 0
+        /// Warnings about nodes whose problems are unknown.
+        var warnings: [String] = []
 
-        /// Whether a node does not answer; nil when it was not asked.
+        /// Whether a node does not answer; nil when that is unknown.
         ///
         /// A node that answers this agent also counts as silent if it is outside the Raft group or the leader cannot
         /// reach it.
         func isUnresponsive(_ node: NodeID) -> Bool? {
-            answers[node].map { $0.pingError != nil || $0.isOutsideGroup || unreachableNodes.contains(node.rawValue) }
+            if unreachableNodes.contains(node.rawValue) { return true }
+            return answers[node].map { $0.pingError != nil || $0.isOutsideGroup }
         }
 
         /// The nodes that are rejected because their certificates have expired, sorted by name.
@@ -40,21 +46,40 @@ extension StatusHandler {
     }
 
     /// Asks the other agents for their status: voters first, then workers that take no jobs, then the rest.
-    func survey(_ state: ClusterState, _ raftStatus: ReplicaStatus, for call: RPCCall) async -> Survey {
-        guard let others = otherNodes?.fanOut(for: call) else { return Survey() }
-        let nodes = state.members.filter {
-            $0.state.isLive && $0.node != node.node && !state.isExpectedOffline($0.node)
+    ///
+    /// With `usesReports`, only the full replicas are asked, and the leader answers for the other nodes.
+    func survey(
+        _ state: ClusterState,
+        _ raftStatus: ReplicaStatus,
+        usesReports: Bool,
+        for call: RPCCall
+    ) async -> Survey {
+        var survey = Survey()
+        if !usesReports {
+            survey.warnings = Self.surveyWarnings(liveNodes: state.members.count(where: \.state.isLive))
+        } else if raftStatus.isLeader {
+            await addReports(to: &survey, state, raftStatus)
         }
+        guard let others = otherNodes?.fanOut(for: call) else { return survey }
+        let candidates =
+            usesReports
+            ? raftStatus.membership.members.compactMap { state.node(withMember: $0.rawValue) } : state.members
+        let nodes = candidates.filter { $0.state.isLive && $0.node != node.node && !state.isExpectedOffline($0.node) }
         func rank(_ record: NodeRecord) -> Int {
             if raftStatus.membership.isVoter(RaftMemberID(rawValue: record.member)) { return 0 }
             return record.role == .worker && !record.takesJobs ? 1 : 2
         }
         let queriedNodes = nodes.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
-        var survey = Survey(answers: await others.statuses(of: queriedNodes))
+        survey.answers = await others.statuses(of: queriedNodes)
+        if usesReports { survey.warnings += Self.surveyWarnings(liveNodes: nodes.count + 1) }
         if let leader = raftStatus.leader, let name = state.node(withMember: leader.rawValue)?.node,
-            let health = survey.answers[name]?.status?.health
+            let status = survey.answers[name]?.status
         {
-            survey.unreachableNodes = Set(health.silentVoters + health.suspectNodes)
+            survey.unreachableNodes = Set(status.health.silentVoters + status.health.suspectNodes)
+            survey.jobsAtRisk = status.jobsAtRisk
+            survey.warnings += status.warnings.filter { $0.hasSuffix(Self.missingReportsRemedy) }
+        } else if usesReports, !raftStatus.isLeader {
+            survey.warnings.append("The leader did not answer, so only voters and standbys were checked for problems.")
         }
         return survey
     }
@@ -82,10 +107,11 @@ extension StatusHandler {
         health.silentVoters = silentVoters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
         health.votersAnswering = health.voterCount - UInt32(min(silentVoters.count, Int(health.voterCount)))
         let nodes = state.members.filter { !state.isExpectedOffline($0.node) }
+        let overdue = await liveness.leader?.overdueNodes(in: state) ?? []
         for record in nodes where record.state == .active && record.node != node.node {
             if survey.isUnresponsive(record.node) ?? gossipSuspects.contains(record.node) {
                 health.suspectNodes.append(record.node.rawValue)
-            } else if await liveness.leader?.isRenewingLease(record.node) == false {
+            } else if overdue.contains(record.node) {
                 health.suspectNodes.append(record.node.rawValue)
             }
         }
@@ -101,6 +127,7 @@ extension StatusHandler {
         health.futureVoters = Self.promotableLearners(candidates, Raft.Membership(voters: knownVoters))
         let unreachable = Set(health.suspectNodes + health.lostNodes)
         health.revokedNodes = nodes.filter { record in
+            guard unreachable.contains(record.node.rawValue) else { return false }
             let identity = PeerIdentity.node(
                 cluster: node.cluster,
                 site: record.site,
@@ -109,8 +136,7 @@ extension StatusHandler {
             )
             let revocation = state.revocation(of: .identity(identity.uri))
             let delay = liveness.fencing.raised(to: state.partitionTimeout(assumedFor: record)).lossDelay
-            return unreachable.contains(record.node.rawValue)
-                && Self.isLostToRevocation(record, since: revocation?.time, lossDelay: delay, now: now())
+            return Self.isLostToRevocation(record, since: revocation?.time, lossDelay: delay, now: now())
         }.map(\.node.rawValue)
         health.expiringCertificates = expiredCertificates(survey)
         if !raftStatus.isLeader, let contact = raftStatus.lastLeaderContact {
@@ -177,7 +203,6 @@ extension StatusHandler {
 extension NodeRecord {
     /// Whether the node votes or could: autoscaled machines and nodes that opted out cannot.
     func mayBecomeVoter(in membership: Raft.Membership) -> Bool {
-        membership.isVoter(RaftMemberID(rawValue: member))
-            || machineRank == nil && label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value
+        membership.isVoter(RaftMemberID(rawValue: member)) || mayHoldLog
     }
 }

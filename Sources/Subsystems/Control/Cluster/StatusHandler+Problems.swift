@@ -8,9 +8,18 @@ import Placement
 import Raft
 import Replication
 
+extension [Problem] {
+    /// The problems in order of falling severity.
+    var worstFirst: [Problem] {
+        map { (rank: Health(of: [$0]).nagiosExitCode, problem: $0) }.sorted { $0.rank > $1.rank }.map(\.problem)
+    }
+}
+
 // Collects the problems and warnings of the whole cluster.
 extension StatusHandler {
     private static let problemLimit = 50
+    /// The most nodes that one problem names as its reporters.
+    private static let reporterLimit = 128
 
     /// Combines this agent's problems with those of the surveyed agents: each once, critical ones first.
     static func merge(_ localProblems: [Problem], _ survey: Survey) -> [Problem] {
@@ -21,29 +30,41 @@ extension StatusHandler {
         }
         let localProblems = localProblems.filter { !followsFromExpiry($0) }
         var peerProblems: [Problem] = []
-        for (node, answer) in survey.answers.sorted(by: { $0.key < $1.key }) {
-            for var problem in answer.status?.reportedProblems ?? [] where !followsFromExpiry(problem) {
+        var positions: [String: Int] = [:]
+        var omittedCount = 0.0
+        let localMessages = Set(localProblems.map(\.message))
+        let answered = survey.answers.compactMapValues { $0.status?.reportedProblems }
+        for (node, problems) in answered.merging(survey.reported, uniquingKeysWith: +).sorted(by: { $0.key < $1.key }) {
+            for var problem in problems where !followsFromExpiry(problem) {
                 let code = problem.reason.code
                 // This agent finds blocked drains itself; only 0.4.0 agents report them to their peers.
                 if code == .drainBlocked { continue }
+                if code == .moreProblems, let count = problem.reason.numbers["problems"], count > 0 {
+                    omittedCount += min(count, Double(Int32.max))
+                    continue
+                }
                 if expiredNodes.contains(node), [.ownCertificateExpiring, .peerRefused].contains(code) { continue }
-                let isAboutReporter = problem.reason.node == node
-                if !isAboutReporter, localProblems.contains(where: { $0.message == problem.message }) { continue }
+                // The leader of a large cluster passes on the problems of other nodes.
+                let sources = problem.reportedBy.isEmpty ? [node] : problem.reportedBy
+                let isAboutReporter = sources.contains { $0 == problem.reason.node }
+                if !isAboutReporter, localMessages.contains(problem.message) { continue }
                 // A job's problem is the same whoever reports it.
-                let reporters = problem.reason.job != nil || code == .jobProblem ? [] : [node]
-                if let index = peerProblems.firstIndex(where: { $0.message == problem.message }) {
-                    peerProblems[index].reportedBy += reporters
+                let reporters = problem.reason.job != nil || code == .jobProblem ? [] : sources
+                if let index = positions[problem.message] {
+                    let space = max(0, reporterLimit - peerProblems[index].reportedBy.count)
+                    peerProblems[index].reportedBy += reporters.prefix(space)
+                    omittedCount += Double(max(0, reporters.count - space))
                 } else {
                     problem.reportedBy = reporters
+                    positions[problem.message] = peerProblems.count
                     peerProblems.append(problem)
                 }
             }
         }
-        let all = localProblems + peerProblems
-        let sorted = all.sorted { Health(of: [$0]).nagiosExitCode > Health(of: [$1]).nagiosExitCode }
-        guard sorted.count > problemLimit else { return sorted }
-        let rest = Reason(.moreProblems, numbers: ["problems": Double(sorted.count - problemLimit)])
-        return sorted.prefix(problemLimit) + [Problem(rest)]
+        let sorted = (localProblems + peerProblems).worstFirst
+        omittedCount += Double(max(0, sorted.count - problemLimit))
+        guard omittedCount > 0 else { return sorted }
+        return sorted.prefix(problemLimit) + [Problem(Reason(.moreProblems, numbers: ["problems": omittedCount]))]
     }
 
     /// Reports a problem if the cluster is short of voters because nodes named as voters are unavailable.
@@ -72,7 +93,7 @@ extension StatusHandler {
     /// These are only warnings, because one user's program must not mark the cluster as degraded.
     static func checkpointWarnings(_ state: ClusterState) -> [String] {
         let viewer = state.visibility(for: .present)
-        let lines = state.jobs(in: .active).compactMap { job -> String? in
+        let lines = state.activeJobs { $0.failedCheckpoints != nil }.compactMap { job -> String? in
             guard let warning = job.checkpointWarning, viewer.includes(job) else { return nil }
             return "Job '\(job.specification.name)': \(warning) `godwit job explain \(job.id)` says why."
         }

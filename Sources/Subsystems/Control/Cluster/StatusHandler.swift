@@ -30,34 +30,26 @@ struct StatusHandler: Sendable {
     func status(_ request: WireStatusRequest, _ call: RPCCall) async throws -> WireStatusReply {
         let age = await replica.staleness(on: node)
         let state = await replica.state
-        let jobs =
-            state.activeJobs.filter(\.role.countsAsJob)
-            + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
         var raftStatus = await replica.status
+        let usesReports = controller.scale.usesNodeReports && raftStatus.leader != nil && !state.isView
         // Both queries run concurrently, so that an unreachable node costs only one timeout.
-        async let answers = self.survey(state, raftStatus, for: call)
-        let statuses = await summaries.statuses(of: jobs, for: call)
+        async let answers = self.survey(state, raftStatus, usesReports: usesReports, for: call)
+        var reply = usesReports ? await recordedJobCounts(state) : await measuredJobCounts(state, for: call)
         let survey = await answers
         // Read again: the other voters may have answered during that timeout.
         raftStatus = await replica.status
-        var reply = WireStatusReply()
+        if usesReports { reply.jobsAtRisk = survey.jobsAtRisk }
         reply.ageSeconds = age
         reply.cluster = node.cluster.rawValue
         reply.agentVersion = productVersion
         reply.leader = replica.name(of: raftStatus.leader, on: node, state) ?? ""
         reply.term = raftStatus.term.rawValue
         reply.nodeCount = UInt32(max(1, state.members.count { $0.state != .left }))
-        let runningJobs = await liveness.confirmedRunning(jobs)
-        reply.jobsRunning = UInt32(runningJobs.count)
-        reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - runningJobs.count)
         reply.jobsQueued = UInt32(clamping: state.queuedJobCount)
-        reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
         reply.jobsEnded = UInt32(JobState.allCases.filter(\.isFinal).map(state.jobCount).reduce(0, +))
-        reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && statuses[$0.id]?.condition == "atrisk" })
         let liveNodes = state.members.filter(\.state.isLive)
         reply.capacityVcpus =
             liveNodes.isEmpty ? controller.settings.capacity.rawValue : liveNodes.reduce(0) { $0 + $1.vcpus.rawValue }
-        reply.allocatedVcpus = runningJobs.allocatedVCPUs(statuses)
         if !raftStatus.isAlone { reply.health = await health(state, raftStatus, survey) }
         reply.voters = raftStatus.membership.voters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
         var problems = await agentProblems.all()
@@ -69,12 +61,48 @@ struct StatusHandler: Sendable {
         reply.report(state.problems(Self.merge(problems, survey), for: state.visibility(for: .present)), now: now())
         reply.warnings = Self.warnings(state, voters: reply.voters)
         reply.warnings += Self.checkpointWarnings(state) + Self.upgradeWarnings(state)
-        reply.warnings += Self.surveyWarnings(liveNodes: liveNodes.count)
+        reply.warnings += survey.warnings
         reply.warnings += Self.residencyWarnings(state, voters: reply.voters, for: state.visibility(for: .present))
         reply.warnings += state.serviceWarnings
         if reply.leader == node.node.rawValue { reply.warnings += ScheduleController.warnings(state, on: node.node) }
         if case .user(_, let user, _) = call.peer { reply.warnings += state.datasets.notices(for: user, at: now()) }
         reply.uptimeSeconds = node.startedAt.duration(to: .now).inSeconds
+        return reply
+    }
+
+    /// Counts the active jobs, with the allocations and conditions that their nodes report now.
+    private func measuredJobCounts(_ state: ClusterState, for call: RPCCall) async -> WireStatusReply {
+        let jobs =
+            state.activeJobs(where: \.role.countsAsJob)
+            + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
+        let statuses = await summaries.statuses(of: jobs, for: call)
+        let runningJobs = await liveness.confirmedRunning(jobs)
+        var reply = WireStatusReply()
+        reply.jobsRunning = UInt32(runningJobs.count)
+        reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - runningJobs.count)
+        reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
+        reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && statuses[$0.id]?.condition == "atrisk" })
+        reply.allocatedVcpus = runningJobs.allocatedVCPUs(statuses)
+        return reply
+    }
+
+    /// Counts the active jobs from the state, without calling their nodes.
+    private func recordedJobCounts(_ state: ClusterState) async -> WireStatusReply {
+        let overdue = await liveness.leader?.overdueNodes(in: state) ?? []
+        let doubtfulJobs = overdue.union([node.node]).flatMap { state.activeJobs(on: $0) }
+        let unknown = await liveness.unknownStateMessages(of: doubtfulJobs)
+        var reply = WireStatusReply()
+        state.visit(.active) { job in
+            guard job.role.countsAsJob else { return true }
+            if job.state == .suspended { reply.jobsSuspended += 1 }
+            if unknown[job.id] != nil {
+                reply.jobsUnknown += 1
+            } else if job.state.mayHaveContainer {
+                reply.jobsRunning += 1
+                reply.allocatedVcpus += job.allocation.rawValue
+            }
+            return true
+        }
         return reply
     }
 
@@ -99,8 +127,12 @@ struct StatusHandler: Sendable {
                 risks.joined(separator: " ") + " To prevent this, run \(command)\(when)."
             )
         }
-        if state.network.settings == nil, state.activeJobs.contains(where: \.specification.hasOnlyLoopback) {
-            lines.append("Users' jobs have \(JobEvent.onlyLoopbackText).")
+        if state.network.settings == nil {
+            state.visit(.active) { job in
+                guard job.specification.hasOnlyLoopback else { return true }
+                lines.append("Users' jobs have \(JobEvent.onlyLoopbackText).")
+                return false
+            }
         }
         for voter in voters where !state.access.mayVote(NodeID(rawValue: voter)) {
             lines.append(
