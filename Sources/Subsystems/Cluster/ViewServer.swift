@@ -137,8 +137,17 @@ package final class ViewServer: Sendable {
         if call.peer.owner == nil { try await requireMember(node, member: nil) }
         guard request.jobs.count <= 100 else { throw RPCFailure(.invalid, "ask for at most 100 jobs") }
         var reply = WireViewArchiveReply()
+        let isArchiveComplete = try await replica.archiveGaps().isEmpty
         for id in request.jobs {
-            guard var job = try await replica.job(JobID(rawValue: id)) else { continue }
+            guard var job = try await replica.job(JobID(rawValue: id)) else {
+                // The node takes a missing record for a deleted job.
+                if isArchiveComplete { continue }
+                throw RPCFailure(
+                    .unavailable,
+                    "the leader is still fetching its archive; try again",
+                    isSafeToRetry: true
+                )
+            }
             // A worker gets any job whose full ID it knows, because a record does not list the job's earlier nodes.
             if let owner = call.peer.owner {
                 guard await replica.state.isVisible(job, toOwned: node, isKnown: true) else { continue }
