@@ -3,10 +3,10 @@ import Foundation
 import GPU
 import JobModel
 import QoS
-import Replication
 import Storage
 import Testing
 
+@testable import Replication
 @testable import Containers
 @testable import Copies
 @testable import FileJournal

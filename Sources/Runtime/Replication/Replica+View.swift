@@ -140,6 +140,18 @@ extension Replica {
         return jobs.filter { !known.contains($0) }
     }
 
+    private func waitUntilApplied(_ index: LogIndex, proposedAt began: ContinuousClock.Instant) async throws {
+        var lastRequest = clock()
+        while applied < index {
+            guard !isClosed else { throw ForwardingError.unknown("this agent is stopping") }
+            try await waitForLeader(until: deadline(of: began), else: "")
+            // A leader that took over meanwhile does not know that this index is awaited.
+            guard lastRequest + .seconds(1) < clock() else { continue }
+            await catchUpView(through: index)
+            lastRequest = clock()
+        }
+    }
+
     func propose(_ commands: [Command], through source: any ViewSource) async throws -> [Outcome] {
         if !history.isEmpty { scheduleHistoryWrite() }
         let began = clock()
@@ -153,7 +165,7 @@ extension Replica {
             let proposalTask = Task(name: "replica.forward") { try await source.propose(commands, timeout: timeout) }
             do {
                 let (outcomes, index) = try await proposalTask.value
-                while applied < index { try await waitForLeader(until: deadline(of: began), else: "") }
+                try await waitUntilApplied(index, proposedAt: began)
                 return outcomes
             } catch ForwardingError.notAppended(let reason) {
                 try await waitForLeader(until: deadline(of: began), else: reason)

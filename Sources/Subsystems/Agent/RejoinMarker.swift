@@ -24,7 +24,7 @@ struct RejoinMarker {
     }
 
     /// Deletes the file once the node has joined.
-    func remove() throws {
-        if FileSystem.exists(path) { try FileSystem.removeAll(path) }
+    func remove() {
+        if FileSystem.exists(path) { bestEffort("remove the rejoin marker") { try FileSystem.removeAll(path) } }
     }
 }

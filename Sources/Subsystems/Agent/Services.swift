@@ -149,7 +149,11 @@ struct MaintenanceService: Service {
     }
 
     private func deleteData(_ job: JobID) async {
-        do { try await host.deleteJobData(job) } catch {
+        do {
+            try await host.deleteJobData(job)
+            // A full replica deletes a job's samples together with its archived record.
+            if await replica.isView { try await store.commit(StateBatch(purgedJobs: [job])) }
+        } catch {
             logger.warning("job.forget.failed", metadata: ["job": "\(job)", "error": "\(error)"])
         }
     }

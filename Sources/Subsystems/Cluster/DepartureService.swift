@@ -28,6 +28,7 @@ package final class DepartureService: Service {
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
     private let period: Duration = .seconds(1)
+    private let startedAt = ContinuousClock.now
     /// After this long without a leader, the agent asks others whether it was removed.
     private let leaderlessTimeout: Duration = .seconds(10)
     /// The number of reconcile passes for which connections to a departed node stay open for its last replies.
@@ -293,7 +294,9 @@ package final class DepartureService: Service {
         let isLeaderless =
             !status.isAlone && status.leader == nil
             && (status.lastLeaderContact.map { $0.duration(to: replica.clock()) > leaderlessTimeout } ?? true)
-        guard isRemoved || isLeaderless, isRemovalCheckDue() else { return }
+        // A worker first looks for its leader, so that an ordinary start opens no connections to other nodes.
+        let isStartingWorker = status.isView && startedAt.duration(to: .now) < period * 2
+        guard isRemoved || isLeaderless && !isStartingWorker, isRemovalCheckDue() else { return }
         if await isRemovalConfirmed(by: directory.nodes.filter { $0 != node }) {
             let why = isRemoved ? ownRecord?.reason ?? "" : "It was removed while it was away."
             stopAgent(because: "Node \(node) has left the cluster. \(why)")

@@ -145,7 +145,8 @@ final class ViewFollower: ViewSource {
     ) async throws {
         let hasView = await replica.isView
         let resumes = hasView && state.withLock(\.mayResume)
-        let request = await WireViewFollowRequest(node: node, state: replica.state, resumes: resumes)
+        var request = await WireViewFollowRequest(node: node, state: replica.state, resumes: resumes)
+        request.member = link.member.rawValue
         let buffer = UpdateBuffer()
         try await link.stream(.viewFollow, request, from: leader, connectingWithin: .seconds(20)) { [self] reply in
             guard let (bytes, isFirst) = buffer.add(reply) else { return }
@@ -178,6 +179,7 @@ final class ViewFollower: ViewSource {
         let reply: WireViewProposeReply
         do {
             let request = try WireViewProposeRequest.with {
+                $0.member = link.member.rawValue
                 $0.commands = try commands.map { Data(try StateCoding.encode($0)) }
             }
             reply = try await link.call(.viewPropose, request, on: leader(), timeout: timeout)
