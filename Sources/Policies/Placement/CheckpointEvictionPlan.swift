@@ -28,7 +28,7 @@ package struct CheckpointEvictionPlan: Sendable {
         guard state.has(.checkpointRelease), Double(used.rawValue) > highWatermark * Double(bound.rawValue) else {
             return []
         }
-        let surplus = state.activeJobs.filter(\.role.ownsCheckpointFiles).flatMap { job in
+        let surplus = state.jobs(in: .checkpointOn(node)).filter { !$0.state.isFinal }.flatMap { job in
             job.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
                 .filter { state.gang(of: job)?.needsCheckpoint($0.generation) != true }
                 .map { (job: job.id, entry: $0) }

@@ -32,10 +32,11 @@ package struct CopyPlan: Sendable {
         now: Timestamp,
         limit: Int = 64
     ) -> [Command] {
+        guard state.count(of: .checkpointed) > 0 else { return [] }
         var view = View(state, suspects: suspects, now: now, plan: self)
         guard view.nodes.count > 1 else { return [] }
         var commands: [Command] = []
-        for job in state.activeJobs where job.role.ownsCheckpointFiles {
+        for job in state.jobs(in: .checkpointed) where !job.state.isFinal {
             guard commands.count < limit else { break }
             commands += self.commands(for: job, &view)
         }

@@ -143,7 +143,7 @@ package struct MigrationPlan: Sendable {
 
     /// Whether a node has reached its limit of concurrent migrations.
     package func isBusy(_ node: NodeID, _ state: ClusterState) -> Bool {
-        Self.migrationCount(of: node, in: state.activeJobs) >= perNodeLimit
+        Self.migrationCount(of: node, in: state.activeJobs(on: node)) >= perNodeLimit
     }
 
     private static func migrationCount(of node: NodeID, in jobs: [JobRecord]) -> Int {
@@ -155,7 +155,12 @@ package struct MigrationPlan: Sendable {
     /// Suspect (unresponsive) nodes are neither sources nor destinations.
     package func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         guard state.has(.migrations) else { return [] }
-        var jobs = state.activeJobs
+        let draining = state.nodes.filter { $0.isDraining && $0.state == .active && !suspects.contains($0.node) }
+        var jobs = Array(state.jobs(in: .migrating))
+        for node in draining.map(\.node) {
+            jobs += state.jobs(in: .on(node)).filter { $0.node == node && $0.migration == nil }
+        }
+        jobs.sort { $0.sortKey < $1.sortKey }
         var views: [NodeView]?
         var commands: [Command] = jobs.compactMap { job in
             guard let migration = job.migration, !migration.isHandedOver,
@@ -171,8 +176,7 @@ package struct MigrationPlan: Sendable {
                 )
             )
         }
-        for record in state.nodes
-        where record.state == .active && record.isDraining && !suspects.contains(record.node) {
+        for record in draining {
             for index in jobs.indices where jobs[index].node == record.node && jobs[index].mayMigrate(at: now) {
                 guard Self.migrationCount(of: record.node, in: jobs) < perNodeLimit else { break }
                 var nodes = views ?? NodeView.all(of: state, suspects: suspects, now: now)

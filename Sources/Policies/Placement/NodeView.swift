@@ -4,7 +4,7 @@ import QoS
 
 /// A node's record and the resources committed to its running and assigned jobs, like Kubernetes's `NodeInfo`.
 package struct NodeView: Sendable {
-    @Boxed package private(set) var record: NodeRecord
+    package let record: NodeRecord
     /// Whether gossip suspects the node or the leader does not hear from it, so that it gets no new jobs.
     package let isSuspect: Bool
     /// The node's total and committed resources.
@@ -129,7 +129,8 @@ package struct NodeView: Sendable {
     mutating func countAddresses(except used: Set<IPv4Address>) {
         guard let network = record.network else { return }
         let others = [network.subnet.address, network.subnet.last, network.gateway].compactMap { $0 }
-        freeAddresses = network.range.count - used.union(others).count { network.range.contains($0) }
+        let reserved = Set(others).count { network.range.contains($0) && !used.contains($0) }
+        freeAddresses = network.range.count - reserved - used.count { network.range.contains($0) }
     }
 
     /// Whether some CPU schedule meets the job's deadline and all others here.

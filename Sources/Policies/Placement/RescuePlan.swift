@@ -47,9 +47,6 @@ package struct RescuePlan: Sendable {
     /// The memory assumed for a job with neither a checkpoint nor a limit.
     package var assumedSize: ByteCount
 
-    /// The most waiting jobs per call, earliest deadline first; each is checked against every node.
-    private static let waitingLimit = 16
-
     private let migrations = MigrationPlan()
     private var problemSince: [Problem: Timestamp] = [:]
     /// The downtime forecast, computed on demand once per call.
@@ -111,6 +108,11 @@ package struct RescuePlan: Sendable {
     /// No job is migrated to a suspect (unresponsive) node.
     package mutating func steps(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Step] {
         forecast = nil
+        let waiting = RescueNeeds.waitingJobs(in: state, now: now)
+        guard !waiting.isEmpty || RescueNeeds.hasOverloadedNode(in: state, now: now) else {
+            problemSince = [:]
+            return []
+        }
         var context = Context(
             state: state,
             now: now,
@@ -132,13 +134,7 @@ package struct RescuePlan: Sendable {
                 }.first
             if let option { apply(option, &steps, &context.hosts) }
         }
-        let waiting = (state.activeJobs + state.jobs(in: .waitingDeadline).prefix(1000)).filter { record in
-            record.state == .queued && record.assignment == nil && record.plannedDeadline.map { $0 > now } == true
-                && record.notBefore.map { $0 <= now } ?? true && state.unavailableCheckpointNodes(for: record).isEmpty
-        }.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }
-        for record in waiting.prefix(Self.waitingLimit) {
-            let job = PlacementCandidate(record, now: now).withRunTimeAsDemand
-            guard job.demand != nil, Self.lacksOnlyCapacity(record, state, now: now) else { continue }
+        for (record, job) in waiting {
             guard !context.hosts.contains(where: { UnschedulableReason.firstBlocker(for: job, on: $0.view) == nil })
             else {
                 continue
@@ -168,7 +164,7 @@ package struct RescuePlan: Sendable {
     private static func hosts(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [NodeJobs] {
         var hosts = NodeView.all(of: state, suspects: suspects, now: now).map { NodeJobs(view: $0) }
         let hostIndices = Dictionary(hosts.enumerated().map { ($1.view.record.node, $0) }) { first, _ in first }
-        for record in state.activeJobs {
+        for record in state.jobs(in: .active) {
             guard let node = record.state.mayHaveContainer ? record.node : record.assignedNode,
                 let index = hostIndices[node]
             else { continue }

@@ -89,7 +89,9 @@ package struct SitePlan: Sendable {
     }
 
     private static func jobs(at site: SiteID, _ state: ClusterState) -> [JobRecord] {
-        state.activeJobs.filter { $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.site == site }
+        state.nodes(in: site).flatMap { record in
+            state.jobs(in: .on(record.node)).filter { $0.state.mayHaveContainer && $0.node == record.node }
+        }.sorted { $0.sortKey < $1.sortKey }
     }
 
     private static func historyCommands(

@@ -89,5 +89,20 @@ struct NodeSet: Sendable {
 
     var count: Int { words.reduce(0) { $0 + $1.nonzeroBitCount } }
 
+    /// Every `step`th member, after skipping the first `offset` members.
+    func sample(step: Int, offset: Int) -> NodeSet {
+        var sample = NodeSet()
+        var skipped = offset
+        for (index, var word) in words.enumerated() {
+            while skipped < word.nonzeroBitCount {
+                for _ in 0..<skipped { word &= word - 1 }
+                sample[index << 6 + word.trailingZeroBitCount] = true
+                skipped = step
+            }
+            skipped -= word.nonzeroBitCount
+        }
+        return sample
+    }
+
     func intersects(_ other: NodeSet) -> Bool { zip(words, other.words).contains { $0 & $1 != 0 } }
 }

@@ -21,6 +21,8 @@ package struct SchedulingPass: Sendable {
         package var alternatives: [[Int]] = []
         /// The time of the pass.
         var time = 0.0
+        /// Whether only some of the pool's nodes were tried.
+        package var isSample = false
     }
 
     /// A backfill booking for a job that cannot start yet; a gang has one for each member.
@@ -65,6 +67,7 @@ package struct SchedulingPass: Sendable {
     /// The bookings made so far, in queue order.
     package fileprivate(set) var bookings: [BackfillBooking] = []
     fileprivate let now: Double
+    fileprivate let samples: Bool
     fileprivate var cursors: Heap<Cursor>?
     fileprivate var offeredCursor: Cursor?
     fileprivate var admittedCount = 0
@@ -78,7 +81,10 @@ extension SchedulingQueue {
     /// Begins a pass.
     ///
     /// During the pass, the caller may add no entries, except an array's next task after one of its tasks has started.
-    package func beginPass(now: Double) -> SchedulingPass { SchedulingPass(now: now) }
+    /// With `samples`, an offer in a large pool may list only some of the nodes that fit.
+    package func beginPass(now: Double, samples: Bool = false) -> SchedulingPass {
+        SchedulingPass(now: now, samples: samples)
+    }
 
     /// Returns the next job that can start, which the caller must either run or decline.
     package mutating func next(in pass: inout SchedulingPass) -> SchedulingPass.Offer? {
@@ -110,8 +116,8 @@ extension SchedulingQueue {
                 continue
             }
             let entry = subqueues[cursor.subqueue].buckets[bucket][rank]
-            if let offer = offer(entry, sizeClass: subqueues[cursor.subqueue].buckets[bucket].sizeClass, now: pass.now)
-            {
+            let sizeClass = subqueues[cursor.subqueue].buckets[bucket].sizeClass
+            if let offer = offer(entry, sizeClass: sizeClass, samples: pass.samples, now: pass.now) {
                 pass.offeredCursor = cursor
                 return offer
             }
@@ -289,51 +295,6 @@ extension SchedulingQueue {
             if let rank = buckets[bucket].first(before: best?.rank, where: fits) { best = (bucket, rank) }
         }
         return best
-    }
-
-    private func nextFittingNode(
-        for need: ResourceVector,
-        _ query: GPUQuery,
-        _ isPreemptible: Bool,
-        among set: NodeSet,
-        after: Int = -1,
-        now: Double
-    ) -> Int? {
-        var last = after
-        while let node = set.next(after: last) {
-            let until = nodes[node].freeUntil(for: nodes[node].clamped(need), isPreemptible: isPreemptible, now: now)
-            if now + query.duration <= until, hasGPUs(query, on: node, now: now) { return node }
-            last = node
-        }
-        return nil
-    }
-
-    private func isWithinQuota(_ size: ResourceVector, _ duration: Double, of account: Int, now: Double) -> Bool {
-        !accounts[account].hasQuota || now + duration <= accounts[account].quota.freeUntil(for: size, now: now)
-    }
-
-    private func offer(_ entry: QueueEntry, sizeClass: Int? = nil, now: Double) -> SchedulingPass.Offer? {
-        guard isWithinQuota(entry.accountCharge, entry.duration, of: entry.account, now: now),
-            licences.shortage(of: entry.licences, duration: entry.duration, now: now) == nil
-        else { return nil }
-        let set = sizeClass.map { sizeClasses[$0].candidateNodes } ?? pools[entry.pool].nodes
-        if let gang = entry.gang {
-            let all = gangPlacements(for: gang, entry.nodeAllocation, entry.gpuQuery, among: set, now: now)
-            return all.first.map { SchedulingPass.Offer(entry: entry, nodes: $0, alternatives: Array(all.dropFirst())) }
-        }
-        var found: [Int] = []
-        while let next = nextFittingNode(
-            for: entry.nodeAllocation,
-            entry.gpuQuery,
-            entry.isPreemptible,
-            among: set,
-            after: found.last ?? -1,
-            now: now
-        ) {
-            found.append(next)
-            if usesFirstFit { break }
-        }
-        return found.isEmpty ? nil : SchedulingPass.Offer(entry: entry, nodes: found, time: now)
     }
 
     // MARK: Booking

@@ -154,6 +154,9 @@ package struct SchedulingQueue: Sendable {
     /// The pools whose jobs may start on a node now.
     package func pools(with node: Int) -> [Int] { pools.indices.filter { pools[$0].nodes[node] } }
 
+    /// Whether the jobs of a pool may start on a node now.
+    package func isInPool(_ node: Int, pool: Int) -> Bool { pools[pool].nodes[node] }
+
     /// Whether any job is waiting in the given pools.
     package func hasWaitingJobs(in numbers: [Int]) -> Bool {
         sizeClasses.contains { $0.count > 0 && numbers.contains($0.key.pool) }

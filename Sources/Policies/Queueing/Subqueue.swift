@@ -59,7 +59,7 @@ struct Subqueue: Sendable {
 /// search skips a whole chunk if even that bound does not fit.
 struct SizeBucket: Sendable {
     /// The smallest amount of each resource, and the shortest duration, among some jobs.
-    struct LowerBound {
+    struct LowerBound: Equatable {
         var size = ResourceVector.unlimited
         var duration = Double.infinity
 
@@ -111,8 +111,13 @@ struct SizeBucket: Sendable {
         let (chunk, index) = position(of: rank)
         let entry = chunks[chunk].entries.remove(at: index)
         if chunks[chunk].entries.isEmpty { chunks.remove(at: chunk) } else { chunks[chunk].updateMinimum() }
+        let before = minimum
         minimum = LowerBound()
-        for index in chunks.indices { minimum.add(chunks[index].minimum.size, chunks[index].minimum.duration) }
+        for index in chunks.indices {
+            minimum.add(chunks[index].minimum.size, chunks[index].minimum.duration)
+            // A removal cannot lower the bound, so the other chunks cannot change it.
+            if minimum == before { break }
+        }
         return entry
     }
 

@@ -39,7 +39,7 @@ extension Replica {
     /// The valid tokens of these jobs, or of all active jobs if `jobs` is nil.
     package func activeTokens(of jobs: [JobID]? = nil) -> [JobID: UserKey] {
         var tokens: [JobID: UserKey] = [:]
-        for id in jobs ?? state.jobs(in: .active).map(\.id) { tokens[id] = state.job(id)?.activeToken }
+        for id in jobs ?? state.jobs(in: .withToken).map(\.id) { tokens[id] = state.job(id)?.activeToken }
         return tokens
     }
 

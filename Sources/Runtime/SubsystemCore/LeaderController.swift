@@ -21,6 +21,9 @@ package protocol LeaderController: Sendable {
     /// The minimum interval between passes, zero by default.
     var cooldown: Duration { get }
 
+    /// Whether a busy cluster may run fewer passes, because they can be long and delay placement; false by default.
+    var isDeferrable: Bool { get }
+
     /// Whether a change to these jobs should trigger an immediate pass; false by default.
     func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool
 
@@ -39,6 +42,9 @@ extension LeaderController {
 
     /// No minimum interval.
     package var cooldown: Duration { .zero }
+
+    /// By default, a pass runs whenever it is due.
+    package var isDeferrable: Bool { false }
 
     /// By default, job changes trigger no pass.
     package func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { false }

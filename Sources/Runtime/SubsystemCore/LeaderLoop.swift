@@ -3,6 +3,7 @@ import ClusterState
 package import Logging
 package import Replication
 import ServiceLifecycle
+import Waiting
 
 /// Runs the controllers of all subsystems, one at a time, while this member leads.
 ///
@@ -11,12 +12,19 @@ import ServiceLifecycle
 package actor LeaderLoop: Service {
     /// The time between two ticks of the loop.
     static let tickPeriod = Duration.milliseconds(500)
+    /// From this many active jobs, a deferrable controller pauses in proportion to the length of its last pass.
+    private static let pacedJobCount = 5000
+    /// The ratio of that pause to the pass.
+    private static let pauseFactor = 10
 
     private struct Slot {
         var controller: any LeaderController
         var isDue = true
         var isCoolingDown = false
     }
+
+    private nonisolated let executor = DedicatedExecutor(name: "godwit-leader")
+    package nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
     private let controllers: [any LeaderController]
     private let leadership: Leadership
@@ -101,8 +109,10 @@ package actor LeaderLoop: Service {
         if slots.contains(where: { $0.isDue && !$0.isCoolingDown }) { wakes.continuation.yield() }
     }
 
-    private func startCooldown(_ index: Int) {
-        let pause = slots[index].controller.cooldown
+    private func startCooldown(_ index: Int, after pass: Duration, in state: ClusterState) {
+        let controller = slots[index].controller
+        let isPaced = controller.isDeferrable && state.count(of: .active) >= Self.pacedJobCount
+        let pause = max(controller.cooldown, isPaced ? pass * Self.pauseFactor : .zero)
         guard pause > .zero else { return }
         slots[index].isCoolingDown = true
         Task(name: "leader.rest") {
@@ -126,7 +136,6 @@ package actor LeaderLoop: Service {
         for index in slots.indices where slots[index].isDue && !slots[index].isCoolingDown {
             guard let currentView = view else { return }
             slots[index].isDue = false
-            startCooldown(index)
             if await reconcile(index, at: currentView, in: term) { view = await leadership.view(in: term) }
         }
         wake { _ in false }
@@ -136,7 +145,10 @@ package actor LeaderLoop: Service {
     private func reconcile(_ index: Int, at view: LeaderView, in term: Term) async -> Bool {
         var controller = slots[index].controller
         do {
-            let steps = try controller.steps(view)
+            let began = ContinuousClock.now
+            let result = Result { try controller.steps(view) }
+            startCooldown(index, after: began.duration(to: .now), in: view.state)
+            let steps = try result.get()
             if !steps.isEmpty { try await execute(steps, of: controller, in: term) }
             slots[index].controller = controller
             return !steps.isEmpty

@@ -8,6 +8,7 @@ import Transport
 /// Proposes which nodes keep copies of checkpoints, as `CopyPlan` decides.
 struct CopyController: LeaderController {
     let name = "checkpoint.copy"
+    let isDeferrable = true
     let period = Duration.seconds(1)
     /// The minimum delay between passes, since jobs change constantly and few changes concern checkpoints.
     let cooldown = Duration.milliseconds(100)
@@ -25,6 +26,7 @@ struct CopyController: LeaderController {
 /// Creates a checkpoint key when there is none or the gossip key has rotated, and destroys unused keys.
 package struct CheckpointKeyController: LeaderController {
     package let name = "checkpoint.key"
+    package let isDeferrable = true
     package let period = Duration.seconds(1)
 
     package func steps(_ view: LeaderView) throws -> [LeaderStep] {

@@ -10,6 +10,7 @@ import Waiting
 /// `EstimatePlan` and `DeadlineReview` make the decisions.
 struct DeadlineReviewController: LeaderController {
     let name = "deadline.review"
+    let isDeferrable = true
     let period = Duration.seconds(1)
     /// The lock under which submissions are admitted.
     private let admissionLock: AsyncMutex

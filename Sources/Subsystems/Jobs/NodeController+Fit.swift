@@ -19,18 +19,20 @@ extension NodeController {
 
     /// A warning if every eligible node and machine class has fewer vCPUs than the job requests.
     private nonisolated func cpuWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
-        var unsizedJob = job
-        unsizedJob.container.requiresCPUs = nil
-        unsizedJob.gang = nil
-        let eligibleNodes = state.nodes.filter {
-            $0.state.isLive && UnschedulableReason.violatedConstraint(of: unsizedJob, on: $0) == nil
-                && !UnschedulableReason.isRefused(job, by: $0)
-        }
         let requestedCPUs = job.resources.cpus
         let isRequired = job.requiredCPUs != nil
         // The default is 1 vCPU, which says nothing about the job's needs.
-        guard isRequired || requestedCPUs > 1, !state.machines.classes.contains(where: { $0.vcpus >= requestedCPUs }),
-            let largest = eligibleNodes.map(\.vcpus).max(), requestedCPUs > largest
+        guard isRequired || requestedCPUs > 1 else { return nil }
+        var unsizedJob = job
+        unsizedJob.container.requiresCPUs = nil
+        unsizedJob.gang = nil
+        let eligibleNodes = state.nodes.lazy.filter { [unsizedJob] in
+            $0.state.isLive && UnschedulableReason.violatedConstraint(of: unsizedJob, on: $0) == nil
+                && !UnschedulableReason.isRefused(job, by: $0)
+        }
+        guard !state.machines.classes.contains(where: { $0.vcpus >= requestedCPUs }),
+            !eligibleNodes.contains(where: { $0.vcpus >= requestedCPUs }),
+            let largest = eligibleNodes.map(\.vcpus).max()
         else { return nil }
         return "\(job.name) asks for \(requestedCPUs) vCPUs, but the largest node that may run it has \(largest); "
             + (isRequired ? "it cannot start until a larger node joins" : "it runs with fewer")

@@ -45,6 +45,7 @@ struct PlacementController: LeaderController {
 /// Clears jobs from reserved capacity, as decided by `ReservationPlan`.
 struct ReservationController: LeaderController {
     let name = "reservation.clear"
+    let isDeferrable = true
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard !view.state.shares.reservations.isEmpty else { return [] }

@@ -5,6 +5,7 @@ package import Placement
 package import Queueing
 import Replication
 import ServiceLifecycle
+import Waiting
 
 /// Estimates when queued jobs will start, by simulating the queue.
 ///
@@ -14,6 +15,13 @@ package actor StartEstimator: Service {
     private static let ageLimit = Duration.seconds(10)
     /// Up to this many queued jobs, a forecast is cheap enough to compute for each query.
     private static let shortQueueLimit = 200
+    /// With more live jobs, or many nodes, a forecast may take so long that no query waits for it.
+    private static let largeJobCount = 250_000
+    /// In such a cluster, the least ratio of the time between forecasts to the time that one takes.
+    private static let largeIntervalFactor = 20
+
+    private nonisolated let executor = DedicatedExecutor(name: "godwit-estimates")
+    package nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
     private let replica: Replica
     private let hub: ChangeHub
@@ -22,6 +30,8 @@ package actor StartEstimator: Service {
     private var suspects: Set<NodeID> = []
     private var forecast = Forecast()
     private var forecastTime: ContinuousClock.Instant?
+    private var forecastDuration = Duration.zero
+    private var isLarge = false
     private var forecastTask: Task<Void, Never>?
     /// The estimates that were given at submission, for jobs that the forecast does not include yet.
     private var submissionEstimates: [JobID: Estimate] = [:]
@@ -81,7 +91,7 @@ package actor StartEstimator: Service {
         let began = ContinuousClock.now
         // Admission of a deadline depends on the estimate, so such a job is always simulated.
         let simulates = budgetUsedUntil < began + .seconds(2) || job.objective != nil
-        let result = scheduler.dryRun(of: job, by: user, limit: simulates ? Scheduler.submissionQueueLimit : 0)
+        let result = scheduler.quickDryRun(of: job, by: user, limit: simulates ? Scheduler.submissionQueueLimit : 0)
         if simulates { budgetUsedUntil = max(budgetUsedUntil, began) + began.duration(to: .now) * 20 }
         return result
     }
@@ -176,7 +186,7 @@ package actor StartEstimator: Service {
     /// The estimates of jobs or arrays; nil for those that are not queued.
     package func estimates(of jobs: [JobID]) async -> [Estimate?] {
         await syncScheduler()
-        let isShort = scheduler.waitingCount <= Self.shortQueueLimit
+        let isShort = scheduler.waitingCount <= Self.shortQueueLimit && !isLarge
         if isShort { await forecastTask?.value }
         await refresh(after: isShort ? .zero : Self.ageLimit)
         return jobs.map { forecast[$0] ?? submissionEstimates[$0] }
@@ -187,10 +197,12 @@ package actor StartEstimator: Service {
 
     private func syncScheduler() async {
         let state = await replica.state
+        isLarge = state.liveJobCount > Self.largeJobCount || state.nodeCount > SchedulingQueue.samplingThreshold
         scheduler.sync(to: state, suspects: suspects, now: now())
     }
 
     private func refresh(after age: Duration) async {
+        let age = isLarge ? max(age, forecastDuration * Self.largeIntervalFactor) : age
         if let forecastTime, forecastTime.duration(to: .now) < age { return }
         forecastTask =
             forecastTask
@@ -209,9 +221,10 @@ package actor StartEstimator: Service {
                 }
                 for job in starts.keys { submissionEstimates[job] = nil }
                 forecastTime = began
+                forecastDuration = began.duration(to: .now)
                 forecastTask = nil
             }
-        await forecastTask?.value
+        if !isLarge { await forecastTask?.value }
     }
 
     /// Runs a long computation outside the cooperative thread pool.

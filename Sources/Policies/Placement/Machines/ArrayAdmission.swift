@@ -108,7 +108,7 @@ extension Placement {
     /// No array is admitted while an admitted job waits, because the tasks might take the vCPUs that the job needs.
     private static func mayAdmitArray(in state: ClusterState, now: Timestamp) -> Bool {
         state.admittedArrays(at: now).count < admittedArrayLimit
-            && !(state.activeJobs + state.jobs(in: .waitingDeadline)).contains {
+            && !state.deadlineJobs.contains {
                 $0.state == .queued && $0.assignment == nil && $0.admission?.verdict == .feasible && !$0.isOnHold
                     && $0.deadline ?? now > now
             }

@@ -36,7 +36,7 @@ struct DeadlineProvisioner {
 
     /// The jobs whose deadlines were admitted on condition that a machine is started, and that wait for nothing else.
     static func waitingJobs(in state: ClusterState, now: Timestamp) -> [JobRecord] {
-        let all = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
+        let all = (Array(state.jobs(in: .activeQueued)) + state.jobs(in: .waitingDeadline)).filter {
             $0.awaitsMachine && RescuePlan.lacksOnlyCapacity($0, state, now: now)
         }
         return Array(all.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }.prefix(limit))

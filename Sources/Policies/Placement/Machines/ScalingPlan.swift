@@ -95,7 +95,7 @@ package struct ScalingPlan: Sendable {
         let waiting = DeadlineProvisioner.waitingJobs(in: state, now: now)
         let before = awaitedMachines
         awaitedMachines = [:]
-        guard !waiting.isEmpty || state.activeJobs.contains(where: { $0.deadline != nil }) else {
+        guard !waiting.isEmpty || state.jobs(in: .activeDeadline).contains(where: { $0.deadline != nil }) else {
             return overloadedSince = [:]
         }
         var provisioner = DeadlineProvisioner(

@@ -56,6 +56,8 @@ struct NodeCache: Sendable {
 
     private(set) var records: [NodeRecord] = []
     private(set) var suspects: Set<NodeID> = []
+    /// Whether any node is an autoscaled machine.
+    private(set) var hasMachines = false
     private(set) var largestVCPUs = 1.0
     private(set) var largestGPUMemory = ByteCount.zero
     /// The queue's nodes, by their index in the queue.
@@ -77,6 +79,9 @@ struct NodeCache: Sendable {
     /// The mounts that are unavailable on some node.
     private(set) var faultyMounts: Set<MountKey> = []
 
+    /// Whether the cluster has too many nodes to visit all of them for each job.
+    var isLarge: Bool { activeViewIndices.count > SchedulingQueue.samplingThreshold }
+
     /// A box that avoids copying the large `PlacementCandidate`.
     private final class PlacedJob: Sendable {
         let job: PlacementCandidate
@@ -90,6 +95,11 @@ struct NodeCache: Sendable {
         queue: inout SchedulingQueue,
         now: Timestamp
     ) {
+        // In a large cluster an unchanged node keeps its view and its pools, unless these depend on the time.
+        var isKept = [Bool](repeating: false, count: views.count + nodes.count)
+        if isLarge, shares.reservations.isEmpty {
+            for view in activeViewIndices { isKept[view] = !views[view].capacity.isPilot }
+        }
         records = nodes
         self.suspects = suspects
         self.shares = shares
@@ -102,27 +112,35 @@ struct NodeCache: Sendable {
         largestVCPUs = max(0.01, nodes.map(\.vcpus.rawValue).max() ?? 1)
         // Permanent nodes get the lowest indices, then machines by rank, because first fit fills them in that order.
         let machines = nodes.filter { $0.machineRank != nil }.sorted { $0.machineRank ?? 0 < $1.machineRank ?? 0 }
+        hasMachines = !machines.isEmpty
         for record in nodes.filter({ $0.machineRank == nil }) + machines where record.state != .left {
             let number = viewIndices[record.node] ?? views.count
-            let view = NodeView(record, isSuspect: suspects.contains(record.node))
-            if number == views.count {
-                viewIndices[record.node] = number
-                views.append(view)
-                jobs.append([])
-            }
-            views[number] = view
             activeViewIndices.append(number)
             var nodeCapacity = ResourceVector(record.amounts)
             nodeCapacity.jobs = Int64(record.containerLimit)
             // Nodes that belong to one user are not shared, so they do not count for fair share.
             if record.state.isLive, record.owner == nil { queue.capacity += nodeCapacity }
+            let isSuspect = suspects.contains(record.node)
+            isKept[number] = isKept[number] && views[number].record == record && views[number].isSuspect == isSuspect
+            guard !isKept[number] else { continue }
+            let view = NodeView(record, isSuspect: isSuspect)
+            if number == views.count {
+                viewIndices[record.node] = number
+                views.append(view)
+                jobs.append([])
+                freshUntil.append(.epoch)
+            }
+            views[number] = view
+            freshUntil[number] = .epoch
             setQueueNodes(of: number, nodeCapacity, queue: &queue, now: now)
         }
         if !machines.isEmpty { activeViewIndices.sort { [views] in views[$0].record.node < views[$1].record.node } }
-        freshUntil = views.map { _ in .epoch }
+        let changed = activeViewIndices.filter { !isKept[$0] }
+        let kept = activeViewIndices.filter { isKept[$0] }.compactMap { queueNodeIndices[QueueNode(viewIndex: $0)] }
         for (key, var pool) in pools {
             pool.job.now = now
-            queue.setPool(pool.number, nodes: eligibleNodes(key, pool.job))
+            let members = kept.filter { queue.isInPool($0, pool: pool.number) }
+            queue.setPool(pool.number, nodes: members + eligibleNodes(key, pool.job, among: changed))
         }
         let hasPilots = activeViewIndices.contains { views[$0].capacity.isPilot && views[$0].capacity.isSchedulable }
         poolsValidUntil = hasPilots ? now + .seconds(2) : Timestamp(rawValue: .max)
@@ -233,13 +251,13 @@ struct NodeCache: Sendable {
         let number = pools.count
         pools[key] = (number, job)
         queue.setGPURequest(key.gpus, of: number)
-        queue.setPool(number, nodes: eligibleNodes(key, job))
+        queue.setPool(number, nodes: eligibleNodes(key, job, among: activeViewIndices))
         return number
     }
 
-    private func eligibleNodes(_ key: PoolKey, _ job: PlacementCandidate) -> [Int] {
+    private func eligibleNodes(_ key: PoolKey, _ job: PlacementCandidate, among numbers: [Int]) -> [Int] {
         guard key.queue.flatMap(shares.queue)?.isStopped != true else { return [] }
-        return activeViewIndices.filter { view in
+        return numbers.filter { view in
             let node = views[view].record
             guard node.deviceCount >= key.gpus?.count ?? 0, !key.avoidedNodes.contains(node.node) else { return false }
             switch UnschedulableReason.firstBlocker(for: job, on: views[view]) {

@@ -104,6 +104,40 @@ extension Scheduler {
         return blocker.isTransient
     }
 
+    /// The dry run for a submission, which in a large cluster neither copies the scheduler nor visits every node.
+    ///
+    /// A job with a deadline always gets the exact dry run, because its admission depends on it.
+    package mutating func quickDryRun(of specification: JobSpecification, by user: UserID, limit: Int) -> DryRun {
+        guard nodeCache.isLarge, specification.objective == nil, specification.gang == nil else {
+            return dryRun(of: specification, by: user, limit: limit)
+        }
+        let id = JobID(rawValue: "candidate")
+        let record = JobRecord(Submission(id: id, specification: specification, submitter: user, time: now))
+        guard isReady(record), earliestStart(of: record) == nil else {
+            return dryRun(of: specification, by: user, limit: limit)
+        }
+        let entry = makeEntry(for: record)
+        let key = RecentWaits.Key(entry, of: user)
+        recentWaits.removeExpired(at: now)
+        if queue.waitingCount > 0, var recent = recentWaits.dryRuns[key] {
+            recent.estimate?.position += 1
+            recent.estimate?.isRough = true
+            recentWaits.dryRuns[key] = recent
+            return recent
+        }
+        var budget = 0
+        if var offer = queue.offer(entry, samples: true, now: now.seconds),
+            let start = chooseNodes(for: record, &offer, bookings: [], budget: &budget)
+        {
+            // Only a pass can tell whether a waiting job goes first.
+            let needsPass = queue.waitingCount > 0 || entry.size.gpus > 0 || takesCPUOrQuota(record)
+            return DryRun(start: start, needsSchedulingPass: needsPass)
+        }
+        let exact = dryRun(of: specification, by: user, limit: limit)
+        if exact.start == nil { recentWaits.dryRuns[key] = exact }
+        return exact
+    }
+
     /// Schedules a job on a copy of the scheduler, and simulates its wait unless more than `limit` jobs are ahead.
     package mutating func dryRun(of specification: JobSpecification, by user: UserID, limit: Int) -> DryRun {
         let admission = specification.plannedObjective.map { _ in AdmissionSummary(verdict: .feasible, reason: "") }

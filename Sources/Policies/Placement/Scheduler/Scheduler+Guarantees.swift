@@ -16,7 +16,7 @@ extension ClusterState {
             $0.hasAdmittedDeadline && !$0.sharesDeadline && !$0.state.isFinal
         }
         guard !affected.isEmpty else { return [] }
-        let all = (activeJobs + jobs(in: .waitingDeadline)).filter {
+        let all = deadlineJobs.filter {
             $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now
         }
         let admittedJobs = Set((all + admittedArrays(at: now) + Array(jobs(in: .admittedSharedDeadlines))).map(\.id))
@@ -33,7 +33,7 @@ extension Scheduler {
     ///
     /// The changed jobs' own deadlines are not checked, since their owners asked for the change.
     package func admittedJob(brokenBy commands: [Command]) -> (admittedJob: JobRecord, cause: JobRecord)? {
-        var admittedJobs = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
+        var admittedJobs = state.deadlineJobs.filter {
             $0.hasAdmittedDeadline && $0.deadline.map { $0 > now } == true
         }
         guard !admittedJobs.isEmpty || !admittedArrays.isEmpty || state.count(of: .admittedSharedDeadlines) > 0 else {
@@ -135,7 +135,7 @@ extension Scheduler {
         var unstartedJobs = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in
             first
         }
-        let pinned = state.activeJobs.filter { $0.pinnedAllocation != nil }
+        let pinned = state.jobs(in: .active).filter { $0.pinnedAllocation != nil }
         var simulator = makeSimulator()
         var placements = [JobID: NodeID]()
         var count = 0

@@ -71,14 +71,14 @@ extension Scheduler {
         limit: Int,
         accepts: (JobRecord) -> Bool = { _ in true }
     ) -> (starts: [PlannedAssignment], booked: [SchedulingPass.BackfillBooking]) {
-        var pass = queue.beginPass(now: now.seconds)
+        var pass = queue.beginPass(now: now.seconds, samples: true)
         var starts = [PlannedAssignment]()
         var budget = Self.exactTestLimit
         var upcoming: [JobID: ArraySlice<JobID>] = [:]
         var awaitingAdmission = 0
-        while starts.count < limit, awaitingAdmission < admissionLimit, let offer = queue.next(in: &pass) {
+        while starts.count < limit, awaitingAdmission < admissionLimit, var offer = queue.next(in: &pass) {
             guard let record = record(offer.entry.id),
-                var start = chooseNodes(for: record, offer, bookings: pass.bookings, budget: &budget),
+                var start = chooseNodes(for: record, &offer, bookings: pass.bookings, budget: &budget),
                 accepts(record)
             else {
                 queue.decline(in: &pass)
@@ -126,15 +126,20 @@ extension Scheduler {
 
     func record(_ id: JobID) -> JobRecord? { id == dryRunJob?.id ? dryRunJob : state.job(id) ?? state.implicitTask(id) }
 
-    private mutating func chooseNodes(
+    /// Chooses among the offered nodes; a sample that does not suffice is replaced by the complete offer.
+    mutating func chooseNodes(
         for record: JobRecord,
-        _ offer: SchedulingPass.Offer,
+        _ offer: inout SchedulingPass.Offer,
         bookings booked: [SchedulingPass.BackfillBooking],
         budget: inout Int
     ) -> PlannedAssignment? {
         if record.specification.type.isCoscheduled { return choose(forGang: record, offer, beside: booked) }
         var job = PlacementCandidate(record, in: state, now: now)
         job.siteRanking = SiteRanking(for: record, in: state, now: now)
+        if offer.isSample {
+            if let start = chooseNode(for: job, inSample: offer.nodes) { return start }
+            offer = queue.offer(offer.entry, now: now.seconds) ?? offer
+        }
         let offered = offer.nodes.map { nodeCache.queueNodes[$0].viewIndex }
         nodeCache.refresh(job.spread == .sites ? nodeCache.activeViewIndices : offered, for: job, state, now: now)
         let views =
@@ -155,6 +160,22 @@ extension Scheduler {
                 reason: Placement.message(job, $0, among: nodeCache.views)
             )
         }
+    }
+
+    /// The least busy node of a sample; nil if a node outside it could be better for any other reason than its load.
+    private mutating func chooseNode(for job: PlacementCandidate, inSample nodes: [Int]) -> PlannedAssignment? {
+        guard job.spread == .nodes, job.checkpoint == nil, job.rollbackNode == nil, job.gpuCount == 0,
+            job.pinnedVCPUs == nil, job.siteRanking?.hasPreference != true, !nodeCache.hasMachines
+        else { return nil }
+        let numbers = nodes.map { nodeCache.queueNodes[$0].viewIndex }
+        nodeCache.refresh(numbers, for: job, state, now: now)
+        let views = numbers.map { nodeCache.views[$0] }
+        var budget = 0
+        guard let selection = Placement.select(job, among: views, exactBudget: &budget), selection.onTimeCount > 1,
+            views[selection.index].capacity.vcpus >= min(job.parallelism, nodeCache.largestVCPUs)
+        else { return nil }
+        let reason = Placement.message(job, selection, among: views)
+        return PlannedAssignment(job: job.id, node: views[selection.index].record.node, reason: reason)
     }
 
     /// Whether a job's pinned vCPUs are needed by admitted jobs that run on a node or have a reservation there.

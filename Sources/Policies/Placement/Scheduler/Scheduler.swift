@@ -52,6 +52,7 @@ package struct Scheduler: Sendable {
     var atRiskJobs: Set<JobID> = []
     /// Computed on demand for wait reasons, once per sync.
     var inactiveMachines: InactiveMachines?
+    var recentWaits = RecentWaits()
     private var lastReport = Timestamp.epoch
     /// When the cache must be rebuilt, because a reservation becomes imminent or ends.
     private var validUntil = Timestamp.epoch
@@ -96,10 +97,7 @@ package struct Scheduler: Sendable {
         if !new.shares.licences.all.isEmpty { changed += changed.compactMap(new.job).compactMap(memberWithLicences) }
         if suspects != nodeCache.suspects || new.nodes != nodeCache.records || now >= nodeCache.poolsValidUntil {
             nodeCache.update(new.nodes, suspects: suspects, shares: new.shares, queue: &queue, now: now)
-            if !needsRebuild {
-                let affected = new.jobs(in: .active).filter { $0.state == .queued || $0.hasUnknownGPUs }
-                changed += affected.map(\.id) + explainedJobs.sorted()
-            }
+            if !needsRebuild { changed += new.jobs(in: .activeQueued).map(\.id) + explainedJobs.sorted() }
         }
         if nextTimer <= now {
             changed += reloadTimers.filter { $0.value <= now }.keys.sorted()
@@ -357,8 +355,6 @@ package struct Scheduler: Sendable {
 }
 
 extension JobRecord {
-    fileprivate var hasUnknownGPUs: Bool { specification.resources.gpus > 0 && assignment?.gpus == nil }
-
     /// Whether the job waits for dedicated vCPUs instead of sharing a node's.
     ///
     /// This applies to array tasks, function calls, gangs and exclusive jobs. It also applies to a job without a

@@ -44,13 +44,21 @@ struct PathCheck: Sendable {
         guard !job.pathsOnNode.isEmpty else { return nil }
         let state = await replica.state
         // User-owned nodes must not learn which paths jobs use, so they are not asked and may have these paths.
-        let mayBeOnOwnedNode = state.nodes.contains {
-            $0.state != .left && $0.owner?.admits(job, of: Viewer.present.user) == true
-        }
+        let mayBeOnOwnedNode =
+            state.hasOwnedNodes
+            && state.nodes.contains {
+                $0.state != .left && $0.owner?.admits(job, of: Viewer.present.user) == true
+            }
         guard !mayBeOnOwnedNode else { return nil }
+        let mounts = job.mounts.map(\.source)
+        // With too many nodes to ask them all, only the mounts of the job's own node can be checked.
+        guard state.nodes.lazy.filter({ $0.state == .active && $0.owner == nil }).dropFirst(PeerQueries.limit).isEmpty
+        else {
+            guard let targetNode else { return nil }
+            return await missingPath(of: mounts, among: [[targetNode]])
+        }
         let others = state.members.filter { $0.state != .left && $0.node != node }
         guard targetNode != nil || !Self.mayRunOnOfflineNode(job, state) else { return nil }
-        let mounts = job.mounts.map(\.source)
         let activeNodes = others.filter { $0.state == .active }.map(\.node)
         // Any node can supply an image. Ask this node and the job's node first, since one of them usually has it.
         let likelyHolders = [[node], activeNodes.filter { $0 == targetNode }]

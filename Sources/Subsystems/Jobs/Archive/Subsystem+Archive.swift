@@ -43,7 +43,10 @@ struct ArchiveController: LeaderController {
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.mayUse(.jobArchive) else { return [] }
-        let newLimits = limits(after: view.state.limits)
+        var newLimits = limits(after: view.state.limits)
+        if !view.state.mayUse(.workerViews) {
+            newLimits.liveJobs = min(newLimits.liveJobs, StateLimits.maximumJobsWithoutViews)
+        }
         if newLimits != view.state.limits { return [.propose(.job(.configure(newLimits)), notice: "limits.changed")] }
         return view.state.surplusJobCount > 0 ? [.propose(.job(.archive))] : []
     }

@@ -6,6 +6,7 @@ import Placement
 /// Finds more memory for the jobs that have outgrown their limits; `MemoryPlan` decides.
 struct MemoryController: LeaderController {
     let name = "memory.grow"
+    let isDeferrable = true
     let period = Duration.seconds(1)
     let cooldown = Duration.milliseconds(100)
 

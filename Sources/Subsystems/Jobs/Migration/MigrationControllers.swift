@@ -8,6 +8,7 @@ import Placement
 /// Migrates jobs away from draining nodes, and aborts migrations that take too long.
 struct DrainController: LeaderController {
     let name = "node.drain"
+    let isDeferrable = true
     let period = Duration.seconds(1)
     /// The minimum time between passes, because jobs change often and few changes allow another migration.
     let cooldown = Duration.milliseconds(100)
@@ -28,6 +29,7 @@ struct DrainController: LeaderController {
 /// Migrates or preempts jobs to meet a deadline that a node would miss; `RescuePlan` decides.
 struct RescueController: LeaderController {
     let name = "deadline.rescue"
+    let isDeferrable = true
     /// A rescue takes seconds, so a pass after every change would gain nothing.
     let period = Duration.seconds(1)
     var plan = RescuePlan()
