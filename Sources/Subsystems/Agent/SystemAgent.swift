@@ -207,9 +207,7 @@ struct SystemAgent: Sendable {
                 ?? place
         }
         if try await joinCluster(notifying: notifier) {
-            await bestEffort("remove the rejoin marker") {
-                try RejoinMarker(folder: configuration.folders.state).remove()
-            }
+            RejoinMarker(folder: configuration.folders.state).remove()
             // An unnamed service would be described by reflection, which is slow and unfit for a log.
             let namedServices = (services + [shutdown, notifier]).map {
                 ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: "\(type(of: $0))")
