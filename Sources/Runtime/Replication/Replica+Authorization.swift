@@ -10,6 +10,16 @@ extension Replica {
         return membership.isVoter(RaftMemberID(rawValue: record.member))
     }
 
+    /// Whether a node gets the whole log, as far as this member knows.
+    ///
+    /// Until workers have views, that is true for every node without an owner.
+    package func isFullReplica(_ other: NodeID) -> Bool {
+        let record = state.node(other)
+        guard record?.owner == nil else { return false }
+        guard state.has(.workerViews) else { return true }
+        return record.map { membership.contains(RaftMemberID(rawValue: $0.member)) } ?? false
+    }
+
     /// Whether a feature may be used, checked without copying the state.
     ///
     /// A caller that held a copy would force copy-on-write of the tables at the next change.
