@@ -2,6 +2,8 @@ import JobModel
 import ClusterState
 import ControlMessages
 import Foundation
+import LinuxSystem
+import Storage
 import Synchronization
 import Testing
 
@@ -17,7 +19,7 @@ struct LogArchiveTests {
     init() throws {
         folder = FileManager.default.temporaryDirectory.appending(path: "godwit-logs-\(UUID().uuidString)").path
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        archive = LogArchive(folder: folder + "/archive")
+        archive = LogArchive(folder: folder + "/logs")
     }
 
     private func clean() { try? FileManager.default.removeItem(atPath: folder) }
@@ -123,7 +125,7 @@ struct LogArchiveTests {
             try archive.keep(try makeLogs(incarnation, ["\(incarnation)"]), of: key(incarnation))
         }
         #expect(try await read() == (25...40).map(String.init))
-        let kept = try FileManager.default.contentsOfDirectory(atPath: "\(archive.folder)/\(job)")
+        let kept = try FileManager.default.contentsOfDirectory(atPath: "\(archive.files.folder)/\(job)")
         #expect(kept.count == archive.incarnationLimit)
     }
 
@@ -157,8 +159,89 @@ struct LogArchiveTests {
             try LogQuota(archive, limit: .bytes(1500)).charge(key, to: UserID(rawValue: user))
         }
         let files = try [other, key(1), key(2)].map {
-            try FileManager.default.contentsOfDirectory(atPath: "\(archive.folder)/\($0.job)/\($0.incarnation)")
+            try FileManager.default.contentsOfDirectory(atPath: "\(archive.files.folder)/\($0.job)/\($0.incarnation)")
         }
         #expect(files == [["0000000001.log"], ["0000000002.log"], ["0000000001.log"]])
+    }
+
+    // MARK: Packed logs
+
+    private func pack() async throws { try await archive.packer.pack(now: WallClock.now() + .seconds(60)) }
+
+    @Test func `Small logs lose their folders, and are read in order with large ones`() async throws {
+        defer { clean() }
+        let large = String(repeating: "x", count: LogFiles.packLimit)
+        for (number, lines) in zip(1..., [["one", "!two"], [large], [], ["four"]]) {
+            try archive.keep(try makeLogs(number, lines), of: key(number))
+        }
+        try await pack()
+        #expect(try FileSystem.list("\(folder)/logs/\(job)") == ["2"])
+        #expect(try await read() == ["one", "!two", large, "four"])
+        #expect(try await read { $0.tailLineCount = 3 } == ["!two", large, "four"])
+        try archive.remove(job)
+        #expect(try archive.jobs() == [])
+    }
+
+    @Test func `Packed logs count against the limit of incarnations`() async throws {
+        defer { clean() }
+        for number in 1...18 {
+            try archive.keep(try makeLogs(number, ["\(number)"]), of: key(number))
+            if number.isMultiple(of: 9) { try await pack() }
+        }
+        #expect(try FileSystem.list(folder + "/logs") == [])
+        #expect(try archive.jobs() == [job])
+        #expect(try await read() == (3...18).map(String.init))
+    }
+
+    @Test(arguments: [false, true])
+    func `A crash before the folder is deleted neither loses nor repeats lines`(isEmptied: Bool) async throws {
+        defer { clean() }
+        try archive.keep(try makeLogs(1, ["one"]), of: key(1))
+        try await pack()
+        try archive.keep(try makeLogs(1, ["one"]), of: key(1))
+        if isEmptied { try FileSystem.removeAll(archive.files.path(of: key(1)) + "/0000000001.log") }
+        #expect(try await read() == ["one"])
+        try await pack()
+        #expect(try FileSystem.list(folder + "/logs") == [])
+        #expect(try await read() == ["one"])
+    }
+
+    @Test func `Packed logs count against their owner's limit after a restart`() async throws {
+        defer { clean() }
+        let lines = ["a", "b"].map { String(repeating: $0, count: 1000) }
+        for (number, line) in zip(1..., lines) {
+            try archive.keep(try makeLogs(number, [line]), of: key(number))
+            try LogQuota(archive, limit: .bytes(1500)).charge(key(number), to: UserID(rawValue: "ada"))
+            try await pack()
+        }
+        let found = try await read()
+        #expect(found.filter(lines.contains) == [lines[1]])
+        #expect(found.contains { $0.contains("containerLogs.userLimit") })
+    }
+
+    @Test func `Packed logs are sent to another node, and replace none there`() async throws {
+        defer { clean() }
+        let machine = LogArchive(folder: folder + "/machine/logs")
+        for number in 1...2 { try machine.keep(try makeLogs(number, ["theirs"]), of: key(number)) }
+        try await machine.packer.pack(now: WallClock.now() + .seconds(60))
+        try archive.keep(try makeLogs(1, ["ours"]), of: key(1))
+        try await pack()
+        try await OutputFolders(stateFolder: folder).receiveLogs(from: NodeID(rawValue: "m-1")) { take in
+            try await OutputFolders(stateFolder: folder + "/machine").send(since: .epoch) { try take($0) }
+        }
+        #expect(try await read() == ["ours", "theirs"])
+    }
+
+    @Test func `A damaged database is reported, and new logs stay in their folders until it is gone`() async throws {
+        defer { clean() }
+        try FileSystem.createFolder(folder + "/logs-packed")
+        try FileSystem.replace(folder + "/logs-packed/logs.sqlite", with: String(repeating: "x", count: 4096))
+        await #expect(throws: StorageError.self) { try await read() }
+        try archive.keep(try makeLogs(1, ["one"]), of: key(1))
+        await #expect(throws: StorageError.self) { try await pack() }
+        #expect(try await read() == ["one"])
+        try FileSystem.removeAll(folder + "/logs-packed")
+        try await pack()
+        #expect(try await read() == ["one"])
     }
 }

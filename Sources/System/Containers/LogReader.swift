@@ -48,12 +48,20 @@ package struct LogPosition: Sendable, Hashable, Comparable, Codable {
 /// Reads the log that a shim writes, while it is being written and rotated.
 package struct LogReader: Sendable {
     let folder: String
+    /// The log's only file, if it is held in memory; the folder is not read then.
+    private var loadedFile: (number: Int, content: [UInt8])?
     let isOpen: @Sendable () -> Bool
 
     /// Reads the logs in a folder; `isOpen` says whether more output can follow.
     package init(folder: String, isOpen: @escaping @Sendable () -> Bool) {
         self.folder = folder
         self.isOpen = isOpen
+    }
+
+    /// Reads a complete log that consists of one small file.
+    package init(file number: Int, content: [UInt8]) {
+        self.init(folder: "") { false }
+        loadedFile = (number, content)
     }
 
     /// The size of one read, which bounds the memory that a slow consumer can tie up.
@@ -181,6 +189,9 @@ package struct LogReader: Sendable {
     }
 
     private func read(at position: LogPosition) -> [UInt8]? {
+        if let loadedFile {
+            return position.file == loadedFile.number ? Array(loadedFile.content.dropFirst(Int(position.offset))) : nil
+        }
         let path = "\(folder)/\(Self.fileName(position.file))"
         guard let file = try? OwnedDescriptor(opening: path, O_RDONLY) else { return nil }
         var bytes = [UInt8](repeating: 0, count: Self.chunkBytes)
@@ -194,7 +205,9 @@ package struct LogReader: Sendable {
     }
 
     private func fileNumbers() -> [Int] {
-        ((try? FileSystem.list(folder)) ?? []).compactMap { $0.hasSuffix(".log") ? Int($0.dropLast(4)) : nil }.sorted()
+        if let loadedFile { return [loadedFile.number] }
+        return ((try? FileSystem.list(folder)) ?? []).compactMap { $0.hasSuffix(".log") ? Int($0.dropLast(4)) : nil }
+            .sorted()
     }
 }
 

@@ -3,35 +3,38 @@ import Containers
 import ControlMessages
 import FoundationEssentials
 import LinuxSystem
+import Storage
 
-/// The logs of removed containers, with a folder for each incarnation of each job.
+/// The logs of removed containers, one for each incarnation of each job.
 ///
 /// A shim writes into its container's folder. When the container is removed, one rename moves its logs here. At most
 /// `incarnationLimit` incarnations of a job are kept, so a job that restarts often cannot fill the disk.
 struct LogArchive: Sendable {
-    let folder: String
+    let files: LogFiles
+    let packer: LogPacker
     let incarnationLimit = 16
 
-    init(folder: String) { self.folder = folder }
+    init(folder: String) {
+        files = LogFiles(folder: folder)
+        packer = LogPacker(files)
+    }
 
     /// Moves a container's logs into the archive, and returns false if it has none.
     @discardableResult
     func keep(_ logs: String, of key: ContainerKey) throws -> Bool {
         guard FileSystem.exists(logs) else { return false }
-        let jobFolder = "\(folder)/\(key.job)"
-        try FileSystem.createFolder(jobFolder, mode: 0o700)
-        let target = "\(jobFolder)/\(key.incarnation)"
-        try FileSystem.removeAll(target)
         // The rename is not fsynced, because that would stall all jobs of the node. The log lines are not synced
         // either.
-        try FileSystem.move(logs, to: target, durably: false)
-        let kept = incarnations(of: key.job)
-        for old in kept.dropLast(incarnationLimit) { try FileSystem.removeAll("\(jobFolder)/\(old)") }
+        try files.add(logs, as: key)
+        guard key.incarnation.rawValue > incarnationLimit else { return true }
+        for old in incarnations(of: key.job).dropLast(incarnationLimit) {
+            try files.remove(ContainerKey(job: key.job, incarnation: old))
+        }
         return true
     }
 
     /// Deletes all logs of a job.
-    func remove(_ job: JobID) throws { try FileSystem.removeAll("\(folder)/\(job)") }
+    func remove(_ job: JobID) throws { try files.remove(job) }
 
     /// Whether a container's log is complete, with no file lost to rotation.
     static func isComplete(_ logs: String) -> Bool {
@@ -39,14 +42,20 @@ struct LogArchive: Sendable {
     }
 
     /// The sorted IDs of the jobs that have archived logs.
-    func jobs() throws -> [JobID] {
-        guard FileSystem.exists(folder) else { return [] }
-        return try FileSystem.list(folder).map { JobID(rawValue: $0) }.sorted()
+    func jobs() throws -> [JobID] { try files.jobs() }
+
+    /// The sorted incarnations that have a log; an unreadable database does not hide those that have a folder.
+    private func incarnations(of job: JobID) -> [Incarnation] {
+        let unpacked = files.unpackedIncarnations(of: job)
+        return Set(unpacked + ((try? files.packed.entries(of: job)) ?? []).map(\.incarnation)).sorted()
     }
 
-    func incarnations(of job: JobID) -> [Incarnation] {
-        ((try? FileSystem.list("\(folder)/\(job)")) ?? []).compactMap { UInt32($0) }.sorted()
-            .map(Incarnation.init(rawValue:))
+    /// Opens a log; a small archived one is loaded at once, because it may be packed at any time.
+    private func reader(of key: ContainerKey, in folder: String) throws -> LogReader {
+        guard folder == files.path(of: key), let file = try files.smallFile(of: key) else {
+            return LogReader(folder: folder) { false }
+        }
+        return LogReader(file: file.number, content: file.content)
     }
 
     /// Emits the lines of all incarnations, oldest first; `present` lists the logs of containers that still exist.
@@ -56,6 +65,10 @@ struct LogArchive: Sendable {
         isOver: @Sendable () async -> Bool,
         _ emit: @Sendable ([WireLogLine]) async throws -> Void
     ) async throws {
+        // An unreadable database must not look like an empty log.
+        do { _ = try files.packed.entries(of: query.job) } catch {
+            if folders(of: query.job, present).isEmpty { throw error }
+        }
         var cursor: (incarnation: Incarnation, position: LogPosition)?
         if let count = query.tailLineCount { cursor = try await emitTail(count, query, present, emit) }
         let began = ContinuousClock.now
@@ -67,7 +80,8 @@ struct LogArchive: Sendable {
             for (incarnation, folder) in folders(of: query.job, present) {
                 if let cursor, incarnation < cursor.incarnation { continue }
                 var position = cursor?.incarnation == incarnation ? cursor?.position ?? .beginning : .beginning
-                let reader = LogReader(folder: folder) { false }
+                let key = ContainerKey(job: query.job, incarnation: incarnation)
+                let reader = try reader(of: key, in: folder)
                 while true {
                     let lines = reader.next(&position)
                     cursor = (incarnation, position)
@@ -77,7 +91,7 @@ struct LogArchive: Sendable {
                     if !selectedLines.isEmpty { try await emit(selectedLines) }
                 }
                 // If the container was removed meanwhile, the next round reads the rest from the archive.
-                hasMoved = hasMoved || !FileSystem.exists(folder)
+                hasMoved = hasMoved || (folder != files.path(of: key) && !FileSystem.exists(folder))
             }
             if isLast && !hasMoved { return }
             // Poll quickly at first, because `godwit run` of a short command waits for this.
@@ -86,6 +100,7 @@ struct LogArchive: Sendable {
         }
     }
 
+    /// The folders of a job's logs, oldest first; that of a packed log does not exist.
     func folders(
         of job: JobID,
         _ present: () -> [(incarnation: Incarnation, folder: String)]
@@ -94,7 +109,9 @@ struct LogArchive: Sendable {
         let archived = incarnations(of: job).filter { incarnation in
             !liveLogs.contains { $0.incarnation == incarnation }
         }
-        return (archived.map { ($0, "\(folder)/\(job)/\($0)") } + liveLogs).sorted { $0.incarnation < $1.incarnation }
+        return (archived.map { ($0, files.path(of: ContainerKey(job: job, incarnation: $0))) } + liveLogs).sorted {
+            $0.incarnation < $1.incarnation
+        }
     }
 
     private func emitTail(
@@ -109,7 +126,8 @@ struct LogArchive: Sendable {
         for (incarnation, folder) in folders(of: query.job, present).reversed() {
             // Read extra lines if one stream is filtered out.
             let factor = query.includesOutput && query.includesErrors ? 1 : 8
-            let (lines, position) = try LogReader(folder: folder) { false }.tail(max(1, remainingCount) * factor)
+            let key = ContainerKey(job: query.job, incarnation: incarnation)
+            let (lines, position) = try reader(of: key, in: folder).tail(max(1, remainingCount) * factor)
             if end == nil { end = (incarnation, position) }
             let selectedLines = lines.filter(query.includes).suffix(wholeLines: remainingCount, isPartial: \.isPartial)
             batches.append(selectedLines.map { $0.wire(of: incarnation) })

@@ -3,8 +3,11 @@ package import ControlMessages
 import FoundationEssentials
 import Glibc
 import LinuxSystem
+import Storage
 import SwiftProtobuf
 import Waiting
+
+import struct Containers.LogReader
 
 /// Moves the logs of ended containers from a machine that autoscaling removes to a permanent node.
 package struct OutputFolders: Sendable {
@@ -20,24 +23,34 @@ package struct OutputFolders: Sendable {
         try await waitUntil(within: .seconds(5), every: .milliseconds(50)) {
             (try? FileSystem.list(stateFolder + "/containers"))?.isEmpty != false
         }
-        for job in try LogArchive(folder: folder).jobs()
-        where FileSystem.status("\(folder)/\(job)")?.modified ?? .epoch >= moment {
-            for incarnation in ((try? FileSystem.list("\(folder)/\(job)")) ?? []).compactMap({ UInt32($0) }) {
-                let path = "\(folder)/\(job)/\(incarnation)"
-                for name in (try? FileSystem.list(path)) ?? [] where FileSystem.status("\(path)/\(name)")?.kind == .file
-                {
-                    try await FolderTransfer.sendFile("\(path)/\(name)") { chunk in
-                        try await emit(
-                            .with {
-                                $0.job = job.rawValue
-                                $0.incarnation = incarnation
-                                $0.file = name
-                                $0.content = chunk
-                            }
-                        )
-                    }
-                }
+        let files = LogFiles(folder: folder)
+        for job in try files.jobs() {
+            let logs = try files.entries(of: job)
+            guard logs.contains(where: { $0.archivedAt >= moment }) else { continue }
+            for log in logs { try await send(log.key, from: files, emit) }
+        }
+    }
+
+    private func send(
+        _ key: ContainerKey,
+        from files: LogFiles,
+        _ emit: (WireOutputFetchReply) async throws -> Void
+    ) async throws {
+        func piece(_ content: Data, of file: String) -> WireOutputFetchReply {
+            .with {
+                $0.job = key.job.rawValue
+                $0.incarnation = key.incarnation.rawValue
+                $0.file = file
+                $0.content = content
             }
+        }
+        if let file = try files.smallFile(of: key) {
+            if !file.content.isEmpty { try await emit(piece(Data(file.content), of: LogReader.fileName(file.number))) }
+            return
+        }
+        let path = files.path(of: key)
+        for name in (try? FileSystem.list(path)) ?? [] where FileSystem.status("\(path)/\(name)")?.kind == .file {
+            try await FolderTransfer.sendFile("\(path)/\(name)") { try await emit(piece($0, of: name)) }
         }
     }
 
@@ -65,11 +78,13 @@ package struct OutputFolders: Sendable {
     }
 
     private func install(from staging: String) throws {
+        let files = LogFiles(folder: folder)
         for job in try FileSystem.list(staging) {
-            try FileSystem.createFolder("\(folder)/\(job)", mode: 0o700)
-            for incarnation in try FileSystem.list("\(staging)/\(job)")
-            where !FileSystem.exists("\(folder)/\(job)/\(incarnation)") {
-                try FileSystem.move("\(staging)/\(job)/\(incarnation)", to: "\(folder)/\(job)/\(incarnation)")
+            for number in try FileSystem.list("\(staging)/\(job)").compactMap({ UInt32($0) }) {
+                let key = ContainerKey(job: JobID(rawValue: job), incarnation: Incarnation(rawValue: number))
+                guard try files.entry(of: key) == nil else { continue }
+                try files.add("\(staging)/\(job)/\(number)", as: key)
+                try FileSystem.synchronizeFolder(of: files.path(of: key))
             }
         }
     }

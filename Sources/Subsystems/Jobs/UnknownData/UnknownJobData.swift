@@ -79,7 +79,10 @@ package struct UnknownLogs: UnknownDataStore {
     }
 
     package func adoptionRecord(of item: WireUnknownItem) throws -> Data {
-        throw RPCFailure(.invalid, "logs cannot be adopted; they are in `logs` of the state folder of node \(node)")
+        throw RPCFailure(
+            .invalid,
+            "logs cannot be adopted; they are in `logs` and `logs-packed` of the state folder of node \(node)"
+        )
     }
 
     package func delete(_ item: WireUnknownItem) async throws {

@@ -5,7 +5,7 @@ import random
 import subprocess
 import time
 
-from cluster import Cluster
+from cluster import USER, Cluster
 from expectations import Late, eventually, expect, note
 from tasks.arrays import Array, await_no_containers
 
@@ -57,7 +57,10 @@ def isolated(cluster: Cluster) -> None:
     cluster.godwit("job", "wait", "marks")
     logs = [cluster.godwit("job", "logs", f"marks[{index}]") for index in (1, 30, 31, 32)]
     expect(logs[0] == "" and "x\n" in logs, f"no task found the file of an earlier one: {logs}")
-    expect(list(cluster.folder.glob("*/state/logs/*/owner")), "their logs do not count against the user's limit")
+    is_charged = list(cluster.folder.glob("*/state/logs/*/owner")) or any(
+        USER.encode() in file.read_bytes() for file in cluster.folder.glob("*/state/logs-packed/*")
+    )
+    expect(is_charged, "their logs do not count against the user's limit")
 
 
 def long_task(cluster: Cluster) -> None:
