@@ -29,7 +29,7 @@ package final class PeerQueries: Sendable {
         package var status: WireStatusReply?
         /// Why a reachable node returned no status.
         package var statusError: RPCFailure?
-        /// Whether the node answers but is in no Raft group, as after the loss of its state.
+        /// Whether the node answers but has neither a log nor a view, as after the loss of its state.
         package var isOutsideGroup = false
     }
 
@@ -121,7 +121,7 @@ package final class PeerQueries: Sendable {
             }
             var probe = StatusProbe()
             switch await pong {
-            case .success(let reply): probe.isOutsideGroup = reply.member == nil
+            case .success(let reply): probe.isOutsideGroup = reply.member == nil && !reply.hasView
             case .failure(let failure): probe.pingError = failure
             }
             switch status {

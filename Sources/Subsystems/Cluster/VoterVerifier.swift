@@ -88,7 +88,8 @@ final class VoterVerifier: Sendable {
             }
             defer { group.cancelAll() }
             var isDenied = false
-            for await case let reply? in group where reply.member != nil {
+            // A former voter may have a view by now, which lists the present voters.
+            for await case let reply? in group where reply.member != nil || reply.hasView {
                 if reply.voters.isEmpty || reply.voters.contains(member) { return true }
                 isDenied = true
             }

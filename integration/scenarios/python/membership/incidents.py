@@ -153,4 +153,59 @@ def disk_grows(cluster: Cluster) -> None:
     await_whole(cluster)
 
 
-CHECKS = [quiet_join, one_address, all_addresses, reinstalled_voters, lost_database, lost_quorum, disk_grows]
+def workers_follow(cluster: Cluster) -> None:
+    """Workers follow their only voter to a new address, and a recovered standby into its new cluster."""
+    await_whole(cluster)
+    first, second, worker = cluster.nodes.values()
+
+    def await_logged(event: str, since: int) -> None:
+        eventually(event, lambda: event in log_of(worker)[since:], seconds=120)
+
+    def recover(node: Node) -> subprocess.CompletedProcess[str]:
+        command = [cluster.programs / "godwitd", "recover", "--yes", "--config", node.folder / "agent.yaml"]
+        namespace = f"--net=/run/netns/{os.environ['GODWIT_SITES']}-{node.name}"
+        return subprocess.run(["nsenter", namespace, *command], capture_output=True, text=True, check=False)
+
+    worker.kill()
+    since = len(log_of(worker))
+    worker.start("cluster.voter=never")
+    cluster.godwit("access", "voters", second.name)
+    await_logged("replica.log.erased", since)
+    eventually("a single voter", lambda: cluster.ask("status")["voters"] == [second.name], seconds=90)
+
+    second.kill()
+    renumber(second)
+    since = len(log_of(worker))
+    second.start(f"listen.address={second.address}")
+    await_logged("view.following", since)
+
+    # Two nodes that may vote have one voter, so the first stays a standby.
+    eventually("a second allowed voter", lambda: cluster.godwit("access", "voters", first.name, second.name))
+    worker.kill()
+    refusal = recover(worker).stderr
+    expect("voter or standby" in refusal, f"the refusal names no remedy: {refusal}")
+    since = len(log_of(worker))
+    worker.start("cluster.voter=never")
+    await_logged("agent.ready", since)
+
+    first.kill()
+    second.kill()
+    eventually("a recovery while the worker runs", lambda: recover(first).returncode == 0)
+    first.start()
+    eventually("the worker's exit", lambda: not is_running(worker.process), seconds=90)
+    since = len(log_of(worker))
+    worker.start("cluster.voter=never")
+    await_logged("agent.ready", since)
+    expect("cluster.joined" in log_of(worker)[since:], "the worker has not joined as a new member")
+
+
+CHECKS = [
+    quiet_join,
+    one_address,
+    all_addresses,
+    reinstalled_voters,
+    lost_database,
+    lost_quorum,
+    disk_grows,
+    workers_follow,
+]
