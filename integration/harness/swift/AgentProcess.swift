@@ -71,9 +71,13 @@ actor AgentProcess {
             settings: settings
         )
 
+        var overrides = membership?.settings ?? []
+        if membership?.seed != nil, ProcessRunner.environmentVariable("GODWIT_VIEWS") == "1" {
+            overrides.append("cluster.voter=never")
+        }
         arguments =
             ["run", "--config", folder + "/agent.yaml"] + (membership?.seed.map { ["--join", $0] } ?? [])
-            + (membership?.settings ?? []).flatMap { ["--set", $0] }
+            + overrides.flatMap { ["--set", $0] }
     }
 
     /// Uses the programs of another build from its next start on, with settings that not every build knows.

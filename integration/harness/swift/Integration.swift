@@ -1,4 +1,5 @@
 import ClusterModel
+import FoundationEssentials
 import Glibc
 import LinuxSystem
 
@@ -9,10 +10,13 @@ let usage = """
            integration run (--all | --short | SCENARIO ...) [--at-once N] [--seed N] [--kills N]
                            [--moves N] [--storm SECONDS] [--before FOLDER] [--keep]
                            [--programs FOLDER] [--resume FILE]
+           integration (hollow | submit) JSON
 
     Runs scenarios against real agents, containers and checkpoints; must run as root.
     `list` prints what each scenario promises, and the Python checks of those that are named.
     GODWIT_CHECKS="canary routes" runs only some of those checks, after `reachable`.
+    GODWIT_VIEWS=1 gives every agent but the first `voter: never`, and so a view.
+    `hollow` runs hollow workers and `submit` submits many jobs, for scenarios/python/scale.
 
       --all              every scenario but the benchmarks
       --short            those that are not long
@@ -62,6 +66,7 @@ enum Integration {
             say(usage)
             exit(0)
         }
+        if verb == "hollow" || verb == "submit" { await runTool(verb, settings: Data(words.joined().utf8)) }
         guard verb == "run" else { fail("there is no command '\(verb)'") }
         var wantsAll = false
         var width = 1
@@ -129,6 +134,20 @@ enum Integration {
         let tally = await runner.run(selected)
         say(tally.summary)
         exit(tally.failures == 0 ? 0 : 1)
+    }
+
+    private static func runTool(_ verb: String, settings: Data) async -> Never {
+        do {
+            if verb == "hollow" {
+                try await HollowFleet(JSONDecoder().decode(HollowFleet.Settings.self, from: settings)).run()
+            } else {
+                try await JSONDecoder().decode(SubmissionLoad.self, from: settings).run()
+            }
+        } catch {
+            say("integration \(verb): \(error)\n")
+            exit(1)
+        }
+        exit(0)
     }
 
     /// Begins this program anew in an empty network namespace, unless it has done so.

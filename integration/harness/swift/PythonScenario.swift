@@ -55,8 +55,8 @@ extension PythonScenario {
         try await prepare(sites)
 
         let seed = ProcessRunner.environmentVariable("GODWIT_SEED") ?? "\(run.options.seed)"
-        var words = ["GODWIT_SITES=\(ThreeSites.label)", "GODWIT_SEED=\(seed)"] + Self.command
-        words += [run.programs, run.folder]
+        var words = ["GODWIT_SITES=\(ThreeSites.label)", "GODWIT_SEED=\(seed)", "GODWIT_INTEGRATION=\(ownProgram)"]
+        words += Self.command + [run.programs, run.folder]
         for agent in sites.cluster.agents { words.append("\(agent.name)=\(agent.host)=\(await agent.pid ?? 0)") }
         try await run.runChecks(ProgramCommand("env", words), within: Self.timeLimit)
     }

@@ -14,16 +14,25 @@ protocol SitesScenario: Scenario {
     static var settings: [String] { get }
     /// The words of `integration/harness/sites up`.
     static var layout: [String] { get }
+    /// Whether machines 1 and 2 of each site are gateways, or else workers.
+    static var hasGateways: Bool { get }
     func tell(_ sites: ThreeSites) async throws
 }
 
 extension SitesScenario {
     static var nodes: [String] { ThreeSites.names.flatMap { site in (1...3).map { "\(site)\($0)" } } }
     static var settings: [String] { [] }
+    static var hasGateways: Bool { true }
     static var layout: [String] { ["--delay", "10", "north:public", "south:nat", "west:tcp"] }
 
     func run(_ run: ScenarioRun) async throws {
-        let sites = try await ThreeSites(run, nodes: Self.nodes, settings: Self.settings, layout: Self.layout)
+        let sites = try await ThreeSites(
+            run,
+            nodes: Self.nodes,
+            settings: Self.settings,
+            layout: Self.layout,
+            hasGateways: Self.hasGateways
+        )
         do { try await tell(sites) } catch {
             sites.cluster.showLogs()
             throw error
@@ -50,7 +59,7 @@ struct ThreeSites: Sendable {
     }
 
     /// Makes the network; starts no agent.
-    init(_ run: ScenarioRun, nodes: [String], settings: [String], layout: [String]) async throws {
+    init(_ run: ScenarioRun, nodes: [String], settings: [String], layout: [String], hasGateways: Bool) async throws {
         try await ScenarioNetwork.mustRun("integration/harness/sites", ["up", Self.label] + layout)
         let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: "scenario"), now: WallClock.now())
         var agents: [AgentProcess] = []
@@ -59,7 +68,8 @@ struct ThreeSites: Sendable {
             let subnet = "10.\((Self.names.firstIndex(of: site) ?? 0) + 1).0."
             let place = AgentPlace(namespace: "\(Self.label)-\(node)", address: subnet + node.suffix(1))
             var membership = AgentMembership(authority: authority, partitionTimeout: .seconds(15), place: place)
-            (membership.site, membership.role) = (SiteID(rawValue: site), node.last == "3" ? .worker : .gateway)
+            membership.site = SiteID(rawValue: site)
+            membership.role = hasGateways && node.last != "3" ? .gateway : .worker
             membership.settings = settings
             membership.founder = agents.first
             var newSettings: [String] = []

@@ -18,6 +18,7 @@ let scenarios: [any Scenario.Type] = [
     RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
     GrowingMemory.self, MemoryBenchmark.self,
     LeaseLoss.self, NodeFaults.self, SharedFolders.self, MembershipIncidents.self,
+    WorkerViews.self, ViewsAcrossUpgrade.self, HollowWorkers.self, ScaleBenchmark.self,
     AuditAndUsage.self, Leavers.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,

@@ -6,7 +6,9 @@ import LinuxSystem
 import Methods
 import TLS
 
-/// n1 votes, n2 runs a job with a secret, and n3 keeps its checkpoints; with `--before` they begin as that release.
+/// n1 votes, n2 has a view and runs a job with a secret, and the standby n3 keeps its checkpoints.
+///
+/// With `--before` they begin as that release.
 struct SecretsAreSealed: Scenario {
     static let name = "SecretsAreSealed"
     static let setup = ClusterSetup(isUpgrade: true)
@@ -18,12 +20,7 @@ struct SecretsAreSealed: Scenario {
     private static let text = "password-in-a-text"
 
     func run(_ run: ScenarioRun) async throws {
-        let cluster = try await AgentCluster(
-            run,
-            count: 3,
-            partitionTimeout: .seconds(120),
-            settings: ["cluster.voter=never"]
-        )
+        let cluster = try await AgentCluster(run, count: 3, partitionTimeout: .seconds(120))
         do { try await tell(cluster) } catch {
             cluster.showLogs()
             throw error
@@ -32,7 +29,7 @@ struct SecretsAreSealed: Scenario {
 
     private func tell(_ cluster: AgentCluster) async throws {
         let (run, n1, n2, n3) = (cluster.run, cluster.agents[0], cluster.agents[1], cluster.agents[2])
-        for agent in cluster.agents { await agent.use(programs: run.options.programsBefore ?? run.programs) }
+        for agent in cluster.agents { await install(run.options.programsBefore ?? run.programs, on: agent) }
         try await cluster.start()
         let document = """
             {name: keeper, image: {rootfsArchive: \(try await run.makeRoot())}, command: [/counter, "100000", "0", "1"],
@@ -76,6 +73,10 @@ struct SecretsAreSealed: Scenario {
         )
     }
 
+    private func install(_ programs: String, on agent: AgentProcess) async {
+        await agent.use(programs: programs, settings: agent.name == "n2" ? ["cluster.voter=never"] : [])
+    }
+
     /// Upgrades one agent after the other; returns the checkpoint keys that stood in their logs.
     private func upgrade(_ cluster: AgentCluster) async throws -> [String] {
         let keys = try await search(["-ohP", #""number":\d+,"secret":"\K[0-9a-f]{64}"#], in: cluster.agents[2])
@@ -84,7 +85,7 @@ struct SecretsAreSealed: Scenario {
         cluster.run.note("before the upgrade the value is in \(files)")
         for agent in cluster.agents.reversed() {
             try await agent.end(SIGTERM)
-            await agent.use(programs: cluster.run.programs)
+            await install(cluster.run.programs, on: agent)
             try await agent.start(within: .seconds(60))
             // The job's node is still old then.
             if agent === cluster.agents[2] { try await expectShown(cluster, asking: agent) }

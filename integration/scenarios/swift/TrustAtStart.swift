@@ -28,7 +28,8 @@ struct TrustAtStart: Scenario {
             )
             membership.users = [2, 3].contains(number) ? second : first
             membership.settings = [number <= 3 ? "cluster.voterAfter=1s" : "cluster.voter=never"]
-            if number == 5 { membership.settings.append("cluster.advertise=127.0.0.1:\(agents[2].port)") }
+            // n5 is a standby, because the leader must reach a node only to send it the log.
+            if number == 5 { membership.settings = ["cluster.advertise=127.0.0.1:\(agents[2].port)"] }
             agents.append(try AgentProcess(run, name: "n\(number)", membership: membership))
         }
         let cluster = AgentCluster(run, agents: agents, network: nil)
@@ -83,7 +84,7 @@ struct TrustAtStart: Scenario {
         _ = try await run.eventually("a leader of n4") {
             try await away.ask { try await $0.call(.status) }.leader.isEmpty ? nil : true
         }
-        run.note("n4 came back to a leader of an authority that its log did not know")
+        run.note("n4 came back to a leader of an authority that its view did not know")
     }
 
     private func expectWaiting(_ cluster: AgentCluster) async throws {

@@ -1,0 +1,45 @@
+import ClusterModel
+import ControlAPI
+import LinuxSystem
+import TLS
+
+/// `integration submit`: submits jobs faster than one `godwit` process for each could.
+struct SubmissionLoad: Decodable {
+    /// The folder of the cluster's CA.
+    var authority: String
+    var host: String
+    var port: Int
+    /// Each entry gets a connection, and submits one job at a time.
+    var users: [String]
+    /// A job file, in which `NUMBER` is replaced.
+    var document: String
+    var count: Int
+
+    private static let timeout = Duration.seconds(60)
+
+    /// Submits all jobs, and fails at the first one that is refused.
+    func run() async throws {
+        let issuer = try CertificateAuthority.load(from: authority)
+        try await withThrowingDiscardingTaskGroup { group in
+            for (lane, user) in users.enumerated() {
+                let identity = try issuer.issueUser(UserID(rawValue: user), right: .submit, now: WallClock.now())
+                let credentials = Credentials(identity: identity, agents: [AgentAddress(host: host, port: port)])
+                group.addTask { try await submit(stride(from: lane, to: count, by: users.count), with: credentials) }
+            }
+        }
+    }
+
+    private func submit(_ numbers: StrideTo<Int>, with credentials: Credentials) async throws {
+        let client = try await ControlClient.connect(
+            credentials,
+            software: "integration",
+            connectTimeout: Self.timeout,
+            group: AgentProcess.group
+        )
+        for number in numbers {
+            let text = document.split(separator: "NUMBER").joined(separator: "\(number)")
+            _ = try await client.submit(text, folder: "/", timeout: Self.timeout)
+        }
+        await client.close()
+    }
+}

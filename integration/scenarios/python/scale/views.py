@@ -1,0 +1,140 @@
+"""The checks of WorkerViews."""
+
+import functools
+import json
+import subprocess
+import time
+
+from cluster import USER, Cluster, Node, processes_of
+from expectations import eventually, expect, expect_equal
+from isolation.tenants import Job
+from scale import workers
+from scale.driver import LEASE_SECONDS
+
+
+@functools.cache
+def pair(cluster: Cluster) -> tuple[Node, Node]:
+    """Two workers with views."""
+    workers.await_voters(cluster)
+    return workers.add_worker(cluster, "w1"), workers.add_worker(cluster, "w2")
+
+
+def server(cluster: Cluster, name: str, *nodes: str, user: str = USER) -> Job:
+    job = Job(cluster, user, name, constraints={"node": list(nodes)})
+    job.await_state("running")
+    return job
+
+
+def everyday(cluster: Cluster) -> None:
+    """A job keeps its memory across a migration and a restore, and only its own account reaches it."""
+    pair(cluster)
+    job = server(cluster, "moving", "w1", "w2")
+    token, first = job.answer()["token"], job.summary()["node"]
+    friend, stranger = server(cluster, "friend", "w1"), server(cluster, "stranger", "w2", user="ada")
+    friend.await_reaching(job.address)
+    expect(not stranger.reaches(job.address), "another account reaches it")
+    job.command("migrate")
+    expect(job.await_state("running")["node"] != first, "it has not moved")
+    friend.await_reaching(job.address)
+    expect(not stranger.reaches(job.address), "another account reaches it after the migration")
+    job.command("checkpoint", "--stop")
+    job.command("restore")
+    expect_equal("its memory", job.answer()["token"], token)
+    expect_equal("the starts in its log", job.command("logs").count("starts"), 1)
+
+
+def command_line(cluster: Cluster) -> None:
+    """`godwit` works through a worker, also for jobs of other nodes, which never reach that worker's disk."""
+    near, far = pair(cluster)
+
+    def through(line: str, *words: object, text: str = "") -> str:
+        return cluster.godwit(*line.split(), "--agent", near.address, *words, text=text)
+
+    document = {"name": "foreign-name", "image": cluster.image(), "command": ["/web", "serve"], "env": {"PORT": "80"}}
+    document |= {"constraints": {"node": far.name}, "labels": {"mark": "foreign-label"}}
+    cluster.jobs.append("foreign-name")
+    through("job submit -", text=json.dumps(document))
+    eventually("its log", lambda: "starts" in through("job logs foreign-name"))
+    expect("token" in through("job exec", "foreign-name", "--", "/web", "get", "127.0.0.1", 80), "exec has no answer")
+    for line in ("job list", "job show foreign-name", "job explain foreign-name", "node list", "node show w2"):
+        expect(far.name in through(line), f"`{line}` does not name {far.name}")
+    expect_equal("the nodes", json.loads(through("status -o json"))["nodeCount"], len(cluster.nodes))
+    expect(workers.files_with(far, "foreign-label"), "the search does not find the job on its own node")
+    through("job cancel foreign-name")
+    expect_equal("the files with a foreign job", workers.files_with(near, "foreign-label"), [])
+    expect(not workers.has_log(near), "the worker has a Raft log")
+    expect_equal("the Raft group", workers.replicas(cluster), workers.VOTERS)
+
+
+def small_logs(cluster: Cluster) -> None:
+    """The logs of small tasks lose their folders, and are still read after the agent was killed."""
+    node, _ = pair(cluster)
+    array = Job(cluster, USER, "small", "/tenant", "print", 1, array=5, constraints={"node": node.name})
+    array.command("wait")
+    printed = cluster.godwit("job", "logs", "small[2]")
+    expect(printed, "the task printed nothing")
+    eventually("the packing", lambda: not list((node.folder / "state/logs").iterdir()), 150, 1)
+    workers.restart(node)
+    expect_equal("the log", eventually("the log", lambda: cluster.godwit("job", "logs", "small[2]")), printed)
+
+
+def restart_cut_off(cluster: Cluster) -> None:
+    """A worker that restarts without a network adopts its containers and keeps its firewall."""
+    node, _ = pair(cluster)
+    job = Job(cluster, USER, "patient", constraints={"node": node.name}, onPartition="continue")
+    address, processes = job.address, eventually("its process", lambda: processes_of({"id": job.id}))
+
+    def is_in_firewall() -> bool:
+        return address in subprocess.check_output([*workers.within(node.name), "nft", "list", "ruleset"], text=True)
+
+    eventually("its firewall rule", is_in_firewall)
+    workers.set_plugged(node.name, is_plugged=False)
+    try:
+        workers.restart(node)
+        expect_equal("its processes", processes_of({"id": job.id}), processes)
+        expect(is_in_firewall(), "the firewall has lost the container")
+    finally:
+        workers.set_plugged(node.name, is_plugged=True)
+    eventually("a healthy cluster", lambda: cluster.admin("status", "--check"), 90, 1)
+    job.answer()
+
+
+def leader_killed(cluster: Cluster) -> None:
+    """Workers follow a new leader before their leases expire."""
+    node, other = pair(cluster)
+    job = server(cluster, "steady", node.name)
+    token, freezes = job.answer()["token"], workers.count_logged(node, "container.fenced")
+    leader = cluster.leader()
+    leader.kill()
+    expiry = time.monotonic() + LEASE_SECONDS + 2
+    eventually("another leader", lambda: cluster.leader() is not leader)
+    server(cluster, "later", other.name)
+    time.sleep(max(0, expiry - time.monotonic()))
+    expect_equal("the freezes", workers.count_logged(node, "container.fenced"), freezes)
+    expect_equal("its memory", job.answer()["token"], token)
+
+
+def promotion(cluster: Cluster) -> None:
+    """A worker becomes a standby, a voter and a worker again while its job runs, and then has no foreign job."""
+    node, other = pair(cluster)
+    job = server(cluster, "undisturbed", node.name)
+    token = job.answer()["token"]
+    workers.restart(node, "cluster.voter=auto")
+    eventually("its log", lambda: node.name in workers.replicas(cluster) and workers.has_log(node), 120, 1)
+    voters = [*workers.VOTERS[:2], node.name]
+    cluster.admin("access", "voters", *voters)
+    workers.await_voters(cluster, voters)
+    Job(cluster, "ada", "elsewhere", constraints={"node": other.name}, labels={"mark": "seen-as-voter"})
+    eventually("the foreign job in its log", lambda: workers.files_with(node, "seen-as-voter"))
+
+    cluster.admin("access", "voters", "--any")
+    workers.restart(node, "cluster.voter=never")
+    workers.await_voters(cluster)
+    eventually("the end of its log", lambda: not workers.has_log(node), 120, 1)
+    eventually("its erasure", lambda: expect_equal("files", workers.files_with(node, "seen-as-voter"), []) or True)
+    expect_equal("the Raft group", workers.replicas(cluster), workers.VOTERS)
+    expect_equal("its memory", job.answer()["token"], token)
+    server(cluster, "afterwards", node.name)
+
+
+CHECKS = [everyday, command_line, small_logs, restart_cut_off, leader_killed, promotion]
