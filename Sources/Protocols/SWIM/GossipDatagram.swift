@@ -10,6 +10,8 @@ package enum GossipLimits {
     package static let factsByteCount = 512
     /// The most accusers in one suspicion message.
     package static let accuserCount = 8
+    /// The largest exchange request that is sent, which fits the largest frame that an agent accepts.
+    package static let requestByteCount = 1_000_000
     /// The most other pools that a node tracks.
     package static let poolCount = 1_024
     /// The most pool fingerprints in one message.

@@ -95,7 +95,7 @@ extension Membership {
         exchanges.append(exchange)
         statistics.exchanges += 1
         setTimer(configuration.exchangeTimeout.wholeNanoseconds, .giveUpExchange(exchange.id))
-        let bytes = request.encoded(limit: configuration.exchangeByteLimit)
+        let bytes = request.encoded(limit: min(configuration.exchangeByteLimit, GossipLimits.requestByteCount))
         effects.append(.exchange(exchange.id, request: bytes, endpoint: endpoint))
     }
 

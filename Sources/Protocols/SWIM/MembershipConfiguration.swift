@@ -62,7 +62,9 @@ package struct MembershipConfiguration: Sendable, Equatable {
     /// How long an exchange of entries over a stream may take; 100 ms to 60 s.
     package var exchangeTimeout: Duration = .seconds(10)
     /// The largest request or answer of such an exchange in bytes; 4,096 to 64 Mi.
-    package var exchangeByteLimit = 8 << 20
+    ///
+    /// The default fits the largest frame that an RPC client accepts.
+    package var exchangeByteLimit = 4_000_000
 
     // MARK: Life of a member
 
