@@ -103,27 +103,27 @@ struct NetworkPolicyTests {
             rules: state.networkPolicy.rules,
             incomingAddresses: [],
             on: machine
-        ).text
+        ).table.body
         let ends = "ip6 saddr { fd67:6f64:7769::ad0:1009/128 } ip6 daddr @containers_ip6"
         let asks = text.split(separator: "\n").drop { $0 != "chain asks {" }.filter { $0.hasPrefix("ip6") }.prefix(3)
         #expect(
             asks == [
                 "\(ends) tcp dport 80 accept", "\(ends) return",
-                "ip6 saddr @containers_ip6 ip6 saddr != @isolated_ip6 ip6 daddr @containers_ip6 accept",
+                "ip6 saddr @containers_ip6 ip6 daddr @containers_ip6 ip6 saddr != @isolated_ip6 "
+                    + "ip6 daddr != @checked_ip6 accept",
             ]
         )
     }
 
     @Test func `A node's public address needs a rule`() throws {
         let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, nonForwardingFamilies: [])
-        let text = Firewall(
+        let elements = Firewall(
             try #require(state.networkPlan(of: Self.node)),
             rules: [],
             incomingAddresses: [],
             on: machine
-        ).text
-        let guarded = text.split(separator: "\n").drop { $0 != "set guarded_ip {" }.prefix { $0 != "}" }
-        #expect(guarded.joined().contains("192.0.2.1/32"))
+        ).table.elements
+        #expect(elements["guarded_ip"]?.contains("192.0.2.1/32") == true)
     }
 
     @Test func `Isolated containers begin to talk only within their account`() throws {
@@ -136,15 +136,12 @@ struct NetworkPolicyTests {
         }
         let machine = Firewall.Machine(interfaces: [], sitePort: 1, tunnelPort: 2, nonForwardingFamilies: [])
         let rule = FirewallRule(from: .account(AccountID(rawValue: "other")), to: .guests)
-        let asks = Firewall(plan, rules: [rule], incomingAddresses: [], on: machine).text.split(separator: "\n")
-            .drop { $0 != "chain asks {" }.prefix { $0 != "}" }.filter { $0.hasPrefix("ip saddr { 10.208.16.") }
-        let lab = "{ 10.208.16.1/32, 10.208.16.2/32 }"
-        #expect(
-            asks == [
-                "ip saddr \(lab) ip daddr \(lab) accept",
-                "ip saddr { 10.208.16.3/32 } ip daddr { 10.208.8.0/21 } accept",
-            ]
-        )
+        let (body, elements) = Firewall(plan, rules: [rule], incomingAddresses: [], on: machine).table
+        #expect(body.contains("ip saddr @account0_ip ip daddr @account0_ip accept"))
+        #expect(elements["account0_ip"] == ["10.208.16.1/32", "10.208.16.2/32"])
+        #expect(elements["account1_ip"] == ["10.208.16.3/32"])
+        #expect(body.contains("ip saddr @party0_ip ip daddr { 10.208.8.0/21 } accept"))
+        #expect(elements["party0_ip"] == ["10.208.16.3/32"])
         #expect(NetworkPolicyCommand.addSiteRule(rule, by: Self.ada, time: .epoch).requiredVersion == 10)
     }
 }
