@@ -1,9 +1,11 @@
 import JobModel
 import ClusterState
+import Dispatch
 import Raft
 import Storage
 import Synchronization
 import Testing
+import Waiting
 
 @testable import AgentTestSupport
 @testable import Replication
@@ -59,6 +61,34 @@ struct ReplicaTests {
         try await replica.propose(.job(.prune(time: Self.start + .seconds(30 * 86400))))
         await replica.replaceOversizedSnapshot()
         #expect(await replica.snapshotProblem == nil)
+    }
+
+    @Test func `The log is written while a large entry is being applied`() async throws {
+        let store = InMemoryStateStore()
+        let replica = try await Self.replica(store)
+        func waitForCommit(after index: UInt64) async throws -> UInt64 {
+            while await replica.status.committed <= index { try await Task.sleep(for: .milliseconds(1)) }
+            return await replica.status.committed
+        }
+        let gate = DispatchSemaphore(value: 0)
+        await withCheckedContinuation { (blocked: CheckedContinuation<Void, Never>) in
+            Task {
+                await replica.applyExecutor.run {
+                    blocked.resume()
+                    gate.wait()
+                }
+            }
+        }
+        var index = await replica.status.committed
+        let large = Task { try await replica.propose((1...200).map(Self.submission)) }
+        index = try await waitForCommit(after: index)
+        let small = Task { try await replica.propose(Self.submission(201)) }
+        _ = try await waitForCommit(after: index)
+        #expect(await replica.state.jobCount == 0)
+        gate.signal()
+        _ = try await (large.value, small.value)
+        #expect(await replica.state.jobCount == 201)
+        #expect(try await Self.replica(store).state == replica.state)
     }
 
     @Test func unwrittenChangeIsNeitherAcknowledgedNorVisible() async throws {

@@ -130,7 +130,12 @@ package struct NodeView: Sendable {
         guard let network = record.network else { return }
         let others = [network.subnet.address, network.subnet.last, network.gateway].compactMap { $0 }
         let reserved = Set(others).count { network.range.contains($0) && !used.contains($0) }
-        freeAddresses = network.range.count - reserved - used.count { network.range.contains($0) }
+        let range = network.range.first.rawValue...network.range.last.rawValue
+        // Iterate over the smaller set, because `used` has the addresses of the whole cluster.
+        let taken =
+            used.count < range.count
+            ? used.count { range.contains($0.rawValue) } : range.count { used.contains(IPv4Address(rawValue: $0)) }
+        freeAddresses = range.count - reserved - taken
     }
 
     /// Whether some CPU schedule meets the job's deadline and all others here.

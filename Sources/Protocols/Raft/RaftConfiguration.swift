@@ -57,7 +57,7 @@ package struct RaftConfiguration: Sendable, Equatable {
     /// Further learners wait. The limit does not apply to voters.
     package var snapshotReceiverLimit = 16
     /// The largest snapshot that a follower accepts, since it must fit in memory.
-    package var snapshotByteLimit = 512 << 20
+    package var snapshotByteLimit = 4 << 30
     /// The log size up to which compaction keeps entries for followers that are receiving a snapshot.
     package var retainedLogByteLimit = 64 << 20
     /// Whether a follower forwards proposals to the leader, once and best effort, instead of refusing them.

@@ -1,6 +1,7 @@
 import JobModel
 package import ClusterState
 import Storage
+import Waiting
 
 // A snapshot is one JSON document. A large state is instead split into compressed parts: first everything except the
 // jobs, then the jobs in batches.
@@ -15,15 +16,13 @@ extension ClusterState {
             self = bytes.isEmpty ? ClusterState() : try StateCoding.decode(ClusterState.self, from: bytes)
             return
         }
-        var jobs: [JobRecord] = []
-        while let part = try parts.next([JobRecord].self) { jobs += part }
-        self = rest.replacingJobs(by: jobs)
+        self = rest
+        while let part = try parts.next([JobRecord].self) { loadJobs(part) }
     }
 
     /// Decodes a snapshot off the caller's actor.
-    @concurrent
     static func decoding(snapshot bytes: [UInt8]) async -> Result<ClusterState, any Error> {
-        Result { try ClusterState(snapshot: bytes) }
+        await DedicatedExecutor(name: "godwit-snapshot").run { Result { try ClusterState(snapshot: bytes) } }
     }
 
     /// Encodes a snapshot off the caller's actor, and yields between its parts.

@@ -113,7 +113,7 @@ extension Replica {
             if !node.isLeader, isWholeGroup {
                 node.tick(now: clock())
                 drainReadies()
-                while isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
+                await waitForPendingWork()
                 if !node.isLeader, let lastFailure { throw lastFailure }
             }
             if node.isLeader {

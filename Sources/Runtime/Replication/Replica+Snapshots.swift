@@ -37,9 +37,10 @@ extension Replica {
 
     /// A problem message if the newest snapshot is larger than other members accept.
     package var snapshotProblem: String? {
-        guard snapshotSchedule.byteCount.last > raft.snapshotByteLimit else { return nil }
+        let byteLimit = min(raft.snapshotByteLimit, state.mayUse(.workerViews) ? .max : StoredSnapshot.singleRowLimit)
+        guard snapshotSchedule.byteCount.last > byteLimit else { return nil }
         let size = ByteCount.bytes(Int64(snapshotSchedule.byteCount.last))
-        let limit = ByteCount.bytes(Int64(raft.snapshotByteLimit))
+        let limit = ByteCount.bytes(Int64(byteLimit))
         return "The snapshot of the cluster's state takes \(size), and nodes accept at most \(limit): a new or lagging "
             + "node cannot catch up. Cancel waiting jobs, or lower limits.endedJobs."
     }
@@ -65,6 +66,13 @@ extension Replica {
         try await store.erase(recording: number)
     }
 
+    func takeSnapshotIfDue() {
+        let jobCount = state.isLarge ? state.jobCount : 0
+        if wantsSnapshot || snapshotSchedule.isDue(at: applied, compressedJobCount: jobCount, member: member.rawValue) {
+            takeSnapshot()
+        }
+    }
+
     /// Starts saving a snapshot of the current state in the background, while the log keeps growing.
     func takeSnapshot() {
         wantsSnapshot = false
@@ -88,10 +96,9 @@ extension Replica {
             await history.waitForWrites()
             try await history.write()
             await writeRecords()
-            try await store.save(
-                ReplicaDisk.storedSnapshot(snapshot),
-                keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries
-            )
+            var stored = ReplicaDisk.storedSnapshot(snapshot)
+            if state.has(.workerViews) { stored.partByteLimit = ReplicaDisk.snapshotPartBytes }
+            try await store.save(stored, keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
             _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
             snapshotSchedule.noteSaved(snapshot)
             snapshotJobCount = state.jobCount

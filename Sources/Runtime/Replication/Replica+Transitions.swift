@@ -86,7 +86,7 @@ extension Replica {
             isErasingLog = false
             drainReadies()
         }
-        while isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
+        await waitForPendingWork()
         await snapshotTask?.value
         guard header.index >= applied, !isClosed else { return false }
         let remains = node.remainsOfErasure

@@ -51,6 +51,9 @@ package actor Replica {
     /// `Ready` values that wait to be persisted, sent and applied, oldest first.
     private var pendingReadies: [Ready] = []
     var isProcessingReadies = false
+    /// The task that applies entries to a copy of the state, while this actor goes on writing and sending.
+    private var applyTask: Task<Void, Never>?
+    nonisolated let applyExecutor = DedicatedExecutor(name: "godwit-apply")
     let history: ReplicaHistory
     var historyTimer: Task<Void, Never>?
     var records = ReplicaRecords()
@@ -159,7 +162,7 @@ package actor Replica {
         node.erasedLogEnd = viewDisk.header.erasedLogEnd
         node.tick(now: clock())
         drainReadies()
-        while isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
+        await waitForPendingWork()
         guard isView else { return }
         await finishPromotion()
         scheduleViewUpkeep(after: .zero)
@@ -207,6 +210,14 @@ package actor Replica {
         if !isProcessingReadies { drainReadies() }
     }
 
+    /// Waits until nothing is being written or applied.
+    func waitForPendingWork() async {
+        while isProcessingReadies || applyTask != nil {
+            await applyTask?.value
+            if isProcessingReadies { await withCheckedContinuation { workWaiters.append($0) } }
+        }
+    }
+
     private func processReadies() async {
         while haltReason == nil, !isClosed, !pendingReadies.isEmpty || wantsSnapshot {
             let readyValues = pendingReadies
@@ -229,15 +240,7 @@ package actor Replica {
             }
             for ready in readyValues { await finish(ready) }
             drainReadies()
-            if wantsSnapshot
-                || snapshotSchedule.isDue(
-                    at: applied,
-                    compressedJobCount: state.isLarge ? state.jobCount : 0,
-                    member: member.rawValue
-                )
-            {
-                takeSnapshot()
-            }
+            takeSnapshotIfDue()
         }
         isProcessingReadies = false
         if !history.isEmpty, !isClosed { scheduleHistoryWrite() }
@@ -262,6 +265,7 @@ package actor Replica {
     }
 
     private func install(_ snapshot: Raft.Snapshot) async {
+        await applyTask?.value
         do {
             let before = state
             state = try await ClusterState.decoding(snapshot: snapshot.data).get()
@@ -280,34 +284,50 @@ package actor Replica {
 
     private func apply(_ entries: [Entry]) {
         guard !entries.isEmpty, haltReason == nil else { return }
-        for entry in entries {
-            var accepted: [Acceptance] = []
-            if case .proposal(let bytes) = entry.payload {
-                do { accepted = try SharedEntry.commands(in: bytes).compactMap { apply($0) } } catch {
-                    return halt("Entry \(entry.index) of the replicated log cannot be read: \(error)")
-                }
-            } else {
+        guard AppliedEntries.mayTakeLong(entries, in: state) else {
+            return publish(AppliedEntries(entries, to: &state))
+        }
+        // Raft hands out no further entries until these are applied, so only one such task runs.
+        applyTask = Task(name: "replica.apply") {
+            let (next, results) = await applyExecutor.run { [state] in
+                var next = state
+                let results = AppliedEntries(entries, to: &next)
+                return (next, results)
+            }
+            applyTask = nil
+            guard !isClosed else { return }
+            state = next
+            publish(results)
+            answerReads()
+            drainReadies()
+            takeSnapshotIfDue()
+        }
+    }
+
+    private func publish(_ results: AppliedEntries) {
+        for result in results.applied {
+            for (logged, outcome) in result.commands { publish(outcome, of: logged) }
+            if result.commands.isEmpty {
                 idleBackoff.noteChange(.cluster)
                 listener?([])
             }
-            applied = entry.index
-            records.add(accepted, after: state, at: applied)
-            snapshotSchedule.noteApplied(entry)
+            applied = result.entry.index
+            records.add(result.commands.compactMap(\.outcome.acceptance), audit: result.audit, at: applied)
+            snapshotSchedule.noteApplied(result.entry)
         }
+        if let failure = results.failure { return halt(failure) }
         scheduleRecordWrite()
         node.applied(through: applied)
         proposals.failOverwritten(appliedThrough: applied)
     }
 
-    private func apply(_ logged: LoggedCommand) -> Acceptance? {
-        let outcome = state.apply(logged.command)
+    private func publish(_ outcome: Outcome, of logged: LoggedCommand) {
         if let acceptance = outcome.acceptance {
             history.add(acceptance)
             idleBackoff.noteChange(logged.command.changesOnlyJobs ? .jobs : .cluster)
             listener?(acceptance.changed + acceptance.pruned)
         }
         if logged.proposer == member { proposals.recordOutcome(logged.number, outcome) }
-        return outcome.acceptance
     }
 
     /// Replaces the state by a view, or a view by the full state.
@@ -324,6 +344,7 @@ package actor Replica {
     private func reloadFromDisk(after error: any Error) async {
         logger.error("state.commit.failed", metadata: ["error": "\(error)"])
         lastFailure = error
+        await applyTask?.value
         do {
             let stored = try await store.load()
             let persisted = try ReplicaDisk.persistedState(stored)

@@ -8,6 +8,8 @@ enum ReplicaDisk {
     /// The number of entries and bytes that compaction keeps, so that a briefly absent member needs no snapshot.
     static let keptEntries = 1000
     static let keptBytes = 1 << 20
+    /// The most bytes of a snapshot that a write of the log waits for.
+    static let snapshotPartBytes = 1 << 20
 
     /// The decoded contents of a store.
     struct LoadedReplica {

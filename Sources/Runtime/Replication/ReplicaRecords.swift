@@ -25,17 +25,19 @@ struct ReplicaRecords {
     /// Notes a jump to a snapshot's state, which may leave a gap, and buffers that state's audit entries.
     mutating func skip(to state: ClusterState, at index: LogIndex) {
         skippedThrough = (index, state.lastAudit)
-        add([], after: state, at: nil)
+        add(state.audit(after: lastAudit))
     }
 
-    mutating func add(_ accepted: [Acceptance], after state: ClusterState, at index: LogIndex?) {
-        if let index {
-            buffer.add(accepted.flatMap(\.usage), at: index)
-            buffer.add(provenance: accepted.flatMap(\.provenance), at: index)
-        }
-        guard state.lastAudit > lastAudit else { return }
-        buffer.add(state.audit(after: lastAudit))
-        lastAudit = state.lastAudit
+    mutating func add(_ accepted: [Acceptance], audit: [AuditEntry], at index: LogIndex) {
+        buffer.add(accepted.flatMap(\.usage), at: index)
+        buffer.add(provenance: accepted.flatMap(\.provenance), at: index)
+        add(audit)
+    }
+
+    private mutating func add(_ audit: [AuditEntry]) {
+        guard let last = audit.last else { return }
+        buffer.add(audit)
+        lastAudit = last.sequence
     }
 }
 

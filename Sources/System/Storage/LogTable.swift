@@ -16,7 +16,10 @@ enum LogTable {
         if let hardState = batch.hardState {
             try writeSingleRow("hardState (only, checksum, bytes)", hardState, to: database)
         }
-        if let snapshot = batch.snapshot { try write(snapshot, to: database) }
+        if let snapshot = batch.snapshot {
+            try database.execute("DELETE FROM snapshotPart")
+            try write(snapshot, partSet: 0, to: database)
+        }
         if let through = deletion.through { try delete("position <= ?", through, from: database) }
         if let from = deletion.from { try delete("position >= ?", from, from: database) }
         for entry in batch.entries {
@@ -40,8 +43,13 @@ enum LogTable {
     }
 
     /// Writes a snapshot and begins to delete the log up to an index.
-    static func save(_ snapshot: StoredSnapshot, deletingThrough through: UInt64, to database: Database) throws {
-        try write(snapshot, to: database)
+    static func save(
+        _ snapshot: StoredSnapshot,
+        partSet: Int64,
+        deletingThrough through: UInt64,
+        to database: Database
+    ) throws {
+        try write(snapshot, partSet: partSet, to: database)
         _ = try trim(through: through, in: database)
     }
 
@@ -54,14 +62,16 @@ enum LogTable {
         return database.changedRowCount == limit
     }
 
-    private static func write(_ snapshot: StoredSnapshot, to database: Database) throws {
+    private static func write(_ snapshot: StoredSnapshot, partSet: Int64, to database: Database) throws {
+        let hasParts = try SnapshotPartTable.makeCurrent(partSet, for: snapshot, in: database)
+        let state = hasParts ? SnapshotPartTable.placeholder : snapshot.state
         try database.execute("DELETE FROM snapshot")
         try database.execute(
             "INSERT INTO snapshot (position, term, checksum, state, metadataChecksum, metadata) VALUES (?, ?, ?, ?, ?, ?)",
             .integer(Int64(snapshot.index)),
             .integer(Int64(bitPattern: snapshot.term.rawValue)),
-            checksum(snapshot.state),
-            .bytes(snapshot.state),
+            checksum(state),
+            .bytes(state),
             checksum(snapshot.metadata),
             .bytes(snapshot.metadata)
         )
@@ -100,6 +110,9 @@ enum LogTable {
                 metadata: try checked(row, 4, 5, what: "the metadata of \(what)", file: file),
                 state: try checked(row, 2, 3, what: what, file: file)
             )
+        }
+        if stored.snapshot?.state == SnapshotPartTable.placeholder {
+            stored.snapshot?.state = try SnapshotPartTable.load(database, file: file)
         }
         let snapshotIndex = stored.snapshot?.index ?? 0
         var expected: UInt64?

@@ -25,6 +25,7 @@ enum Schema {
             }
             try database.run(script: ArchiveTable.schema)
             try database.run(script: ViewTable.schema)
+            try database.run(script: SnapshotPartTable.schema)
             try DecisionTable.addReasonColumn(to: database)
         }
     }

@@ -6,7 +6,7 @@ import Synchronization
 struct WriteQueue: Sendable {
     enum Work: Sendable {
         case batch(StateBatch)
-        case compaction(StoredSnapshot, keeping: Int)
+        case compaction(StoredSnapshot, partSet: Int64, keeping: Int)
     }
 
     struct Waiter: Sendable {
@@ -33,16 +33,43 @@ extension StateStore {
     package func commit(_ batch: StateBatch) async throws { try await write(.batch(batch)) }
 
     /// Commits a snapshot in order with the batches, and then trims the log in short transactions.
+    ///
+    /// The parts of a large snapshot are written beforehand, one in each transaction, so that the log does not wait.
     package func save(_ snapshot: StoredSnapshot, keeping count: Int) async throws {
-        try await write(.compaction(snapshot, keeping: count))
+        let partSet = Int64.random(in: 1 ... .max)
+        do {
+            try await writeParts(of: snapshot, set: partSet)
+            try await write(.compaction(snapshot, partSet: partSet, keeping: count))
+        } catch {
+            // The parts may have filled the disk, and the log needs the space.
+            try? await deleteUnusedParts()
+            throw error
+        }
         let through = snapshot.index - min(snapshot.index, UInt64(max(0, count)))
         do {
             while queue.withLock({ $0.range.snapshotIndex == snapshot.index && !$0.isClosed }),
                 try await pool.writeWithoutTransaction({ try LogTable.trim(through: through, in: $0) })
             {}
+            try await deleteUnusedParts()
         } catch {
             throw StorageError.from(error, doing: "write", file: file)
         }
+    }
+
+    private var isOpen: Bool { queue.withLock { !$0.isClosed } }
+
+    private func writeParts(of snapshot: StoredSnapshot, set: Int64) async throws {
+        do {
+            for number in 0..<SnapshotPartTable.partCount(of: snapshot) where isOpen {
+                try await pool.write { try SnapshotPartTable.write(part: number, of: snapshot, set: set, to: $0) }
+            }
+        } catch {
+            throw StorageError.from(error, doing: "write", file: file)
+        }
+    }
+
+    private func deleteUnusedParts() async throws {
+        while isOpen, try await pool.writeWithoutTransaction({ try SnapshotPartTable.deleteUnusedPart(in: $0) }) {}
     }
 
     private func write(_ work: WriteQueue.Work) async throws {
@@ -122,14 +149,14 @@ extension StateStore {
                 return rejection
             }
             try LogTable.write(range.storedPart(of: batch), deleting: deletion, to: database)
-        case .compaction(let snapshot, let count):
+        case .compaction(let snapshot, let partSet, let count):
             let through: UInt64?
             do {
                 through = try range.apply(snapshot, keeping: count)
             } catch let rejection as StorageError {
                 return rejection
             }
-            if let through { try LogTable.save(snapshot, deletingThrough: through, to: database) }
+            if let through { try LogTable.save(snapshot, partSet: partSet, deletingThrough: through, to: database) }
         }
         return nil
     }
