@@ -25,12 +25,18 @@ struct JobListHandler: Sendable {
     /// Chosen so that a page fits into one RPC frame.
     private static let pageLimits = (jobs: 2000, bytes: 900 << 10)
 
-    /// All active jobs, and as many waiting jobs as fit into one reply.
+    /// The most active jobs in one message of `job watch`.
+    private static let watchedJobLimit = 10_000
+
+    /// As many active and waiting jobs as fit into one reply.
     static func overview(of state: ClusterState, for viewer: Visibility) -> [JobRecord] {
         let waiting = state.waitingJobs.lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
-        return (state.activeJobs.filter { viewer.includes($0) && $0.role.countsAsJob } + waiting).sorted {
-            $0.sortKey < $1.sortKey
+        var jobs: [JobRecord] = []
+        state.visit(.active) { job in
+            if viewer.includes(job), job.role.countsAsJob { jobs.append(job) }
+            return jobs.count < watchedJobLimit
         }
+        return (jobs + waiting).sorted { $0.sortKey < $1.sortKey }
     }
 
     /// One page of jobs, in the order of submission.
@@ -65,22 +71,23 @@ struct JobListHandler: Sendable {
         func isWanted(_ job: JobRecord) -> Bool {
             // Array tasks without a container, and members of a multi-node job, appear only in their parent's row.
             states.contains(job.displayState) && job.role.isListed && (array != nil || job.role.countsAsJob)
-                && viewer.includes(job)
                 && (array.map { job.parent == $0 }
                     ?? (!job.role.isSummarizedByParent || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {
             var remainingCount = limit
-            for job in state.jobs(in: group, after: sortKey) {
-                if let pageEnd, job.sortKey > pageEnd { break }
-                guard isWanted(job) else { continue }
+            state.visit(group, beyond: sortKey) { job in
+                if let pageEnd, job.sortKey > pageEnd { return false }
+                guard viewer.includes(job), isWanted(job) else { return true }
                 if job.state.mayHaveContainer {
                     placedJobs.append(job)
                 } else {
                     rows.append(JobRow(job, status: localStatuses[job.id], now: moment))
                 }
                 remainingCount -= 1
-                if remainingCount == 0 { break }
+                // This group alone fills the page, so no later job of another group is on it.
+                if remainingCount == 0, isPaged { pageEnd = job.sortKey }
+                return remainingCount > 0
             }
         }
         add(array.map(JobGroup.children) ?? .active, limit: limit)
