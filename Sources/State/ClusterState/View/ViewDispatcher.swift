@@ -64,11 +64,14 @@ package struct ViewDispatcher: Sendable {
     }
 
     /// Returns a node's whole view on the first call, and afterwards the changes since the previous call.
+    package mutating func takeChanges(for node: NodeID) -> ViewChanges { takeChanges(for: node) { _ in } }
+
+    /// Returns a node's changes with encoded parts.
     ///
     /// `encode` sets the bytes and the digest of a part. It is called once for each version of the part.
     package mutating func takeChanges(
         for node: NodeID,
-        encode: (inout ViewPart) throws -> Void = { _ in }
+        encode: (inout ViewPart) throws -> Void
     ) rethrows -> ViewChanges {
         var changes = ViewChanges()
         guard let subscriber = subscribers[node] else {
