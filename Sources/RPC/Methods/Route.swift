@@ -14,7 +14,7 @@ package struct Route: Sendable {
     package var inlineHandler: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
     /// Whether the reply of `inlineHandler` may be deferred and batched with others.
     package var mayDeferReply: @Sendable (RPCRequest) -> Bool = { _ in false }
-    /// Redacts a unary reply for the caller, because an older agent that produced it may not have done so.
+    /// Adapts a unary reply that another agent may have produced, for example to redact what an older one has not.
     package var redactReply: (@Sendable (ByteBuffer, RPCRequest) async throws -> ByteBuffer)?
 }
 

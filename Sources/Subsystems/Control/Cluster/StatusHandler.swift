@@ -5,6 +5,7 @@ import ControlMessages
 import JobModel
 import Jobs
 import Methods
+import NIO
 import Peers
 import Replication
 import SubsystemCore
@@ -24,7 +25,21 @@ struct StatusHandler: Sendable {
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
-        [Route(.status, status)]
+        var route = Route(.status, status)
+        route.redactReply = { try await addingOwnProblems(to: $0, for: $1) }
+        return [route]
+    }
+
+    /// Adds a worker's own problems to a full replica's reply, for a caller with that worker's certificate.
+    ///
+    /// A full replica surveys the other agents only for users.
+    private func addingOwnProblems(to bytes: ByteBuffer, for request: RPCRequest) async throws -> ByteBuffer {
+        guard request.peer.node == node.node, await replica.isView else { return bytes }
+        var reply = try Method.status.reply(bytes)
+        let reported = reply.reportedProblems
+        let own = await agentProblems.all().filter { problem in !reported.contains { $0.message == problem.message } }
+        reply.report(own + reported, now: now())
+        return ByteBuffer(message: reply)
     }
 
     func status(_ request: WireStatusRequest, _ call: RPCCall) async throws -> WireStatusReply {
