@@ -10,6 +10,7 @@ from expectations import eventually, expect, expect_equal
 from isolation.tenants import Job
 from scale import workers
 from scale.driver import LEASE_SECONDS
+from services.private_routes import WebClient, web_server
 
 
 @functools.cache
@@ -64,6 +65,36 @@ def command_line(cluster: Cluster) -> None:
     expect_equal("the files with a foreign job", workers.files_with(near, "foreign-label"), [])
     expect(not workers.has_log(near), "the worker has a Raft log")
     expect_equal("the Raft group", workers.replicas(cluster), workers.VOTERS)
+
+
+def tokens(cluster: Cluster) -> None:
+    """A worker accepts a new token without storing it, until it is revoked."""
+    node, other = pair(cluster)
+    server(cluster, "listed", other.name)
+    with web_server(cluster, node.address) as port:
+        client = WebClient(port, cluster.godwit("token", "create").strip())
+        answer = client.send("GET", "/jobs")
+        expect("listed" in answer, f"the token lists no job: {answer}")
+        token = cluster.ask("token", "list")["tokens"][-1]["id"]
+        expect_equal("the files with the token", workers.files_with(node, token), [])
+        cluster.godwit("token", "revoke", token)
+        eventually("its refusal", lambda: client.send("GET", "/jobs").startswith("401"), 8)
+
+
+def issuer(cluster: Cluster) -> None:
+    """An invitation is redeemed through one worker, and signed by another."""
+    node, _ = pair(cluster)
+    # Issuers are asked in the order of their names.
+    signer = workers.add_worker(cluster, "issuer", **{"identity.issuer": str(cluster.folder / "ca")})
+    eventually("a healthy cluster", lambda: cluster.admin("status", "--check"), 90, 1)
+    invitation = cluster.admin("user", "invite", "cy", "--address", f"{node.address}:7420")
+    token = next(word for word in invitation.split() if word.startswith("godwit1-"))
+    home = cluster.folder / "cy"
+    home.mkdir()
+    for words in (["join", "-"], ["job", "list"]):
+        command = [cluster.programs / "godwit", *words]
+        subprocess.run(command, input=token, env={"HOME": str(home)}, text=True, check=True, timeout=60)
+    expect_equal("the worker's certificates", workers.count_logged(signer, "certificate.issued"), 1)
 
 
 def small_logs(cluster: Cluster) -> None:
@@ -137,4 +168,4 @@ def promotion(cluster: Cluster) -> None:
     server(cluster, "afterwards", node.name)
 
 
-CHECKS = [everyday, command_line, small_logs, restart_cut_off, leader_killed, promotion]
+CHECKS = [everyday, command_line, tokens, issuer, small_logs, restart_cut_off, leader_killed, promotion]

@@ -50,12 +50,12 @@ class WebClient:
 
 
 @contextlib.contextmanager
-def web_server(cluster: Cluster) -> Iterator[int]:
+def web_server(cluster: Cluster, agent: str = "") -> Iterator[int]:
     """Runs a shared `godwit-web`, and yields its port."""
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     options = ["--listen", f"127.0.0.1:{port}", "--url", f"http://127.0.0.1:{port}", "--pages", "agents/web"]
-    options += ["--ca", str(cluster.folder / "ca/ca.crt"), "--agent", cluster.ingress.address]
+    options += ["--ca", str(cluster.folder / "ca/ca.crt"), "--agent", agent or cluster.ingress.address]
 
     def is_listening() -> bool:
         with socket.socket() as probe:
