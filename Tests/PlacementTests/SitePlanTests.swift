@@ -80,6 +80,17 @@ struct SitePlanTests {
         #expect(pausing == (version == 9 ? [1, 2] : []))
     }
 
+    @Test mutating func `The long lease period of a large cluster is no partition`() {
+        liveness.scale = ClusterScale(nodeCount: 10_000)
+        hear(1, at: 8)
+        #expect(bench.state.sites[south].cutOffSince == nil)
+        liveness.recordContact(from: Bench.node(2), pause: .seconds(4), at: origin + .seconds(8))
+        hear(1, at: 16)
+        #expect(bench.state.sites[south].cutOffSince == nil)
+        hear(1, at: 17)
+        #expect(bench.state.sites[south].cutOffSince == Bench.at(8))
+    }
+
     @Test mutating func aRecoveredLogWaitsForWhatMayHaveBeenSettled() {
         bench.apply(Self.set(600))
         bench.state.begin(Recovery(lineage: 7, node: Bench.node(1), time: Bench.at(1)), member: 9)

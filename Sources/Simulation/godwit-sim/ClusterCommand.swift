@@ -38,6 +38,8 @@ struct ClusterCommand: ParsableCommand {
     var agents: Int?
     @Flag(help: "Submit workflows, and check that no task or scheduled run is lost, skipped or started twice.")
     var flows = false
+    @Flag(help: "Give workers views, and promote and demote them; use it with seven agents or more.")
+    var views = false
 
     @Flag(help: "Print failed seeds only, and a summary at the end.")
     var quiet = false
@@ -67,6 +69,7 @@ struct ClusterCommand: ParsableCommand {
         var options = ClusterSimulation.Options()
         options.profile = profile
         options.agents = agents
+        options.hasViews = views
         if flows {
             options.hasFlows = true
             options.jobs = 3
@@ -74,7 +77,8 @@ struct ClusterCommand: ParsableCommand {
         var total = ClusterStatistics()
         var failed: [UInt64] = []
         var events = 0
-        let secondRun = twice ? try SecondRun(seeds: seeds, profile: profile, agents: agents, flows: flows) : nil
+        let secondRun =
+            twice ? try SecondRun(seeds: seeds, profile: profile, agents: agents, flows: flows, views: views) : nil
         for seed in range {
             let report = ClusterSimulation(seed: seed, options: options, origin: ContinuousClock().systemEpoch).run()
             events += report.events

@@ -156,6 +156,21 @@ struct ClusterCheckers {
         if states[position] != state { report("equal states: agent \(agent) has a different state after \(index)") }
     }
 
+    /// Checks that a view has all jobs of its node, and that each of its jobs is as the log has it at that index.
+    mutating func compare(view: ClusterState, at index: LogIndex, of node: NodeID) {
+        let state = states[Int(index) - 1]
+        for id in (state.activeJobs(on: node) + view.jobs).map(\.id) {
+            let expected = state.job(id)
+            let found = view.job(id)
+            guard found?.state == expected?.state, found?.incarnation == expected?.incarnation,
+                found?.node == expected?.node, found?.assignedNode == expected?.assignedNode
+            else { return report("views: \(node) has a different job \(id) after \(index)") }
+        }
+        if view.node(node)?.state != state.node(node)?.state {
+            report("views: \(node) has a different record of itself after \(index)")
+        }
+    }
+
     /// Checks that an agent stores each decision at most once, in order, and with the same content as other agents.
     ///
     /// Gaps are allowed, because an agent that installs a snapshot skips decisions.

@@ -283,7 +283,9 @@ extension ClusterSimulation {
             if agent.number == revokedAgent {
                 return agent.containers.allSatisfy(\.isGoneOrFrozen) && !membership.isVoter(agent.member)
             }
-            return agent.isUp && agent.containers.isEmpty && agent.machine.applied == commit
+            guard agent.isUp, agent.containers.isEmpty else { return false }
+            guard membership.contains(agent.member) else { return agent.views.current != nil && agent.mayRun }
+            return agent.views.current == nil && agent.machine.applied == commit
         }
     }
 
@@ -293,6 +295,7 @@ extension ClusterSimulation {
             return
                 "\(agent.number): \(raft.isLeader ? "leader" : "-") term \(raft.term) last \(raft.lastIndex) commit \(raft.commitIndex)"
                 + " applied \(agent.machine.applied) containers \(agent.containers.count)"
+                + " view \(agent.views.current?.applied ?? 0) learners \(raft.membership.learners)"
                 + " voters \(raft.membership.voters)\(agent.number == revokedAgent ? " revoked" : "")"
         }
         let jobs =

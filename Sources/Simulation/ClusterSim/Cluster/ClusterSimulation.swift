@@ -19,6 +19,8 @@ package final class ClusterSimulation {
         package var jobs = 14
         /// Whether each submission is a workflow with an array, a schedule and dependencies.
         package var hasFlows = false
+        /// Whether nodes other than the voters and one standby give up the log for a view.
+        package var hasViews = false
         package var bugs: ClusterBugs = []
         /// Called for each Raft node as it starts, so that tests can inject bugs into it.
         package var prepare: (@Sendable (inout RaftNode) -> Void)?
@@ -165,7 +167,9 @@ package final class ClusterSimulation {
         self.generator = generator
         raftConfiguration = times.raft
         fencing = times.fencing
-        voterPlan = times.voterPlan
+        var plan = times.voterPlan
+        plan.standbys = 1
+        voterPlan = plan
         periodicInterval = times.periodicInterval
         silenceLimit = times.silenceLimit
         allowsQuiescence = times.allowsQuiescence
@@ -221,8 +225,9 @@ package final class ClusterSimulation {
             }
         }
         if checkers.violations.isEmpty, !hasEnded { checkers.report("progress: \(stateSummary)") }
-        if let machine = agents.first(where: { $0.isUp && $0.number != revokedAgent })?.machine {
-            for agent in agents where agent.isUp && hasEnded && agent.number != revokedAgent {
+        let replicas = agents.filter { $0.isUp && $0.number != revokedAgent && $0.views.current == nil }
+        if let machine = replicas.first?.machine {
+            for agent in replicas where hasEnded {
                 checkers.compare(agent.machine.state, at: agent.machine.applied, of: agent.number)
             }
             checkers.finish(machine.state, hasEnded: hasEnded)
@@ -430,6 +435,12 @@ package struct ClusterStatistics: Sendable {
     package var terms = 0
     /// Membership changes requested by the voter plan.
     package var voterChanges = 0
+    /// Nodes that replaced their view by the log.
+    package var promotions = 0
+    /// Nodes that erased their log for a view.
+    package var demotions = 0
+    /// Containers that were created by nodes with a view.
+    package var containersOnViews = 0
     /// Agents that were killed and machines that lost their power.
     package var crashes = 0
     /// Snapshots that agents received from a leader.

@@ -12,12 +12,15 @@ enum Packet {
     case connectionClosed
     case request(number: UInt64, ClusterRequest)
     case reply(number: UInt64, ClusterReply)
+    case viewRequest(SimulatedViewRequest)
+    indirect case viewUpdate(SimulatedViewUpdate)
+    case viewEnded(stream: UInt64)
 
     /// Whether the network may duplicate the message.
     var mayBeDuplicated: Bool {
         switch self {
         case .raft, .leaseRequest, .leaseGrant: true
-        case .request, .reply, .connectionClosed: false
+        case .request, .reply, .connectionClosed, .viewRequest, .viewUpdate, .viewEnded: false
         }
     }
 }

@@ -44,6 +44,7 @@ extension SimulatedAgent {
     /// The agent's periodic work.
     func periodicPass() {
         if world.now % (4 * world.periodicInterval) < world.periodicInterval || lease.deadline == nil { requestLease() }
+        followView()
         register()
         reconcileContainers()
         runLeaderPass()
@@ -69,7 +70,7 @@ extension SimulatedAgent {
     var wallTime: Timestamp { clock.wallTime(at: world.now) }
 
     private func register() {
-        if let record = machine.state.node(node), record.state == .active { return }
+        if let record = visible.state.node(node), record.state == .active { return }
         propose(.node(.registerNode(registration)), as: "register")
     }
 
@@ -87,9 +88,9 @@ extension SimulatedAgent {
 
     /// Reconciles the containers with the applied state.
     func reconcileContainers() {
-        for job in machine.state.liveJobs where job.node == node || job.assignedNode == node { reconcileJob(job) }
+        for job in visible.state.liveJobs where job.node == node || job.assignedNode == node { reconcileJob(job) }
         for container in containers where !container.isOrphaned {
-            let record = machine.state.job(container.job)
+            let record = visible.state.job(container.job)
             let isWanted =
                 record.map {
                     $0.node == node && $0.incarnation == container.incarnation && $0.state.mayHaveContainer
@@ -182,6 +183,7 @@ extension SimulatedAgent {
         containers.append(container)
         scheduleFence(container)
         world.statistics.containers += 1
+        if views.current != nil { world.statistics.containersOnViews += 1 }
         world.noteCreated(on: number)
         let time = Int64.random(in: 5_000_000...150_000_000, using: &world.generator)
         world.schedule(.container(number, container.number, .created), after: time)

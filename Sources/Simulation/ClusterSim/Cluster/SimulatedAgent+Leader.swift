@@ -138,6 +138,7 @@ extension SimulatedAgent {
             )
         }
         let step = world.voterPlan.next(members, leader: member.rawValue).step
+        if adjustStandbys(members, liveness, isVoterChangeDue: step != nil) { return }
         let distantMembers = ElectionTimeoutPlan.remoteVoters(members, from: member.rawValue, after: step)
         let roundTrips =
             distantMembers.isEmpty ? [] : raft.peers.filter { distantMembers.contains($0.id.rawValue) }.map(\.roundTrip)

@@ -37,15 +37,15 @@ extension SimulatedAgent {
 
     /// Requests a lease, even if this agent is the leader.
     func requestLease() {
-        guard let leader = raft?.leader.map({ world.agents[Int($0.rawValue) - 1] }), !idleBackoff.isBackingOff(at: now)
+        guard let leader = knownLeader.map({ world.agents[Int($0.rawValue) - 1] }), !idleBackoff.isBackingOff(at: now)
         else {
             return
         }
         let areFencesWithinLease = containers.compactMap(\.fenceDeadline).allSatisfy { lease.allows($0, at: now) }
-        let revision = areFencesWithinLease || bugs.contains(.keepsLongLease) ? machine.state.sites.revision : 0
+        let revision = areFencesWithinLease || bugs.contains(.keepsLongLease) ? visible.state.sites.revision : 0
         var renewal = Renewal(sent: now, pause: .zero)
         if world.allowsQuiescence, idleBackoff.isIdle(at: now),
-            machine.state.mayRenewLessOften(node, under: leader.node)
+            visible.state.mayRenewLessOften(node, under: leader.node)
         {
             renewal.pause = world.fencing.extraRenewalDelay(renewingEvery: SimulatedIdleBackoff.period)
             world.statistics.pauses += 1
@@ -75,6 +75,7 @@ extension SimulatedAgent {
             at: now
         )
         renewFences()
+        catchUpView(through: index, grantedBy: leader)
         guard world.allowsQuiescence else { return }
         raft?.recordReply(from: world.agents[leader].member, pause: renewal.pause, now: now)
         // End the pause halfway between two regular renewal times, so that clock drift cannot skip a renewal.

@@ -35,6 +35,7 @@ final class SimulatedAgent {
     private var durableTerm = Term.zero
     private var pendingReadies: [Ready] = []
     var machine = ReplicatedMachine()
+    var views = SimulatedViews()
     private var previousState = ClusterState()
     var lease: NodeLease
     var liveness: NodeLiveness?
@@ -84,6 +85,7 @@ final class SimulatedAgent {
     /// The identity in the agent's certificate.
     let identity: String
     var bugs: ClusterBugs { world.options.bugs }
+    var hasPendingWork: Bool { !pendingReadies.isEmpty }
     var isUp: Bool { raft != nil }
     var now: ContinuousClock.Instant { clock.monotonicTime(at: world.now) }
 
@@ -112,6 +114,7 @@ final class SimulatedAgent {
         )
         previousState = machine.state
         lease = NodeLease(configuration: world.fencing)
+        loadView()
         followState()
         liveness = nil
         idleBackoff = SimulatedIdleBackoff()
@@ -281,7 +284,9 @@ final class SimulatedAgent {
                     command = .job(.started(job: job, incarnation: incarnation, time: clock.wallTime(at: world.now)))
                 }
                 outcome = machine.state.apply(command)
-                if case .node(.nodeLost(node, _, _)) = command, outcome?.acceptance != nil { lease.withdraw() }
+                if case .node(.nodeLost(node, _, _)) = command, outcome?.acceptance != nil, views.current == nil {
+                    lease.withdraw()
+                }
             }
             world.checkers.noteApplied(entry, outcome: outcome, state: machine.state, by: number)
             world.addToDigest(entry.index &+ machine.state.lastDecision << 32)
@@ -298,16 +303,18 @@ final class SimulatedAgent {
         followState()
         renewFences()
         reconcileContainers()
+        dispatchViews()
     }
 
-    private func followState() {
+    func followState() {
+        finishPromotion()
         idleBackoff.noteActivity(at: now)
         raft?.mayQuiesce = world.allowsQuiescence
         let election = machine.state.sites.electionTimeout
         raft?.extendTimeouts(ownTimeout: election.longer, commonTimeout: election.shorter)
         raft?.defersToOtherCandidates = machine.state.sites.firstJoined != nil
-        lease.applySiteTimeout(machine.state.partitionTimeout(usedBy: node, member: member.rawValue, at: site), at: now)
-        lease.recordApplied(through: machine.applied)
+        lease.applySiteTimeout(visible.state.partitionTimeout(usedBy: node, member: member.rawValue, at: site), at: now)
+        lease.recordApplied(through: visible.applied)
     }
 
     /// Adds decisions to the agent's own history, which a restart does not undo.
@@ -323,13 +330,17 @@ final class SimulatedAgent {
     func receive(_ packet: Packet, from sender: Int) {
         // A revoked peer would fail the TLS handshake, and its open connections are closed.
         let other = world.agents[sender].identity
-        if machine.state.isRevoked(other) {
+        if views.current?.state.isRevoked(other) ?? machine.state.isRevoked(other) {
             guard bugs.contains(.listensToRevoked) else { return }
             world.checkers.report("revoked: agent \(number) listens to agent \(sender), which it knows is revoked")
         }
         switch packet {
         case .raft(let message):
+            if world.options.hasViews { views.lastRaftMessage = now }
             raft?.receive(message, now: now)
+        case .viewRequest(let request): serveView(request, to: sender)
+        case .viewUpdate(let update): applyViewUpdate(update)
+        case .viewEnded(let stream): if views.subscription?.request.stream == stream { views.subscription = nil }
         case .leaseRequest(let renewal, let revision): grantLease(renewal, to: sender, revision: revision)
         case .leaseGrant(let index, let renewal): handleLeaseGrant(renewal, index: index, by: sender)
         case .connectionClosed: lostConnection(to: sender)
@@ -344,7 +355,7 @@ final class SimulatedAgent {
     /// Puts a command into the log, here or through the leader.
     func propose(_ bytes: [UInt8], for requester: Requester) {
         guard isUp else { return }
-        if let refusal = world.values.command(bytes).flatMap(machine.state.versionRefusal) {
+        if let refusal = world.values.command(bytes).flatMap(visible.state.versionRefusal) {
             return answer(requester, .outcome(.refused(refusal)))
         }
         if raft?.isLeader == true {
@@ -369,7 +380,7 @@ final class SimulatedAgent {
     }
 
     private func forward(_ request: ClusterRequest, for requester: Requester) {
-        guard let leader = raft?.leader, leader != member else { return answer(requester, .unavailable) }
+        guard let leader = knownLeader, leader != member else { return answer(requester, .unavailable) }
         lastNumber += 1
         // Include the process number, so that request IDs are unique across restarts.
         let number = UInt64(generation) << 32 | lastNumber
@@ -401,7 +412,7 @@ final class SimulatedAgent {
                 reads[context] = nil
                 answer(requester, .unavailable)
             }
-        } else if case .reader = requester {
+        } else if case .reader = requester, views.current == nil {
             forward(.readIndex, for: requester)
         } else {
             answer(requester, .unavailable)

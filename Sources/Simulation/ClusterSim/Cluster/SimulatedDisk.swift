@@ -84,6 +84,12 @@ struct SimulatedDisk {
         durable.entries.removeAll { $0.index <= snapshot.metadata.index }
     }
 
+    /// Deletes the log and the snapshot, in one transaction.
+    mutating func erase(keeping hardState: HardState) {
+        durable = PersistedState(founding: Membership())
+        durable.hardState = hardState
+    }
+
     private mutating func store(_ write: Write) {
         if let snapshot = write.snapshot {
             durable.snapshot = snapshot
