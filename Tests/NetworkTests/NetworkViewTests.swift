@@ -113,6 +113,7 @@ struct NetworkViewTests {
         specification.command = ["confidential"]
         specification.network = JobSpecification.Network()
         specification.service = settings
+        specification.checkpoint.recovery = .restart
         let id = JobID(rawValue: "shopaaaaaaaa")
         let submission = Submission(id: id, specification: specification, submitter: ViewedNetwork.admin, time: .epoch)
         try cluster.apply(.service(.applyService(submission, replacing: nil)))
