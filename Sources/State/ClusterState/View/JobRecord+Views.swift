@@ -1,0 +1,25 @@
+import JobModel
+
+// Which workers get a job, and what they get with it.
+extension JobRecord {
+    /// The groups in which a node's jobs are found when it connects.
+    static func viewGroups(of node: NodeID) -> [JobGroup] { [.on(node), .leased(to: node), .checkpointOn(node)] }
+
+    /// The nodes that work on the job or keep its checkpoints; a node may be listed twice.
+    var viewHolders: [NodeID] {
+        let workers = [node, assignedNode, lease?.node, migration?.source, migration?.destination].compactMap { $0 }
+        return workers + catalog.flatMap { $0.holders + $0.wantedCopies }
+    }
+
+    /// The other records that the job's nodes need.
+    ///
+    /// They are computed again only when this record changes, so only immutable fields of other records may be read.
+    func viewReferences(in state: ClusterState) -> [ViewKey] {
+        var relatives = Array(sequence(first: id) { state.job($0)?.parent }.dropFirst())
+        if let gang = gangID { relatives += (0..<specification.memberCount).map { gang.child($0) } }
+        return relatives.map(ViewKey.job) + viewHolders.map(ViewKey.node)
+    }
+
+    /// The record as workers get it.
+    var inViews: JobRecord { self }
+}
