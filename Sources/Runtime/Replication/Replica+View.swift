@@ -15,6 +15,9 @@ package protocol ViewSource: Sendable {
     /// Looks up at most 100 jobs; deleted ones are left out.
     func records(of jobs: [JobID]) async throws -> [JobRecord]
 
+    /// Has the leader answer an encoded query about the whole state.
+    func answer(_ query: [UInt8], named name: String) async throws -> [UInt8]
+
     /// Asks the source to check soon whether it still follows the leader, and is still needed.
     func checkLeader()
 }
@@ -126,18 +129,6 @@ extension Replica {
         guard let reached = try? await source.propose([], timeout: timeout).index else { return }
         let deadline = clock() + timeout
         while applied < reached, (try? await waitForLeader(until: deadline, else: "")) != nil {}
-    }
-
-    /// Returns those of the given jobs that are not in the archive.
-    ///
-    /// The caller has already looked for them in the state.
-    package func jobsMissingFromArchive(among jobs: [JobID]) async throws -> [JobID] {
-        guard let source = followedSource else { return try await archive().unknown(among: jobs) }
-        var known: Set<JobID> = []
-        for start in stride(from: 0, to: jobs.count, by: 100) {
-            known.formUnion(try await source.records(of: Array(jobs[start...].prefix(100))).map(\.id))
-        }
-        return jobs.filter { !known.contains($0) }
     }
 
     private func waitUntilApplied(_ index: LogIndex, proposedAt began: ContinuousClock.Instant) async throws {

@@ -3,7 +3,9 @@ import JobModel
 // Keeps volumes reachable when their nodes, paths or records change.
 extension ClusterState {
     /// The storages (host folders for volumes) that hold files, but whose nodes have all left the cluster.
-    package var strandedStorages: [VolumeStorage] { volumes.storages.filter { isStranded($0, without: nil) } }
+    package var strandedStorages: [VolumeStorage] {
+        isView ? [] : volumes.storages.filter { isStranded($0, without: nil) }
+    }
 
     private func isStranded(_ storage: VolumeStorage, without departingNode: NodeID?) -> Bool {
         !nodes.contains { $0.node != departingNode && $0.state != .left && $0.hasStorage(of: storage.nodes) }

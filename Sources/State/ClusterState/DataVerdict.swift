@@ -3,7 +3,7 @@ package import JobModel
 /// Whether the cluster state still wants user data that is on a node's disk.
 ///
 /// A node deletes data only if the verdict is ``deleted``.
-package enum DataVerdict: Sendable {
+package enum DataVerdict: String, Sendable, Codable {
     case wanted
     /// The state had a record of the data, and has removed it.
     case deleted

@@ -33,6 +33,16 @@ package struct MachineTable: Sendable, Codable, Equatable {
 
     package init() {}
 
+    /// A table with only these classes and machines, which must be in the order of their names.
+    package func excerpt(classes: [ClassSettings], machines: [MachineRecord]) -> MachineTable {
+        var table = MachineTable()
+        table.owner = owner
+        table.cluster = cluster
+        table.classes = classes
+        table.all = machines
+        return table
+    }
+
     /// The record of a machine.
     package subscript(name: NodeID) -> MachineRecord? {
         let position = all.firstSortedIndex { $0.name >= name }

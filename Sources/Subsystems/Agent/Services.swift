@@ -77,7 +77,7 @@ struct MaintenanceService: Service {
                 for job in outcome.acceptance?.pruned ?? [] { await deleteData(job) }
             }
             await replica.replaceOversizedSnapshot()
-            try await releaseImages()
+            await releaseImages()
             host.fileRollback?.sweepJournals(at: now()) { await hasEnded($0) }
             try await expire()
             if sweeps { try await sweep() }
@@ -100,21 +100,23 @@ struct MaintenanceService: Service {
     }
 
     /// Lets the image cache remove the images of ended jobs.
-    private func releaseImages() async throws {
-        let holders = host.jobsWithImages()
+    private func releaseImages() async {
+        let unknown = await unknownJobs()
+        let holders = host.jobsWithImages().filter { unknown?.contains($0) != true }
         let state = await replica.state
-        let unlistedJobs = holders.filter { state.job($0) == nil }
-        // Keep the images of a job that is in neither the state nor the archive, since this replica may be lagging.
-        let archived =
-            unlistedJobs.isEmpty
-            ? [] : Set(unlistedJobs).subtracting(try await replica.jobsMissingFromArchive(among: unlistedJobs))
-        await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
+        let fates = (try? await replica.fates(of: holders)) ?? [:]
+        // A full replica that lacks a job may be lagging, whereas a worker has asked the leader.
+        let releasesMissing = state.isWorkerView && unknown != nil
+        await host.releaseImages(
+            of: holders.filter {
+                state.job($0)?.state.isFinal ?? (fates[$0] == .ended || releasesMissing && fates[$0] == .missing)
+            }
+        )
     }
 
     /// Whether a job has ended; false for a job that this replica does not know yet.
     private func hasEnded(_ job: JobID) async -> Bool {
-        if let record = await replica.state.job(job) { return record.state.isFinal }
-        return (try? await replica.jobsMissingFromArchive(among: [job]))?.isEmpty == true
+        (try? await replica.fates(of: [job]))?[job] == .ended
     }
 
     /// Deletes expired jobs from the archive in small batches, because each write delays writes to the Raft log.
@@ -140,12 +142,11 @@ struct MaintenanceService: Service {
         // List the output before reading the state, so that a job submitted in between is not mistaken for a deleted
         // one.
         let jobsWithOutput = try await host.archivedJobs().filter { !unknown.contains($0) }
-        let state = await replica.state
-        // Skip the sweep while the local archive has gaps, because the missing jobs would look like deleted jobs.
-        guard try await replica.archiveGaps().isEmpty else { return }
-        for job in try await replica.jobsMissingFromArchive(among: jobsWithOutput.filter { state.job($0) == nil }) {
-            await deleteData(job)
-        }
+        let fates = try await replica.fates(of: jobsWithOutput)
+        let deletedJobs = jobsWithOutput.filter { fates[$0] == .missing }
+        // A node with a view has no archive whose expiry would delete the samples.
+        if await replica.isView, !deletedJobs.isEmpty { try await store.commit(StateBatch(purgedJobs: deletedJobs)) }
+        for job in deletedJobs { await deleteData(job) }
     }
 
     private func deleteData(_ job: JobID) async {

@@ -192,6 +192,10 @@ final class ViewFollower: ViewSource {
         return (reply.outcomes.map(\.outcome), reply.index)
     }
 
+    func answer(_ query: [UInt8], named name: String) async throws -> [UInt8] {
+        try await link.answer(query, named: name, on: leader())
+    }
+
     func records(of jobs: [JobID]) async throws -> [JobRecord] {
         let reply = try await link.call(.viewArchive, .with { $0.jobs = jobs.map(\.rawValue) }, on: leader())
         return try reply.records.map { try StateCoding.decode(JobRecord.self, from: Array($0)) }

@@ -17,28 +17,20 @@ extension CheckpointReplicator {
     /// nodes that will store it. A user-owned node (`isOwned`) must still be allowed to hold the job's checkpoints.
     nonisolated func requireCheckpointAccess(of caller: NodeID, isOwned: Bool, for request: CopyRequest) async throws {
         guard !request.isGrowing || isOwned else { return }
-        // Retry, because the caller may have applied the log entry with its assignment before this node has.
-        for _ in 0..<100 {
-            let state = await replica.state
-            let job = state.job(request.job)
-            if isOwned {
-                guard let job, let record = state.node(caller), record.owner != nil, record.mayHoldCheckpoints(of: job)
-                else {
-                    break
-                }
-                if request.isGrowing { return }
-            }
-            let allowedNodes = job?.checkpoint(request.generation).map { $0.holders + $0.wantedCopies } ?? []
-            if !state.mayUse(.attributedCommands) || allowedNodes.contains(caller)
-                || job?.isReportable(by: caller) == true
-            {
-                return
-            }
-            let clones = state.activeJobs(on: caller).lazy.filter { $0.node == caller }
-            if clones.contains(where: { state.cloneSource(for: $0)?.job == request.job }) { return }
-            if await replica.isVoter(caller) { return }
-            try await Task.sleep(for: .milliseconds(20))
+        let query = CheckpointAccessQuery(
+            job: request.job,
+            generation: request.generation,
+            isGrowing: request.isGrowing,
+            caller: caller,
+            isOwned: isOwned
+        )
+        // Wait, because the caller may have learned of its assignment before this node. A worker asks the leader instead.
+        let timeout: Duration = await replica.isWorkerView ? .zero : .seconds(2)
+        let allowingState = try await replica.wait(within: timeout) { state in
+            await replica.isVoter(caller) && !isOwned || query.answer(in: state, for: node)
         }
+        if allowingState != nil { return }
+        if try await replica.answer(query, for: node) { return }
         throw RPCFailure(
             .forbidden,
             "node \(caller) is not assigned to keep this checkpoint or to run its job"

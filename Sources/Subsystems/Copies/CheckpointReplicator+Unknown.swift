@@ -26,10 +26,23 @@ extension CheckpointReplicator {
         do { try await unknownJobs.update(checkpointed: Set(stored.map(\.job))) } catch { logSaveFailure(error) }
         guard let unknown = await unknownJobs.all else { return nil }
         let state = await replica.state
-        return stored.filter { record in
-            fetches[Key(job: record.job, generation: record.generation)] == nil
-                && state.verdict(on: record, on: node, wasKnown: !unknown.contains(record.job)) == verdict
+        var matches: [CheckpointRecord] = []
+        for record in stored {
+            let query = CheckpointVerdictQuery(
+                job: record.job,
+                generation: record.generation,
+                taken: record.taken,
+                wasKnown: !unknown.contains(record.job)
+            )
+            var found = query.answer(in: state, for: node)
+            // The leader has already said that it lacks the unknown jobs.
+            if state.isWorkerView, found != .wanted, query.wasKnown {
+                guard let confirmed = try? await replica.answer(query, for: node, retries: false) else { return nil }
+                found = confirmed
+            }
+            if found == verdict { matches.append(record) }
         }
+        return matches.filter { fetches[Key(job: $0.job, generation: $0.generation)] == nil }
     }
 
     func recordJobNames(of changed: [JobID], in state: ClusterState) async {

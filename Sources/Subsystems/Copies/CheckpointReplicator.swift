@@ -2,6 +2,7 @@ import Checkpointing
 package import ClusterModel
 import ClusterState
 import CoreMetrics
+import JobModel
 import LinuxSystem
 package import Logging
 package import Peers
@@ -346,8 +347,18 @@ package actor CheckpointReplicator: CopySource, Service {
 
     package func offer(_ job: JobID, _ generation: CheckpointGeneration) async {
         let state = await replica.state
-        guard let record = state.job(job) else { return }
-        for holder in CopyPlan().likelyHolders(of: record, taking: generation, in: state, now: now()) {
+        guard let record = state.job(job), record.specification.checkpoint.replicas > 0 else { return }
+        let query = LikelyHoldersQuery(job: job, generation: generation, time: now())
+        guard state.isWorkerView else { return sendOffers(job, generation, to: query.answer(in: state, for: node)) }
+        // The checkpoint does not wait for the leader.
+        Task(name: "copy.holders") {
+            let holders = try? await replica.answer(query, for: node, retries: false)
+            sendOffers(job, generation, to: holders ?? [])
+        }
+    }
+
+    private func sendOffers(_ job: JobID, _ generation: CheckpointGeneration, to holders: [NodeID]) {
+        for holder in holders {
             Task(name: "copy.offer") {
                 do { try await link.offerCopy(job, generation, to: holder, timeout: settings.offerTimeout) } catch {
                     logger.debug("checkpoint.offer.failed", metadata: ["to": "\(holder)", "error": "\(error)"])
@@ -361,7 +372,7 @@ package actor CheckpointReplicator: CopySource, Service {
     /// An offer is ignored if it does not match the state or exceeds the limit.
     func acceptOffer(_ job: JobID, _ generation: CheckpointGeneration, from source: NodeID) async {
         let key = Key(job: job, generation: generation)
-        guard let record = await replica.state.job(job), record.node == source, !record.state.isFinal,
+        guard let record = try? await replica.job(job), record.node == source, !record.state.isFinal,
             record.checkpoint(generation) == nil, fetches[key] == nil, !isFull
         else { return }
         earlyCopies.begin(key, from: source)

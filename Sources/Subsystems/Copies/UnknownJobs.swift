@@ -60,7 +60,7 @@ package actor UnknownJobs {
     ///
     /// The member ID changes with each new database. A user-owned node has no member ID, and uses 0.
     private var stateID: String {
-        get async { await "\(replica.isView ? 0 : replica.member.rawValue)/\(replica.state.lineage)" }
+        get async { await "\(node.owner != nil ? 0 : replica.member.rawValue)/\(replica.state.lineage)" }
     }
 
     /// Compares the disk with the state if the state has been replaced.
@@ -76,9 +76,11 @@ package actor UnknownJobs {
             let jobsOnDisk = checkpointed.union(try await jobsWithLogs())
             let state = await replica.state
             let jobsWithoutRecord = jobsOnDisk.filter { state.job($0) == nil }
-            unknownIDs = Set(try await replica.jobsMissingFromArchive(among: jobsWithoutRecord.sorted()))
+            let fates = try await replica.fates(of: jobsWithoutRecord.sorted())
+            guard !fates.values.contains(.uncertain) else { return }
+            unknownIDs = jobsWithoutRecord.filter { fates[$0] == .missing }
             // A user-owned node receives only part of the state, so a job without a record there may still be live.
-            if await replica.isView { unknownIDs?.formUnion(jobsWithoutRecord.intersection(checkpointed)) }
+            if node.owner != nil { unknownIDs?.formUnion(jobsWithoutRecord.intersection(checkpointed)) }
         }
         let state = await replica.state
         var newNotes = savedJobs

@@ -67,7 +67,7 @@ extension FileService {
         guard let nodeFiles else { throw notFound }
         guard request.step != .look else {
             if await nodeFiles.cachedImage(of: job) != nil { return WireImageOfferReply() }
-            let access = await imageAccess(of: job.id)
+            let access = await imageAccess(for: job)
             guard await nodeFiles.hasImageSource(of: job.specification, under: securityContext, access) else {
                 throw notFound
             }
@@ -75,7 +75,7 @@ extension FileService {
         }
         return try await mappingErrors {
             let image = try await nodeFiles.imageForPeer(of: job, under: securityContext) {
-                await imageAccess(of: job.id)
+                await imageAccess(for: job)
             }
             guard var image else { throw notFound }
             image.healthCheck = await nodeFiles.images.healthCheck(of: image.key, from: job.specification.image)
@@ -123,9 +123,9 @@ extension FileService {
         // Another node may offer the image of another step, which only a pin would reveal.
         guard job.specification.steps == nil || pinned != nil else { throw notFound }
         // A cluster member unpacks as root, so it never takes an image from a user-owned node.
-        let isUserOwned = await replica.isView
-        let peers = await nearestPeers(for: job).filter { isUserOwned || $0.record.owner == nil }
-        let trustedPeers = peers.filter { $0.isVoter || Self.maySupplyImage($0.record, to: job.specification) }
+        let isUserOwned = node.owner != nil
+        let peers = await nearestPeers(for: job, askingFor: Self.limits.asked).filter { isUserOwned || !$0.isOwned }
+        let trustedPeers = peers.filter { $0.isVoter || $0.maySupplyImage }
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
             try await link.call(
                 .imageOffer,
@@ -188,7 +188,7 @@ extension FileService {
     /// Whether a node is trusted to supply a job's image.
     ///
     /// A tampered image could read all of the job's data.
-    private static func maySupplyImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
+    static func maySupplyImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
         let hasNoPrivateData =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.nonDefaultCapabilities.isEmpty
             && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess

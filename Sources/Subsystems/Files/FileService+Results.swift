@@ -98,7 +98,7 @@ extension FileService {
         let hasBegun = Shared(false)
         let holders =
             others.filter { $0.name == job.node }
-            + others.filter { $0.isVoter && $0.name != job.node && $0.record.admits(job) }
+            + others.filter { $0.isVoter && $0.name != job.node && $0.admitsJob }
         let forward: @Sendable (WireKeptOutputPiece) async throws -> Void = { piece in
             hasBegun.value.withLock { $0 = true }
             try await emit(piece)

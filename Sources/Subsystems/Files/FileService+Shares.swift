@@ -74,7 +74,10 @@ extension FileService {
         let state = await replica.state
         let jobs = (Array(state.jobs(in: .on(node))) + state.jobs(in: .checkpointOn(node)))
             .filter { $0.submitter == user }.map(\.id)
-        let datasets = state.datasets.all.filter { $0.owner == user }.map { "\(store.datasetsFolder)/\($0.name)" }
+        let names =
+            FileSystem.exists(store.datasetsFolder)
+            ? await replica.bestAnswer(OwnedDatasetsQuery(user: user), for: node) : []
+        let datasets = names.map { "\(store.datasetsFolder)/\($0)" }
         let paths = await onThread { [store, nodeFiles] in
             let all =
                 [store.folder(of: user), folder].compactMap(\.self) + (nodeFiles?.folders(of: user, jobs: jobs) ?? [])

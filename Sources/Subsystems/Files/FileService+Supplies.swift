@@ -10,9 +10,13 @@ import Transport
 
 extension FileService: JobSupplier {
     package func imageAccess(of id: JobID) async -> ImageAccess {
+        await imageAccess(for: replica.state.job(id))
+    }
+
+    func imageAccess(for job: JobRecord?) async -> ImageAccess {
         var access = ImageAccess()
         let policy = await replica.state.access
-        guard let job = try? await record(id) else {
+        guard let job else {
             if !policy.imageRules.isEmpty { access.denial = .unknownImage }
             return access
         }
@@ -21,9 +25,9 @@ extension FileService: JobSupplier {
         access.user = job.submitter
         access.pull = files.pull ?? .newer
         access.needsHealthCheck = job.specification.service?.usesImageHealthCheck == true
-        access.reportProgress = { await self.recordEvent(id, .fetching("its image", on: self.node, progress: $0)) }
-        if job.specification.isPortable, await !replica.isView {
-            access.distrustsPin = await replica.state.nodes.contains { $0.owner != nil } || !policy.ownerRules.isEmpty
+        access.reportProgress = { await self.recordEvent(job.id, .fetching("its image", on: self.node, progress: $0)) }
+        if job.specification.isPortable, node.owner == nil {
+            access.distrustsPin = await replica.state.mayHaveOwnedNodes || !policy.ownerRules.isEmpty
         }
         await restrictConnections(&access, for: job.isolatedAccount)
         if job.specification.isIsolated { access.requireSpace = spaceCheck(of: job.submitter) }

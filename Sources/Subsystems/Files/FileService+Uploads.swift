@@ -17,6 +17,8 @@ import Transport
 // can resume from any node that has the file, because the receiver verifies the digest before it uses the file.
 extension FileService {
     private static let chunkBytes = 256 << 10
+    /// How many nodes of this site are asked whether they have a file.
+    private static let neighbourLimit = 16
 
     func receive(
         _ request: WireFileUploadRequest,
@@ -93,6 +95,10 @@ extension FileService {
     }
 
     private func entry(ofJobIn request: WireFileFetchRequest, _ call: RPCCall) async throws -> FileStore.Entry? {
+        // Most nodes that are asked lack the file, and need not ask the leader for the job.
+        if await lacksRecord(of: request.job), !store.hasContent(ofAnyUser: request.sha256) {
+            throw refusal(of: try call.request.callingNode())
+        }
         let job = try await authorizedJob(request.job, call)
         let isNamed = job.specification.files.digests.contains(request.sha256)
         guard JobFiles.isDigest(request.sha256), await isPacked(request.sha256, for: job) || isNamed else { return nil }
@@ -102,13 +108,28 @@ extension FileService {
     /// Returns the requested job, or throws unless the calling node is a voter or needs the job's files.
     func authorizedJob(_ id: String, _ call: RPCCall) async throws -> JobRecord {
         let caller = try call.request.callingNode()
+        if await lacksRecord(of: id) {
+            guard let job = try await replica.job(JobID(rawValue: id)),
+                await replica.isVoter(caller) || job.needsSecretsAndFiles(on: caller)
+            else { throw refusal(of: caller) }
+            return job
+        }
         // The caller may have applied more of the Raft log than this node.
         let state = try await replica.wait(within: .seconds(2)) { state in
             guard let job = state.job(JobID(rawValue: id)) else { return false }
             return await replica.isVoter(caller) || job.needsSecretsAndFiles(on: caller)
         }
         if let job = state?.job(JobID(rawValue: id)) { return job }
-        throw RPCFailure(.forbidden, "node \(caller) neither runs this job nor votes, as far as node \(node) knows")
+        throw refusal(of: caller)
+    }
+
+    private func lacksRecord(of job: String) async -> Bool {
+        let state = await replica.state
+        return state.isWorkerView && state.job(JobID(rawValue: job)) == nil
+    }
+
+    private func refusal(of caller: NodeID) -> RPCFailure {
+        RPCFailure(.forbidden, "node \(caller) neither runs this job nor votes, as far as node \(node) knows")
     }
 
     /// Runs `body`, and converts its errors to `RPCFailure`.
@@ -132,13 +153,12 @@ extension FileService {
                 $0.job = job.id.rawValue
                 $0.sha256 = digest
             }
-            let peers = await nearestPeers(for: job)
-            let site = await replica.state.node(node)?.site
+            let peers = await nearestPeers(for: job, askingFor: Self.neighbourLimit)
             // Ask nodes at this site first, since transfers from them are cheapest. Then ask the voters, which receive
             // every upload, and user-owned nodes, since a file uploaded to such a node exists only there at first.
             let queriedNodes =
-                peers.filter { $0.record.site == site && $0.record.owner == nil }.prefix(16).map(\.name)
-                + peers.filter { $0.isVoter || $0.record.owner != nil }.map(\.name)
+                peers.filter { $0.isAtSameSite && !$0.isOwned }.prefix(Self.neighbourLimit).map(\.name)
+                + peers.filter { $0.isVoter || $0.isOwned }.map(\.name)
             if let holder = await holders(
                 among: queriedNodes,
                 { _ = try await self.link.call(.fileFind, request, on: $0) }
@@ -202,26 +222,22 @@ extension FileService {
         return entry
     }
 
-    /// Another active node.
-    struct Peer {
-        let record: NodeRecord
-        let isVoter: Bool
-        var name: NodeID { record.node }
-    }
-
-    /// The nodes that may be asked about a job: this site before others, and voters first within each.
-    func nearestPeers(for job: JobRecord) async -> [Peer] {
+    /// The nodes that may be asked about a job, nearest first.
+    ///
+    /// A worker knows the voters and the job's nodes, and asks the leader for `count` others.
+    func nearestPeers(for job: JobRecord, askingFor count: Int = 0) async -> [FilePeer] {
         let state = await replica.state
-        let group = await replica.status.membership
-        let site = state.node(node)?.site
-        let all = state.nodes.filter {
-            $0.node != node && $0.state == .active
-                && ($0.owner == nil || $0.admits(job) && ($0.machineRank == nil || $0.node == job.node))
-        }.map {
-            Peer(record: $0, isVoter: $0.owner == nil && group.isVoter(.init(rawValue: $0.member)))
+        var peers = FilePeer.all(for: job, of: node, in: state)
+        if state.isWorkerView, count > 0 {
+            let others = await replica.bestAnswer(FilePeersQuery(job: job.id, limit: count), for: node)
+            peers += others.filter { state.node($0.name) == nil }
         }
-        func rank(_ other: Peer) -> Int { (other.record.site == site ? 0 : 2) + (other.isVoter ? 0 : 1) }
-        return all.sorted { rank($0) < rank($1) }
+        let group = await replica.status.membership
+        for index in peers.indices where !peers[index].isOwned {
+            let record = state.node(peers[index].name)
+            peers[index].isVoter = record.map { group.isVoter(.init(rawValue: $0.member)) } ?? false
+        }
+        return peers.sorted { $0.rank < $1.rank }
     }
 
     /// Asks nodes concurrently, and returns those for which `ask` succeeds, in their original order.

@@ -91,12 +91,26 @@ package final class FileService: Service {
 
     /// Shrinks the store to its limit, or deletes all files of one user that no job has needed lately.
     func collectGarbage(in state: ClusterState, of user: UserID? = nil) async {
-        await onThread { [store, now] in
+        let (needed, candidates) = await onThread { [store, now] () -> (Set<FileStore.Entry>, [FileStore.Entry]) in
             // Workers keep needed files too, because any node may have the only copy.
             let needed = state.jobs(in: .needingFiles).flatMap { job in
                 job.specification.files.digests.map { store.entry($0, of: job.submitter) }
             }
-            store.collectGarbage(keeping: Set(needed), of: user, now: now())
+            var candidates: [FileStore.Entry] = []
+            store.collectGarbage(keeping: Set(needed), of: user, now: now()) { entry in
+                if state.isWorkerView { candidates.append(entry) }
+                return !state.isWorkerView
+            }
+            return (Set(needed), Array(candidates.prefix(NeededFilesQuery.fileLimit)))
+        }
+        // A view lacks the jobs that wait or run elsewhere.
+        let query = NeededFilesQuery(files: Set(candidates.map(\.qualifiedName)))
+        guard !candidates.isEmpty, let wanted = try? await replica.answer(query, for: node, retries: false) else {
+            return
+        }
+        let kept = needed.union(candidates.filter { wanted.contains($0.qualifiedName) })
+        await onThread { [store, now] in
+            store.collectGarbage(keeping: kept, of: user, now: now()) { query.files.contains($0.qualifiedName) }
         }
     }
 

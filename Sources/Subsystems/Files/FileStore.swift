@@ -29,6 +29,8 @@ package final class FileStore: Sendable {
         fileprivate let path: String
         let owner: UserID
 
+        /// The entry's name as `USER/DIGEST`.
+        var qualifiedName: String { "\(owner)/\(path.split(separator: "/").last ?? "")" }
         var contentPath: String { path + "/content" }
         var hasContent: Bool { FileSystem.exists(contentPath) }
         var contentSize: Int64 { FileSystem.status(contentPath)?.size.rawValue ?? 0 }
@@ -220,7 +222,14 @@ package final class FileStore: Sendable {
     /// Deletes entries that were unused for a week, and the least recently used beyond the limit; blocks its thread.
     ///
     /// With a `user`, only that user's files are considered, and the size limit is zero.
-    func collectGarbage(keeping needed: Set<Entry>, of user: UserID? = nil, now: Timestamp) {
+    ///
+    /// `mayEvict` is asked before each deletion.
+    func collectGarbage(
+        keeping needed: Set<Entry>,
+        of user: UserID? = nil,
+        now: Timestamp,
+        mayEvict: (Entry) -> Bool = { _ in true }
+    ) {
         let limit = user == nil ? limit : .zero
         var unneeded: [(entry: Entry, used: Timestamp, size: ByteCount)] = []
         for owner in user.map({ [$0.rawValue] }) ?? (try? FileSystem.list(folder)) ?? [] {
@@ -236,8 +245,15 @@ package final class FileStore: Sendable {
         var total = unneeded.reduce(ByteCount.zero) { $0 + $1.size }
         for (entry, used, size) in unneeded.sorted(by: { $0.used < $1.used })
         where now - used > (total > limit ? Self.gracePeriod : Self.retention) {
+            guard mayEvict(entry) else { continue }
             if locks.runIfFree(entry, { evict(entry, lastUsed: used) }) == true { total = total - size }
         }
+    }
+
+    /// Whether the store has a file for any user.
+    func hasContent(ofAnyUser digest: String) -> Bool {
+        JobFiles.isDigest(digest)
+            && ((try? FileSystem.list(folder)) ?? []).contains { entry(digest, of: UserID(rawValue: $0)).hasContent }
     }
 
     /// Deletes an entry unless it has been used again, and returns whether it has left the store.

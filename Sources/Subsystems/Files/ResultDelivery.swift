@@ -106,13 +106,13 @@ struct ResultDelivery {
         guard specification.function?.batchFiles == 1 else { return "batches with the same first file share a folder" }
         guard let staleFiles else { return "its folder cannot be listed" }
         let state = await files.replica.state
-        guard await !files.replica.isView, let function = call.parent.flatMap(state.job) else {
-            return "its node does not know whether other functions use that folder"
-        }
         let place = specification.files.output?.destination.appending(name).description ?? ""
-        let isShared = state.jobs(in: .functions).contains {
-            $0.id != function.id && $0.specification.files.output?.destination.overlaps(place) == true
-        }
+        guard let function = call.parent.flatMap(state.job),
+            let isShared = try? await files.replica.answer(
+                SharedOutputQuery(function: function.id, place: place),
+                for: files.node
+            )
+        else { return "its node does not know whether other functions use that folder" }
         guard !isShared else { return "another function has the same `output.to`" }
         guard staleFiles.values.allSatisfy({ $0 + BucketListing.timeResolution >= function.submitted }) else {
             return "its folder has files that are older than the function"

@@ -88,8 +88,28 @@ extension NodeController {
             guard outcomes.first?.refusal != nil else { return }
             // Another command has changed the job first, which the local state will soon show.
             runner.claim = nil
-            try? await Task.sleep(for: settings.writeRetry.first)
+            let lacksAddress = await reportAddressShortage(of: record)
+            try? await Task.sleep(for: lacksAddress ? Self.addressRetryDelay : settings.writeRetry.first)
         }
+    }
+
+    private static let addressRetryDelay = Duration.seconds(5)
+
+    /// Records that the node's addresses are taken by jobs that its view lacks, and returns whether they are.
+    private func reportAddressShortage(of record: JobRecord) async -> Bool {
+        let query = AddressBlockerQuery(job: record.id, network: settings.network)
+        guard record.specification.network != nil, await replica.isWorkerView,
+            let blocker = await replica.bestAnswer(query, for: node)
+        else { return false }
+        let wait = addressWait(blocker)
+        if !record.hasWaitReason(wait.reason, message: wait.message) {
+            await writer.report([.job(.waiting(job: record.id, reason: wait.message, time: now(), cause: wait.reason))])
+        }
+        return true
+    }
+
+    private func addressWait(_ blocker: String) -> (reason: Reason, message: String) {
+        (Reason(.noAddress, node: node), "Waits for an address: \(blocker).")
     }
 
     /// Records why a job waits, unless its record already says so.
@@ -122,7 +142,7 @@ extension NodeController {
         // The replicated state machine assigns the job's IP address when the job begins. This check only supplies the
         // wait message.
         return state.addressBlocker(to: record, on: settings.network ?? state.network.offer(of: node)).map {
-            (Reason(.noAddress, node: node), "Waits for an address: \($0).")
+            addressWait($0)
         }
     }
 

@@ -80,19 +80,19 @@ struct ProviderCalls: Sendable {
             throw RPCFailure(.unimplemented, "it has no provider \(request.provider) that can \(request.action)")
         }
         let name = NodeID(rawValue: request.machine)
-        let state = try await dependencies.replica.state(on: dependencies.nodeInfo.node) { state in
-            guard let settings = state.machines.settings(request.className) else { return false }
-            let isWanted = state.machines[name].map { $0.power == .booting && $0.token == request.token } ?? false
+        let machines = try await machineTable(ProviderMachinesQuery(machine: action == .list ? nil : name)) { table in
+            guard let settings = table.settings(request.className) else { return false }
+            let isWanted = table[name].map { $0.power == .booting && $0.token == request.token } ?? false
             return settings.provider == request.provider && settings.via.contains(dependencies.nodeInfo.node)
                 && (isWanted || action != .start && action != .wake)
         }
         let machineIdentity = MachineIdentity(
-            clusterID: state.machines.owner,
+            clusterID: machines.owner,
             name: request.machine,
             token: request.token
         )
         var reply = WireProviderReply.with { $0.canList = provider.canList }
-        let settings = try state.machines.requireClass(request.className)
+        let settings = try machines.requireClass(request.className)
         do throws(ProviderError) {
             switch action {
             case .start, .wake:
@@ -105,8 +105,8 @@ struct ProviderCalls: Sendable {
             case .suspend: try await provider.suspend(machineIdentity)
             case .destroy: try await provider.destroy(machineIdentity)
             case .list where provider.canList:
-                let own = state.machines.all.filter { record in
-                    state.machines.settings(record.className).map {
+                let own = machines.all.filter { record in
+                    machines.settings(record.className).map {
                         $0.provider == settings.provider && $0.via == settings.via
                     } == true
                 }
@@ -127,6 +127,20 @@ struct ProviderCalls: Sendable {
             if error.kind == .refused { reply.refusal = message } else { reply.doubt = message }
         }
         return reply
+    }
+
+    /// Returns the records of classes and machines, or throws unless they confirm the leader's request.
+    private func machineTable(
+        _ query: ProviderMachinesQuery,
+        confirming isConfirmed: (MachineTable) -> Bool
+    ) async throws -> MachineTable {
+        let replica = dependencies.replica
+        let node = dependencies.nodeInfo.node
+        guard await replica.isWorkerView else {
+            return try await replica.state(on: node) { isConfirmed($0.machines) }.machines
+        }
+        if let table = try? await replica.answer(query, for: node, retries: false), isConfirmed(table) { return table }
+        throw RPCFailure(.unavailable, "node \(node) has not learned of this from the leader yet", isSafeToRetry: true)
     }
 }
 

@@ -84,6 +84,8 @@ actor SealingService: Service {
 
     func problems() async -> [String] {
         let state = await secretManager.replica.state
+        // A view does not say who can decrypt a key.
+        if state.isView { return [failure?.text].compactMap(\.self) }
         guard state.encryptsSecrets, let newest = state.checkpointKeys.last else { return [] }
         var undecryptable: [CheckpointKey] = []
         for key in state.checkpointKeys where !secretManager.keys.canDecrypt(key) {

@@ -20,6 +20,6 @@ extension JobRecord {
         return relatives.map(ViewKey.job) + viewHolders.map(ViewKey.node)
     }
 
-    /// The record as workers get it.
-    var inViews: JobRecord { self }
+    /// The record as workers get it, so that the end of one task is not sent to all nodes of its array.
+    var inViews: JobRecord { withoutProgressOfChildren }
 }

@@ -17,6 +17,12 @@ package struct VolumeTable: Sendable, Codable, Equatable {
 
     package init() {}
 
+    /// Creates the partial table of a view.
+    package init(storages: [VolumeStorage], volumes: [Volume]) {
+        self.storages = storages
+        all = volumes.sorted { ($0.id.owner.rawValue, $0.id.name) < ($1.id.owner.rawValue, $1.id.name) }
+    }
+
     // MARK: Reading
 
     /// The storage of this name.

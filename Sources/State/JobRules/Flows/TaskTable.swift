@@ -74,10 +74,24 @@ package struct TaskTable: Sendable, Equatable {
 
     private static let pageSize = 256
     private static let roundLimit = 1000
+    /// A page that tables share, so that they are built and compared quickly.
+    private static let recordedPage = [TaskStatus](repeating: TaskStatus(kind: .recorded), count: pageSize)
 
     init(count: Int, of array: JobID) {
         rounds = [array]
         append(TaskStatus(), times: count)
+    }
+
+    /// A table of the same size that refers to each task's own record for its state.
+    var withoutProgress: TaskTable {
+        var table = self
+        table.pages = Array(repeating: Self.recordedPage, count: count / Self.pageSize)
+        table.count = table.pages.count * Self.pageSize
+        table.counts = FlowCounts()
+        table.implicitCount = 0
+        table.tally(TaskStatus(kind: .recorded), times: table.count)
+        table.append(TaskStatus(kind: .recorded), times: count - table.count)
+        return table
     }
 
     /// The status at a position below ``count``.

@@ -38,14 +38,14 @@ extension ContentService {
             let moment = ContinuousClock.now
             while !Task.isCancelled, let path = plan.next(now: moment) {
                 guard let entry = entries.first(where: { $0.path == path }),
-                    let version = await replica.state.datasets.keptVersion(in: entry)
+                    let version = await keptVersion(in: entry)
                 else { continue }
                 await verify(version, bytesPerSecond: store.scrubRate)
             }
             // Recheck damaged copies, since a node that can repair them may have come back.
             guard reconcileState.withLock(\.damagedCount) > 0 else { continue }
             for entry in entries where entry.isDamaged {
-                guard let version = await replica.state.datasets.keptVersion(in: entry) else { continue }
+                guard let version = await keptVersion(in: entry) else { continue }
                 if await hasOtherSource(version) { await verify(version, bytesPerSecond: 0) }
             }
         }
@@ -86,8 +86,12 @@ extension ContentService {
         return !wasDamaged
     }
 
+    private func keptVersion(in entry: ContentStore.Entry) async -> DatasetVersion? {
+        try? await replica.state(withDataset: entry.name, on: node).datasets.keptVersion(in: entry)
+    }
+
     private func hasOtherSource(_ version: DatasetVersion) async -> Bool {
-        let state = await replica.state
+        guard let state = try? await replica.state(withDataset: version.id.name, on: node) else { return false }
         let holders = state.datasets[version.id]?.holders ?? []
         return !version.isStored || holders.contains { $0 != node && state.node($0)?.state == .active }
     }

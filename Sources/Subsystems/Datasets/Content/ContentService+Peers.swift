@@ -16,14 +16,14 @@ import Transport
 
 // Transfers of manifests and files between nodes.
 extension ContentService {
-    /// How many nodes are asked whether they have a version in their cache.
-    private static let probeLimit = 32
+    /// How often a worker checks access again during a transfer, for which it may have to ask the leader.
+    private static let workerRecheckPeriod = Duration.seconds(1)
 
     // MARK: Sending
 
     func find(_ request: WireDatasetReadRequest, _ call: RPCCall) async throws -> WireDatasetPiece {
         let caller = try call.request.callingNode()
-        let version = try await retryingCheck { try $0.version(for: request, of: caller) }
+        let version = try await authorizedVersion(request, for: caller)
         try requirePresent(version)
         if request.verify { beginVerification(of: version) }
         return WireDatasetPiece()
@@ -31,10 +31,31 @@ extension ContentService {
 
     func send(_ request: WireDatasetReadRequest, _ replies: Replies<WireDatasetPiece>) async throws {
         let caller = try replies.call.request.callingNode()
-        let version = try await retryingCheck { try $0.version(for: request, of: caller) }
+        let version = try await authorizedVersion(request, for: caller)
         try requirePresent(version)
         try await mappingErrors {
-            try await stream(version, request, to: replies) { _ = try $0.version(for: request, of: caller) }
+            try await stream(version, request, to: replies) { _ = try await authorizedVersion(request, for: caller) }
+        }
+    }
+
+    private func authorizedVersion(_ request: WireDatasetReadRequest, for caller: NodeID) async throws -> DatasetVersion
+    {
+        let name = request.id.name
+        let state = await replica.state
+        guard state.isWorkerView else {
+            return try await retryingCheck(of: name) { try $0.version(for: request, of: caller) }
+        }
+        do { return try state.version(for: request, of: caller) } catch {
+            // Most nodes that are asked have nothing of the data set, and need not ask the leader.
+            guard await storedNames().contains(name) || state.datasets[name] != nil else { throw error }
+            let query = DatasetAccessQuery(
+                version: request.id,
+                job: JobID(rawValue: request.job),
+                readsFiles: request.hasFiles,
+                caller: caller
+            )
+            guard let version = try await replica.answer(query, for: node) else { throw error }
+            return version
         }
     }
 
@@ -44,16 +65,21 @@ extension ContentService {
         throw RPCFailure(.notFound, "node \(node) does not have \(version.id)")
     }
 
-    /// Sends the manifest or files; `recheck` runs before each piece, so that a revocation ends the transfer.
+    /// Sends the manifest or files; `recheck` runs between pieces, so that a revocation ends the transfer.
     func stream(
         _ version: DatasetVersion,
         _ request: WireDatasetReadRequest,
         to replies: Replies<WireDatasetPiece>,
-        recheck: (ClusterState) throws -> Void
+        recheck: () async throws -> Void
     ) async throws {
         let entry = entry(of: version)
+        let recheckPeriod = await replica.isWorkerView ? Self.workerRecheckPeriod : .zero
+        var lastCheck = ContinuousClock.now
         func send(_ data: Data) async throws {
-            try recheck(await replica.state)
+            if lastCheck + recheckPeriod <= .now {
+                try await recheck()
+                lastCheck = .now
+            }
             entry.touch()
             try await replies.send(.with { $0.data = data })
         }
@@ -156,14 +182,11 @@ extension ContentService {
     ) async throws -> Value {
         let request = WireDatasetReadRequest(version.id, for: job)
         return try await tries.run(bytesSoFar: bytesSoFar) {
-            let holders = try await requireUnpurged(version).version(version.id.number)?.holders ?? []
-            let members = await replica.state.members
-            let site = await replica.state.node(node)?.site
-            let others = members.filter { $0.node != node && $0.state == .active && $0.isInAllowedSites(version.sites) }
+            _ = try await requireUnpurged(version)
             var reason = "no active node has it; see `godwit dataset show \(version.id)`"
             for (isSameSite, isHolder) in [(true, true), (true, false), (false, true), (false, false)] {
-                let group = others.filter { ($0.site == site) == isSameSite && holders.contains($0.node) == isHolder }
-                var sources = Array(group.map(\.node).shuffled().prefix(Self.probeLimit))
+                let query = DatasetSourcesQuery(version: version.id, isSameSite: isSameSite, isHolder: isHolder)
+                var sources = await replica.bestAnswer(query, for: node)
                 if !isHolder {
                     sources = await files.holders(among: sources) {
                         _ = try await self.link.call(.datasetFind, request, on: $0)

@@ -35,14 +35,17 @@ extension ContentService: UnknownDataStore {
         reconcileState.withLock { [notes] in $0.writtenMetadata = notes }
     }
 
-    private func unknownEntries() async -> [ContentStore.Entry] {
+    private func unknownEntries() async throws -> [ContentStore.Entry] {
         guard FileSystem.exists(store.folder) else { return [] }
-        let table = await replica.state.datasets
-        return await onThread { [store, node] in store.entries().filter { $0.isUnknownVersion(in: table, on: node) } }
+        let names = await storedNames()
+        let table = try await replica.state(withDatasets: names, on: node, retries: false).datasets
+        return await onThread { [store, node] in
+            store.entries().filter { names.contains($0.name) && $0.isUnknownVersion(in: table, on: node) }
+        }
     }
 
-    package func unknownItems() async -> [WireUnknownItem] {
-        await unknownEntries().map { entry in
+    package func unknownItems() async throws -> [WireUnknownItem] {
+        try await unknownEntries().map { entry in
             let note = entry.versionMetadata
             var item = WireUnknownItem(kind, entry.itemName)
             item.user = note?.dataset.owner.rawValue ?? ""
@@ -54,11 +57,11 @@ extension ContentService: UnknownDataStore {
     }
 
     package func adoptionRecord(of item: WireUnknownItem) async throws -> Data {
-        guard let entry = await unknownEntries().first(where: { $0.itemName == item.name }) else {
+        guard let entry = try await unknownEntries().first(where: { $0.itemName == item.name }) else {
             throw ContentError("it is no longer unknown")
         }
         let manifest = try await entry.manifest()
-        let state = await replica.state
+        let state = try await replica.state(withDataset: entry.name, on: node)
         let existingDataset = state.datasets[entry.name]
         do { try existingDataset?.refuseWithdrawnFiles(in: manifest) } catch {
             throw ContentError("it may hold files that were withdrawn, so it can only be deleted")
@@ -68,13 +71,13 @@ extension ContentService: UnknownDataStore {
         let dataset =
             existingDataset ?? Dataset(name: entry.name, owner: UserID(rawValue: ""), created: entry.manifestTime)
         let site = state.node(node).map { [$0.site] } ?? []
-        let sites = state.datasets.restrictsData(at: site) ? site : nil
+        let sites = try await replica.answer(RestrictedDataQuery(sites: site), for: node) ? site : nil
         let note = DatasetSidecar(DatasetContent(manifest), of: dataset, created: entry.manifestTime, sites: sites)
         return try JSONEncoder().encode(note)
     }
 
     package func delete(_ item: WireUnknownItem) async throws {
-        for entry in await unknownEntries() where entry.itemName == item.name { try store.discard(entry.path) }
+        for entry in try await unknownEntries() where entry.itemName == item.name { try store.discard(entry.path) }
         try await collectGarbage(evictingDownTo: store.cacheLimit)
     }
 }

@@ -29,6 +29,7 @@ extension ContentService: Service {
     }
 
     private static let fetchLimit = 4
+    private static let leaderRetryDelay = Duration.seconds(5)
     /// How long the deletion of a withdrawn version is delayed, so that its replacement can hard-link the shared files.
     private static let successorWait = Duration.seconds(30)
     /// A version that was used within this time is not evicted.
@@ -52,14 +53,19 @@ extension ContentService: Service {
             await withDiscardingTaskGroup { group in
                 var isScrubbing = false
                 var lastTable = DatasetTable()
+                var lastPurges: UInt64?
                 var timer = Task<Void, any Error>?.none
                 defer { timer?.cancel() }
                 for await _ in subscription.changes {
                     _ = subscription.takeChangedJobs()
                     let table = await replica.state.datasets
-                    if reconcileState.withLock({ exchange(&$0.isDue, with: false) }) || table != lastTable {
+                    let purges = await replica.state.datasetPurgeChecksum
+                    if reconcileState.withLock({ exchange(&$0.isDue, with: false) }) || table != lastTable
+                        || purges != lastPurges
+                    {
+                        lastPurges = purges
                         lastTable = table
-                        if !table.all.isEmpty, !exchange(&isScrubbing, with: true) {
+                        if !table.all.isEmpty || FileSystem.exists(store.folder), !exchange(&isScrubbing, with: true) {
                             group.addTask(name: "dataset.scrub") { await self.scrubUntilCancelled() }
                         }
                         for version in beginFetches(in: table) {
@@ -146,17 +152,27 @@ extension ContentService: Service {
         guard FileSystem.exists(store.folder) else { return nil }
         return try await collectionLock.run {
             let mayEvict = await isCurrent
-            let table = await replica.state.datasets
-            let needed = Set(await replica.state.jobs(in: .on(node)).flatMap { $0.datasets?.inputs ?? [] })
-                .union(await replica.state.versionsWithoutHolder)
-            return try await tryOnThread { [self] in
-                let pause = try discard(by: table, needed: needed, limit: mayEvict ? limit : nil)
+            let names = await storedNames()
+            // Without a leader, a worker only purges what its view shows to be withdrawn.
+            let complete = try? await replica.state(withDatasets: names, on: node, retries: false)
+            let local = await replica.state
+            let state = complete ?? local
+            let isComplete = complete != nil
+            let table = state.datasets
+            let needed = Set(local.jobs(in: .on(node)).flatMap { $0.datasets?.inputs ?? [] })
+                .union(state.versionsWithoutHolder)
+            return try await tryOnThread { [self] () -> Duration? in
+                let pause = try discard(by: table, needed: needed, limit: mayEvict && isComplete ? limit : nil)
                 try store.emptyTrash()
+                guard isComplete else { return Self.leaderRetryDelay }
                 writeMetadata(by: table)
                 return pause
             }
         }
     }
+
+    /// The data sets that have an entry in this node's store.
+    func storedNames() async -> Set<DatasetID> { await onThread { [store] in Set(store.entries().map(\.name)) } }
 
     /// Moves entries to the trash; without a `limit`, it purges but does not evict.
     private func discard(by table: DatasetTable, needed: Set<DatasetVersionID>, limit: ByteCount?) throws -> Duration? {

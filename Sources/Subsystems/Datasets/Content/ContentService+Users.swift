@@ -51,10 +51,11 @@ extension ContentService {
     func download(_ request: WireDatasetReadRequest, _ replies: Replies<WireDatasetPiece>) async throws {
         let user = replies.call.requester
         let id = request.id
-        func readable(in state: ClusterState) throws -> DatasetVersion {
-            try state.readableVersion(DatasetReference(id.name, id.number), for: user, at: now())
+        func readable() async throws -> DatasetVersion {
+            try await replica.state(withDataset: id.name, on: node)
+                .readableVersion(DatasetReference(id.name, id.number), for: user, at: now())
         }
-        let version = try readable(in: await replica.state)
+        let version = try await readable()
         guard let ticket = tickets.withLock({ $0[user]?.last { $0.version == id } }), ticket.expires > .now else {
             throw RPCFailure(.unavailable, "the leader has not admitted this download on node \(node); start it again")
         }
@@ -62,7 +63,7 @@ extension ContentService {
             if request.hasFiles, case .storage = version.content.origin {
                 try await cacheBucket(of: version, key: ticket.key, Progress())
             }
-            try await stream(version, request, to: replies) { _ = try readable(in: $0) }
+            try await stream(version, request, to: replies) { _ = try await readable() }
         }
     }
 
@@ -70,7 +71,7 @@ extension ContentService {
         guard (1...10_000).contains(request.paths.count) else { throw RPCFailure(.invalid, "name 1 to 10,000 files") }
         let user = call.requester
         let name = DatasetID(rawValue: request.name)
-        let dataset = try await replica.state.managedDataset(
+        let dataset = try await replica.state(withDataset: name, on: node).managedDataset(
             name,
             by: user,
             isAdministrator: call.peer.right == .admin,
@@ -159,7 +160,9 @@ extension ContentService {
         if order.version != 0 {
             let reference = DatasetReference(name, Int(order.version))
             try await mappingErrors {
-                let version = try await retryingCheck { try $0.readableVersion(reference, for: user, at: now()) }
+                let version = try await retryingCheck(of: name) {
+                    try $0.readableVersion(reference, for: user, at: now())
+                }
                 try requirePresent(version)
                 if order.verify { return beginVerification(of: version) }
                 _ = try await sharedFolder(of: version)

@@ -94,21 +94,26 @@ package final class ContentService: Sendable {
     }
 
     func dataset(_ name: DatasetID) async throws -> Dataset {
-        guard let dataset = await replica.state.datasets[name] else { throw ContentError("the data set is unknown") }
+        guard let dataset = try await replica.state(withDataset: name, on: node).datasets[name] else {
+            throw ContentError("the data set is unknown")
+        }
         return dataset
     }
 
     /// Repeats a check for up to two seconds: the caller may have applied more of the Raft log than this node.
-    func retryingCheck<Value>(_ check: (ClusterState) throws -> Value) async throws -> Value {
+    func retryingCheck<Value>(of name: DatasetID, _ check: (ClusterState) throws -> Value) async throws -> Value {
+        if await replica.isWorkerView, let value = try? check(await replica.state(withDataset: name, on: node)) {
+            return value
+        }
         if let state = try await replica.wait(within: .seconds(2), until: { (try? check($0)) != nil }) {
             return try check(state)
         }
-        return try check(await replica.state)
+        return try check(await replica.state(withDataset: name, on: node))
     }
 
     /// Returns the data set, or throws if the user may not add a version on this node.
     func writableDataset(_ name: String, by user: UserID) async throws -> Dataset {
-        try await retryingCheck { state in
+        try await retryingCheck(of: DatasetID(rawValue: name)) { state in
             let dataset = try state.dataset(DatasetID(rawValue: name), for: user, to: .write, at: now())
             guard state.node(node)?.isInAllowedSites(dataset.sites) == true else {
                 throw RPCFailure(.forbidden, "node \(node) is outside the sites of data set '\(name)'")

@@ -1,6 +1,7 @@
 import ClusterState
 import JobModel
 import Logging
+import Replication
 
 import class Containers.WritePermit
 
@@ -20,6 +21,7 @@ import class Containers.WritePermit
     var logger: Logger { runner.logger }
     var hasLease: Bool { runner.fence.mayRun }
     var isAgentStopping: Bool { runner.controller.isStopping }
+    var replica: Replica { runner.controller.replica }
 
     // MARK: The container
 

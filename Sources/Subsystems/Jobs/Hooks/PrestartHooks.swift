@@ -1,5 +1,6 @@
 import JobModel
 import ClusterState
+import Replication
 
 /// Decrypts the job's environment, and adds the variables of its array, schedule, workflow or service.
 struct EnvironmentHook: JobHook {
@@ -31,7 +32,7 @@ struct AgentAddressHook: JobHook {
         let name = "GODWIT_AGENT"
         guard let node = state.node(context.node) else { return }
         // Other agents are listed too, because the job may migrate away from this node.
-        var agents = [node.address] + state.seeds(at: node.site)
+        var agents = await [node.address] + context.replica.bestAnswer(SiteAgentsQuery(), for: node.node)
         agents += plan.specification.environment.filter { $0.name == name }.map(\.value)
         if let port = record.agentPort { agents = ["127.0.0.1:\(port)"] + (node.owner == nil ? [] : agents) }
         plan.specification.environment.append(.init(name: name, value: agents.joined(separator: ",")))

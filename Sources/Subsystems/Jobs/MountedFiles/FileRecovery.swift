@@ -4,6 +4,7 @@ import Copies
 import FileJournal
 import JobModel
 import LinuxSystem
+import Replication
 
 /// Rolls back a job's mounted files before it resumes from a checkpoint or starts again.
 ///
@@ -115,7 +116,9 @@ import LinuxSystem
             incarnation: plan.key.incarnation.rawValue,
             unusedIncarnation: record.lastIncarnation?.rawValue
         )
-        let neighbours = await context.newestState.otherWriters(of: record, since: time)
+        let query = OtherWritersQuery(job: record.id, since: time)
+        let neighbours =
+            (try? await context.replica.answer(query, for: context.node)).map(OtherWriters.jobs) ?? .unknown
         let members = await context.newestState.otherMembers(of: record)
         return try await tryOnThread {
             try mounts.map { try MountRollback($0, to: point, otherWriters: neighbours, members: members) }

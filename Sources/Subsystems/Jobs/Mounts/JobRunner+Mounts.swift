@@ -6,7 +6,7 @@ extension JobRunner {
     /// Throws a ``MountFault`` if the node cannot give the job one of its paths.
     func checkMounts(of record: JobRecord) async throws {
         guard record.specification.touchesNodePaths else { return }
-        try await settings.mounts.check(record, on: node, await newestState)
+        try await settings.mounts.check(record, on: node, await newestState, replica: controller.replica)
     }
 }
 
@@ -18,7 +18,7 @@ extension NodeController {
         guard !running.isEmpty || settings.mounts.hasFaults else { return }
         nextMountCheck = nil
         Task(name: "mounts.review") {
-            try? await settings.mounts.recheck(running: running, on: node, state)
+            try? await settings.mounts.recheck(running: running, on: node, state, replica: replica)
             nextMountCheck = monotonicNow() + MountMonitor.period
         }
     }

@@ -1,6 +1,7 @@
 import ClusterState
 import JobModel
 import Placement
+import Replication
 
 /// A path on the node that a job uses.
 struct RequiredPath: Sendable, Hashable {
@@ -119,7 +120,7 @@ extension ClusterState {
     }
 
     /// Whether the fault is the node's and not the job's, and is still relevant.
-    func isNodeFault(_ node: NodeID, for fault: MountFault) -> Bool {
+    func isNodeFault(_ node: NodeID, for fault: MountFault, asking replica: Replica) async -> Bool {
         if case .automountFailed = fault.state {
             // A script gets all folders that are open to its user, but has not asked for them.
             guard let job = job(fault.job), !job.state.isFinal else { return false }
@@ -130,8 +131,8 @@ extension ClusterState {
         case .harmless: return false
         case .storage(let name): return volumes.storage(name).map(mountSentinel) == fault.need.path
         case .ambiguous:
-            guard let job = job(fault.job), !job.state.isFinal else { return false }
-            return nodes.contains { $0.node != node && $0.mayHaveMounts(of: job) }
+            // Without an answer the job waits, which is better than failing it.
+            return (try? await replica.answer(OtherMountsQuery(job: fault.job), for: node, retries: false)) ?? true
         }
     }
 
@@ -140,13 +141,13 @@ extension ClusterState {
     /// The mount point also exists while nothing is mounted, so the folder created for the first volume is used if
     /// there is one.
     private func mountSentinel(_ storage: VolumeStorage) -> String {
-        volumes.all.contains { $0.storage == storage.name && $0.measurement != nil } ? storage.root : storage.path
+        hasVolumeFolders(on: storage) ? storage.root : storage.path
     }
 }
 
 extension NodeRecord {
     /// Whether the job could run here, and the node has reported none of its mounts as unavailable.
-    fileprivate func mayHaveMounts(of job: JobRecord) -> Bool {
+    func mayHaveMounts(of job: JobRecord) -> Bool {
         let specification = job.specification
         return acceptsAssignments && admits(job) && memory >= job.memoryLimit ?? .zero
             && deviceCount >= specification.resources.gpus

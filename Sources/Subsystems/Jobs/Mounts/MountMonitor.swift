@@ -1,5 +1,6 @@
 import ClusterState
 package import JobModel
+import Replication
 import Synchronization
 
 /// Checks a job's paths before the node accesses them, and remembers each fault until it is resolved.
@@ -31,23 +32,23 @@ package final class MountMonitor: Sendable {
     }
 
     /// Throws a ``MountFault`` if one of the job's paths is unavailable and the node, not the job, is at fault.
-    func check(_ job: JobRecord, on node: NodeID, _ state: ClusterState) async throws {
+    func check(_ job: JobRecord, on node: NodeID, _ state: ClusterState, replica: Replica) async throws {
         for requiredPath in state.requiredPaths(of: job, on: node) {
             let owner = job.arrayID ?? job.id
             let fault = MountFault(need: requiredPath, state: try await probe(requiredPath.path), job: owner)
-            guard state.isNodeFault(node, for: fault) else { continue }
+            guard await state.isNodeFault(node, for: fault, asking: replica) else { continue }
             recordFault(fault)
             throw fault
         }
     }
 
     /// Forgets resolved faults, and checks the mounts of running jobs for hangs.
-    func recheck(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState) async throws {
+    func recheck(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState, replica: Replica) async throws {
         for fault in faults.withLock({ $0 }) {
             var current = fault
             current.state = try await probe(fault.need.path)
             let isUnchanged = current.key == fault.key && current.description == fault.description
-            if !isUnchanged || !state.isNodeFault(node, for: current) {
+            if await !state.isNodeFault(node, for: current, asking: replica) || !isUnchanged {
                 faults.withLock { $0.removeAll { $0 == fault } }
             }
         }

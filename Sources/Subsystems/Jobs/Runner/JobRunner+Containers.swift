@@ -117,6 +117,12 @@ extension JobRunner {
             // The agent is stopping, and the next one runs the hooks again.
             if Task.isCancelled { return }
         }
+        succeededTask = nil
+        if cause == .exited(code: 0), let task = await newestState.job(job), task.role.isSummarizedByParent,
+            task.deadline == nil, task.state != .stopping, !task.specification.files.hasOutput
+        {
+            succeededTask = (task.specification.name, task.submitter)
+        }
         let end = ContainerEnd(
             exit: cause,
             time: moment,

@@ -55,6 +55,8 @@ import Waiting
     var taskStart: (array: JobID, time: Timestamp)?
     /// The policy's last allocation and forecast, with the newest samples.
     var runtimeStatus: JobRuntimeStatus?
+    /// The metric labels of an array task without a deadline whose last container has succeeded.
+    var succeededTask: (name: String, user: UserID)?
     /// The vCPUs that the job can use (`QoS.JobView.width`), kept while the CPU policy does not track the job.
     var usableVCPUs: VCPUCount?
     /// Whether the job has data whose file names must stay out of the replicated log.
@@ -132,6 +134,11 @@ import Waiting
         // Reading the job archive forces a write. For an array task the archived record is needed only to learn whether
         // the task met its deadline, so a task without a deadline skips the read.
         if runtimeStatus != nil, let task = state.endedTask(job), task.deadline == nil { forgetRuntimeStatus(task) }
+        // A view has no outcomes of tasks, and the leader should not be asked about each.
+        if state.isWorkerView, let succeededTask, runtimeStatus.take() != nil {
+            metrics.removeJob(name: succeededTask.name, user: succeededTask.user)
+            metrics.jobsCompleted.increment()
+        }
         if runtimeStatus != nil {
             Task(name: "job.forget") {
                 if let record = try? await controller.replica.job(job) { forgetRuntimeStatus(record) }

@@ -9,9 +9,6 @@ import Transport
 
 /// The folders on this node's storages that belong to no volume.
 package actor UnknownVolumes: UnknownDataStore {
-    /// How many nodes scan a shared storage; a single node might not have the storage mounted.
-    private static let scannerLimit = 3
-
     package nonisolated let kind = WireUnknownItem.Kind.volume
     private let node: NodeID
     private let replica: Replica
@@ -25,11 +22,9 @@ package actor UnknownVolumes: UnknownDataStore {
     }
 
     package func unknownItems() async throws -> [WireUnknownItem] {
-        let before = await replica.state
-        let storages = before.volumes.storages.filter { storage in
-            let eligibleNodes = before.nodes.filter { $0.state == .active && $0.hasStorage(of: storage.nodes) }
-            return eligibleNodes.prefix(Self.scannerLimit).contains { $0.node == node }
-        }
+        let storages = await replica.state.storagesToScan(on: node)
+        guard !storages.isEmpty else { return [] }
+        let before = try await replica.answer(VolumeFoldersQuery(), for: node, retries: false)
         for storage in storages where rootsBeingListed.insert(storage.root).inserted {
             Task(name: "volume.scan") {
                 let found = await onThread { storage.folders() }
@@ -45,9 +40,9 @@ package actor UnknownVolumes: UnknownDataStore {
             try await Task.sleep(for: .milliseconds(20))
         }
         // A volume may have been created or deleted meanwhile.
-        let known = await replica.state.volumes.folderNames.union(before.volumes.folderNames)
+        let known = try await replica.answer(VolumeFoldersQuery(), for: node, retries: false).union(before)
         return storages.flatMap { storage in
-            (folders[storage.root] ?? []).filter { !known.contains($0) }.map { folder in
+            (folders[storage.root] ?? []).filter { !known.contains($0.description) }.map { folder in
                 var item = WireUnknownItem(kind, "\(storage.name)/\(folder)")
                 item.user = folder.id.owner.rawValue
                 item.detail = "\(storage.root)/\(folder)"

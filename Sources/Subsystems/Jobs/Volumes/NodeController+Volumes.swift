@@ -34,6 +34,13 @@ extension NodeController {
         }
     }
 
+    private func folder(ofVolume id: VolumeID) async -> VolumeFolder? {
+        let state = await newestState
+        var volume = state.volumes[id]
+        if volume == nil { volume = await replica.bestAnswer(VolumeQuery(id: id), for: node) }
+        return volume.flatMap { state.folder(of: $0) }
+    }
+
     private func writers(of id: VolumeID) -> [JobRunner] {
         runners.values.filter { $0.isRunning && $0.container?.writtenVolumes.contains(id) == true }
     }
@@ -45,7 +52,7 @@ extension NodeController {
             volumeTasks.watched[id] = false
             try? await Task.sleep(for: QuotaMonitor.period)
             isLast = writers(of: id).isEmpty && volumeTasks.watched[id] == false
-            guard let folder = await newestState.folder(of: id),
+            guard let folder = await folder(ofVolume: id),
                 let space = await onThread({ try? FileSystem.space(at: folder.path) }),
                 watch.isDue(free: space.free, quota: folder.volume.quota, now: monotonicNow()) || isLast
             else { continue }
@@ -57,7 +64,9 @@ extension NodeController {
             }
             let deleted = await deletedBytes(in: id)
             // The quota may have changed meanwhile.
-            guard let volume = await newestState.volumes[id], volume.number == folder.volume.number else { continue }
+            guard let volume = await self.folder(ofVolume: id)?.volume, volume.number == folder.volume.number else {
+                continue
+            }
             let used = QuotaMonitor.chargedBytes(of: use) + deleted
             if watch.isExceeded(by: used, of: volume, cost: monotonicNow() - began, now: monotonicNow()) {
                 await killWriters(of: id, as: .volumeFull(name: id.name, used: used, quota: volume.quota))
@@ -102,8 +111,8 @@ extension NodeController {
 
     /// Starts deleting the files of the removed volumes that this node is responsible for.
     func deleteRemovedVolumes(_ state: ClusterState) {
-        for volume in state.volumes.all where volume.state == .removing && state.deleter(of: volume) == node {
-            guard volumeTasks.deleting.count < 8, let folder = state.folder(of: volume.id),
+        for volume in state.volumesToDelete(on: node) {
+            guard volumeTasks.deleting.count < 8, let folder = state.folder(of: volume),
                 volumeTasks.deleting.insert(volume.id).inserted
             else { continue }
             Task(name: "volume.delete") {

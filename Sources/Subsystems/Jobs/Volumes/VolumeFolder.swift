@@ -82,9 +82,8 @@ struct VolumeFolder: Sendable {
 }
 
 extension ClusterState {
-    func folder(of id: VolumeID) -> VolumeFolder? {
-        guard let volume = volumes[id], let storage = volumes.storage(volume.storage) else { return nil }
-        return VolumeFolder(volume: volume, storage: storage)
+    func folder(of volume: Volume) -> VolumeFolder? {
+        volumes.storage(volume.storage).map { VolumeFolder(volume: volume, storage: $0) }
     }
 
     /// The folders of a job's volumes in mount order, or the reason why the job cannot mount them on the node.
