@@ -102,6 +102,9 @@ struct NetworkViewTests {
         }
         #expect(verdicts(cluster.views[nodes[4]]) == [true, true, false, false, false, false, false, true])
         #expect(verdicts(cluster.views[nodes[4]]) == verdicts(cluster.state))
+        let query = ConnectionQuery(account: AccountID(rawValue: "ada"))
+        let answer = query.answer(in: cluster.state, for: nodes[5])
+        #expect(verdicts(cluster.views[nodes[5]].map { query.completing($0, with: answer) }) == verdicts(cluster.state))
     }
 
     @Test func `An ingress node has a service's endpoints, but not its command`() throws {

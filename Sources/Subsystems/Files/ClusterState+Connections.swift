@@ -1,6 +1,7 @@
 package import ClusterState
 package import JobModel
 import LinuxSystem
+package import Replication
 
 extension ClusterState {
     /// Returns the filter for the connections that a node opens on a job's behalf; nil unless the job is isolated.
@@ -12,6 +13,19 @@ extension ClusterState {
     ) -> (@Sendable (String, UInt16) -> String?)? {
         guard let account else { return nil }
         return { refusal(ofConnectionTo: $0, port: $1, for: account, on: node, localAddresses: Machine.addresses()) }
+    }
+}
+
+extension Replica {
+    /// Returns the filter for an account's connections on a node that may run none of its jobs.
+    package func connectionRefusal(
+        for account: AccountID?,
+        on node: NodeID
+    ) async throws -> (@Sendable (String, UInt16) -> String?)? {
+        guard let account, state.isWorkerView else { return state.connectionRefusal(for: account, on: node) }
+        let query = ConnectionQuery(account: account)
+        let addresses = try await answer(query, for: node)
+        return query.completing(state, with: addresses).connectionRefusal(for: account, on: node)
     }
 }
 

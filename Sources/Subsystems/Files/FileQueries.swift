@@ -5,7 +5,8 @@ import JobModel
 package enum FileQueries {
     /// The queries that the leader must answer.
     package static let all: [any StateQuery.Type] = [
-        FilePeersQuery.self, NeededFilesQuery.self, SharedOutputQuery.self, OwnedDatasetsQuery.self,
+        ConnectionQuery.self, FilePeersQuery.self, NeededFilesQuery.self, SharedOutputQuery.self,
+        OwnedDatasetsQuery.self,
     ]
 }
 

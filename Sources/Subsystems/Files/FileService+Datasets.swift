@@ -65,7 +65,7 @@ extension FileService {
             location: place,
             storage: try ObjectStorage(secret: key, named: name),
             listing: try BucketListing(of: place, secret: key, named: name),
-            http: unrestrictedHTTP.withAddressCheck(await replica.state.connectionRefusal(for: account, on: node))
+            http: unrestrictedHTTP.withAddressCheck(try await replica.connectionRefusal(for: account, on: node))
         )
     }
 

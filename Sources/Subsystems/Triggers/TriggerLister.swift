@@ -123,7 +123,7 @@ package final class TriggerLister: TriggerSource {
         let state = await replica.state
         let account = state.node(node)?.owner?.user == query.owner ? nil : query.account
         let context = account.map { state.access.securityContext(of: query.owner, boundTo: $0) }
-        let refusal = state.connectionRefusal(for: query.isolatedAccount, on: node)
+        let refusal = try await replica.connectionRefusal(for: query.isolatedAccount, on: node)
         do { return try await local.list(query, login: login, under: context, refusing: refusal) } catch {
             try Task.checkCancellation()
             throw RPCFailure(.conflict, "\(error)")
