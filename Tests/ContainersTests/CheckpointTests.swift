@@ -307,6 +307,10 @@ struct CheckpointTests {
                         .externalUnixSocket
                     ]
                 )
+                // A command has no PID file while runc starts it.
+                try FileSystem.createFolder(node.runtime.folder(of: outer.id).path + "/command-1")
+                let blockers = try await node.runtime.checkpointBlockers(of: outer.id, tcpEstablished: false)
+                #expect(blockers.first?.reason.contains("job exec") == true)
             }
         }
     }

@@ -167,6 +167,11 @@ extension ContainerRuntime {
         try await folder(of: id).waitForCommands(within: .seconds(2)) { ContainerCommand.session($0) == nil }
     }
 
+    /// Whether runc is still starting a command.
+    func hasStartingCommand(in id: ContainerID) throws -> Bool {
+        try folder(of: id).commands.contains { ContainerCommand.session($0) == nil }
+    }
+
     /// The container's processes, excluding `job exec` commands, which checkpoints omit.
     package func ownProcesses(of id: ContainerID) throws -> [Int32] {
         let sessions = try folder(of: id).commands.compactMap(ContainerCommand.session)

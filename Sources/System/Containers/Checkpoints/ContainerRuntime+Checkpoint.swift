@@ -7,7 +7,7 @@ internal import ResourceSamples
 internal import Synchronization
 
 extension ContainerRuntime {
-    /// The pauses between searches while a TCP connection is the only blocker.
+    /// The pauses between searches while a connection is the only blocker.
     private static let connectionRetryDelays: [Duration] = [.milliseconds(200), .milliseconds(600), .seconds(1)]
 
     /// Returns the known blockers for a checkpoint of the container.
@@ -25,7 +25,18 @@ extension ContainerRuntime {
             refusesStopped: try !isPortable(id) && cgroup(of: id).freezerBlocksPtrace,
             peers: peers ?? nil
         )
-        return search.run()
+        let hadStartingCommand = try hasStartingCommand(in: id)
+        let blockers = search.run()
+        guard try hadStartingCommand || hasStartingCommand(in: id) else { return blockers }
+        return blockers.map { blocker in
+            guard blocker.kind == .externalUnixSocket else { return blocker }
+            return CheckpointBlocker(
+                kind: blocker.kind,
+                process: blocker.process,
+                reason: "A `job exec` command or a health check is still starting in the container.",
+                remedy: "Try again when it has started."
+            )
+        }
     }
 
     /// Throws if a checkpoint is certain to fail.
@@ -60,8 +71,10 @@ extension ContainerRuntime {
         try await requireReopenable(files, of: id)
         _ = try await PreservedInodes.find(among: files, in: self.folder(of: id))
         var blockers = try await checkpointBlockers(of: id, tcpEstablished: tcpEstablished)
-        // A connection within the job has only one known end while it is being opened or closed.
-        for delay in Self.connectionRetryDelays where blockers.map(\.kind) == [.establishedTCP] {
+        // A connection within the job has only one known end while it is being opened or closed, and a `job exec`
+        // command is connected to runc while it starts.
+        for delay in Self.connectionRetryDelays
+        where !blockers.isEmpty && blockers.allSatisfy({ [.establishedTCP, .externalUnixSocket].contains($0.kind) }) {
             try await Task.sleep(for: delay)
             blockers = try await checkpointBlockers(of: id, tcpEstablished: tcpEstablished)
         }
