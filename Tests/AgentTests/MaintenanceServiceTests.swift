@@ -1,5 +1,6 @@
 import JobModel
 import ClusterState
+import LinuxSystem
 import Synchronization
 import Testing
 
@@ -30,6 +31,28 @@ struct MaintenanceServiceTests {
         let running = try await bench.running(Bench.specification("running"))
         bench.host.plantOutput(of: running)
         return (ended, running)
+    }
+
+    @Test(arguments: [true, false])
+    func `A worker deletes only the data of jobs that the leader lacks`(hasLeader: Bool) async throws {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let worker = try await bench.worker("w", seeds: ["a"])
+            let foreign = try await agents[0].submit("foreign", on: agents[0].node)
+            let purged = JobID(rawValue: "purgedaaaaaa")
+            for job in [foreign, purged] { worker.host.plantOutput(of: job) }
+            worker.host.imageHolders.withLock { $0 = [foreign] }
+            if !hasLeader { await agents[0].kill() }
+            let service = MaintenanceService(
+                replica: worker.replica,
+                store: worker.store,
+                host: worker.host,
+                logger: worker.base.logger,
+                now: { WallClock.now() }
+            )
+            await service.runPass()
+            #expect(worker.host.forgottenJobs == (hasLeader ? [purged] : []))
+            #expect(worker.host.jobsWithImages() == [foreign])
+        }
     }
 
     @Test func `A pass with nothing to forget writes no entry`() async throws {

@@ -41,6 +41,25 @@ struct VolumeTests {
         return job
     }
 
+    @Test mutating func `A view has no foreign volumes, but knows which ones its node must delete`() {
+        var dispatcher = ViewDispatcher()
+        var view = ClusterState()
+        func update(to state: ClusterState) {
+            _ = dispatcher.advance(to: state, replicas: [])
+            if !view.isView { dispatcher.subscribe(Bench.node) }
+            _ = view.applyViewChanges(dispatcher.takeChanges(for: Bench.node))
+        }
+        update(to: bench.state)
+        bench.apply(.volume(report(500)))
+        update(to: bench.state)
+        #expect(view.volumes.all.isEmpty)
+        #expect(view.hasVolumeFolders(on: storage))
+        #expect(view.storagesToScan(on: Bench.node) == [storage])
+        bench.apply(.volume(.removeVolume(id: id("a"), by: Bench.user, time: Self.time)))
+        update(to: bench.state)
+        #expect(view.volumesToDelete(on: Bench.node).map(\.id) == [id("a")])
+    }
+
     @Test mutating func badRequestsChangeNothing() {
         bench.apply(.volume(report(500)))
         bench.submit(job(reading: ["a"]))

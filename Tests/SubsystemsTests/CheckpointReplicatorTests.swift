@@ -68,6 +68,45 @@ struct CheckpointReplicatorTests {
         return holders
     }
 
+    @Test func `Workers with views copy a checkpoint between them, and keep it`() async throws {
+        try await ClusterBench.withWorkers { leader, workers in
+            let job = try await leader.submit("copied", replicas: 2, on: workers[0].node)
+            let entry = try await Self.taken(job, on: [leader])
+            _ = try await Self.copied(job, entry.generation, to: 3, among: [leader] + workers)
+            for worker in workers {
+                for _ in 1...2 { await worker.copies.sweep() }
+                #expect(worker.images.generations(of: job) == [entry.generation.rawValue])
+                #expect(try await worker.copies.unknownCheckpoints()?.isEmpty == true)
+            }
+        }
+    }
+
+    @Test func `A worker keeps an unrecorded checkpoint of a live job that its view lacks`() async throws {
+        try await ClusterBench.withWorkers { leader, workers in
+            let job = try await leader.submit("foreign", replicas: 0, on: leader.node)
+            let entry = try await Self.taken(job, on: [leader])
+            let unrecorded = try await leader.submit("other", replicas: 0, on: leader.node)
+            let worker = workers[0]
+            try await ClusterBench.until { await worker.copies.unknownJobs.all != nil }
+            for id in [job, unrecorded] { worker.images.put(CheckpointRecord(entry, of: id)) }
+            try await ClusterBench.until { worker.images.generations(of: job).isEmpty }
+            for _ in 1...2 { await worker.copies.sweep() }
+            #expect(try await worker.copies.unknownCheckpoints()?.map(\.job) == [unrecorded])
+        }
+    }
+
+    @Test func `A worker refuses a checkpoint to a node that has no part in the job`() async throws {
+        try await ClusterBench.withWorkers { leader, workers in
+            let job = try await leader.submit("private", replicas: 0, on: workers[0].node)
+            let entry = try await Self.taken(job, on: [leader])
+            let request = CopyRequest(job: job, generation: entry.generation, digest: "", offset: 0, isUrgent: false)
+            let failure = await #expect(throws: RPCFailure.self) {
+                try await workers[0].copies.requireCheckpointAccess(of: workers[1].node, isOwned: false, for: request)
+            }
+            #expect(failure?.code == .forbidden)
+        }
+    }
+
     @Test("a checkpoint is copied to another node, and the job is restored from it when its own node is lost")
     func lostNode() async throws {
         try await ClusterBench.with(["a", "b", "c"], fencing: ClusterBench.shortFencing) { bench, agents in

@@ -22,7 +22,12 @@ struct ContentServiceTests {
     private let scratch = ScratchStore()
 
     /// Uploads a version whose files contain their own names; `sent` are the bytes that the client streams.
-    private func upload(_ files: [String], sending sent: String, to agent: ClusterAgent) async throws -> Manifest {
+    private func upload(
+        _ files: [String],
+        sending sent: String,
+        to agent: ClusterAgent,
+        replicas: UInt32 = 2
+    ) async throws -> Manifest {
         try FileSystem.createFolder(scratch.folder)
         for file in files { try FileSystem.replace("\(scratch.folder)/\(file)", with: file) }
         let manifest = try SourceFolder(PathDescriptor(scratch.folder)).manifest { _, _ in }
@@ -30,7 +35,7 @@ struct ContentServiceTests {
         open.name = Self.name.rawValue
         open.purpose = .upload
         open.create = await agent.replica.state.datasets[Self.name] == nil
-        open.replicas = 2
+        open.replicas = replicas
         _ = try await ClusterBench.oncePossible { try await agent.ask(.datasetOpen, open) }
         var header = WireDatasetUploadRequest()
         header.name = Self.name.rawValue
@@ -93,6 +98,29 @@ struct ContentServiceTests {
             service.beginVerification(of: try await service.dataset(Self.name).usableVersion(1))
             try await ClusterBench.until { entry(manifest, on: agent).isDamaged }
             await #expect(throws: ContainerError.self) { try await service.datasetMounts(of: job.id) }
+        }
+    }
+
+    @Test func `A worker's cached copy is not unknown, and is purged although its view lacks the data set`()
+        async throws
+    {
+        try await ClusterBench.withWorkers { leader, workers in
+            let manifest = try await upload(["one"], sending: "one", to: workers[0], replicas: 1)
+            try await commit(manifest, on: workers[0])
+            let reader = workers[1]
+            let job = try await reader.runJob(with: #""datasets": [{"name": "scans", "to": "/data"}]"#)
+            let service = reader.fileServices.content
+            try await service.fetchDatasets(of: job.id)
+            try await leader.replica.propose(
+                .job(.requestCancel(job: job.id, grace: .zero, by: job.submitter, time: WallClock.now()))
+            )
+            try await ClusterBench.until { await reader.replica.state.datasets.all.isEmpty }
+            try await service.collectGarbage(evictingDownTo: .gibibytes(1))
+            #expect(entry(manifest, on: reader).hasTree)
+            #expect(try await service.unknownItems().isEmpty)
+
+            _ = try await leader.ask(.datasetWithdraw, WireDatasetWithdrawRequest.with { $0.name = "scans@1" })
+            try await ClusterBench.until { workers.allSatisfy { !entry(manifest, on: $0).hasTree } }
         }
     }
 

@@ -13,6 +13,18 @@ import Transport
 @testable import Methods
 
 extension ClusterBench {
+    /// Runs a leader and two workers with views, whose file services use real folders.
+    static func withWorkers(
+        _ body: (_ leader: ClusterAgent, _ workers: [ClusterAgent]) async throws -> Void
+    ) async throws {
+        try await $hasNodeFiles.withValue(true) {
+            try await with(["a"]) { bench, agents in
+                let workers = [try await bench.worker("v", seeds: ["a"]), try await bench.worker("w", seeds: ["a"])]
+                try await body(agents[0], workers)
+            }
+        }
+    }
+
     /// Runs agents whose file services use real folders, and passes the first agent and all of them.
     static func withFiles(
         _ names: [String] = ["a"],

@@ -3,6 +3,7 @@ import Containers
 import ControlMessages
 import Digests
 import FoundationEssentials
+import Glibc
 import JobModel
 import LinuxSystem
 import Methods
@@ -93,6 +94,39 @@ struct FileServiceTests {
             let supplies = try await second.fileServices.files.fetchInputs(of: job.id, environment: [])
             #expect(supplies.files == [ContainerFile(.shared(copy), at: "/in")])
             #expect(try FileSystem.readText(copy) == content)
+        }
+    }
+
+    @Test func `A worker keeps and serves the only copy of an upload for a job that its view lacks`() async throws {
+        try await ClusterBench.withWorkers { leader, workers in
+            let holder = workers[0]
+            let service = holder.fileServices.files
+            func collectOldFiles() async {
+                let used = timeval(tv_sec: 1, tv_usec: 0)
+                _ = unsafe utimes(FileSystem.parent(of: entry(on: holder).contentPath), [used, used])
+                await service.collectGarbage(in: holder.replica.state)
+            }
+            for agent in [leader, holder] { try await upload(content, to: agent) }
+            let job = try await workers[1].runJob(
+                with: #""files": [{"from": "/sent", "to": "/in", "sha256": "\#(digest)"}]"#
+            )
+            await collectOldFiles()
+            #expect(entry(on: holder).hasContent)
+
+            // The lock keeps the leader from restoring its own copy.
+            try await leader.fileServices.files.store.withLock(entry(on: leader)) {
+                try FileSystem.removeAll(entry(on: leader).contentPath)
+                _ = try await workers[1].fileServices.files.fetchInputs(of: job.id, environment: [])
+            }
+            #expect(entry(on: workers[1]).hasContent)
+
+            try await leader.replica.propose(
+                .job(.requestCancel(job: job.id, grace: .zero, by: job.submitter, time: WallClock.now()))
+            )
+            try await ClusterBench.until {
+                await collectOldFiles()
+                return !entry(on: holder).hasContent
+            }
         }
     }
 

@@ -24,7 +24,8 @@ extension FileService {
 
     func listKeptOutput(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         let viewer = await replica.visibility
-        let resolvedID = JobNumber(request.job) == nil ? nil : try? await replica.resolve(request.job).id.rawValue
+        let resolvedID =
+            JobNumber(request.job) == nil ? nil : try? await replica.resolve(forOutput: request.job).id.rawValue
         let order = WireKeptOutputOrder.with {
             let isOwnOnly = call.peer.right != .admin && viewer.sharedAccounts.isEmpty
             $0.id = resolvedID ?? request.job

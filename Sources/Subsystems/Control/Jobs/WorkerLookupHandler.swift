@@ -49,27 +49,10 @@ struct WorkerLookupHandler: Sendable {
 extension FullReplicas {
     /// Resolves a job that this worker has run, also if it is archived.
     func job(_ reference: String, for viewer: Viewer) async throws -> (record: JobRecord, history: JobNodeHistory) {
-        var request = WireJobLookupRequest()
-        request.job = reference
-        request.user = viewer.user?.rawValue ?? ""
-        request.seesAll = viewer.seesAll
-        let reply = try await call(.jobLookup, request)
+        let reply = try await lookUpJob(reference, for: viewer)
         return (
             try StateCoding.decode(JobRecord.self, from: Array(reply.record)),
             try StateCoding.decode(JobNodeHistory.self, from: Array(reply.nodeHistory))
         )
     }
-}
-
-extension Method<WireJobLookupRequest, WireJobLookupReply> {
-    /// Asks a full replica for a job that the calling worker has run.
-    static let jobLookup = Self(
-        .jobLookup,
-        routing: .local,
-        permission: .node,
-        on: .assignedJob,
-        lane: .cluster,
-        lineage: .field(\.lineage),
-        timeout: { _ in .seconds(3) }
-    )
 }
