@@ -15,6 +15,8 @@ struct EndpointTests {
         .echo: "measures the RPC layer",
         .viewFollow: "is for agents", .viewPropose: "is for agents", .viewArchive: "is for agents",
         .tunnel: "is for agents", .outputCollect: "is for agents",
+        .stateQuery: "is for agents", .keyLookup: "is for agents", .jobLookup: "is for agents",
+        .grantCheck: "is for agents", .resizeApply: "is for agents", .scrape: "is for agents",
         .enrol: "is called by machines that join",
         .portOpen: "forwards TCP connections",
         .portConnect: "forwards TCP connections; exec uses it",
