@@ -88,8 +88,7 @@ package struct PlacementCandidate: Sendable {
             { heldGPUs[node] = record.gpuClaims(on: node) }
         }
         if record.state == .queued, checkpoint == nil, record.lastExit.map(ExitDiagnosis.isLoss) == true,
-            specification.checkpoint.recovery == .restore, !specification.type.servesRequests,
-            specification.hasWritableStorage || specification.runsOnNodeFiles
+            specification.tracksFiles
         {
             rollbackNode = record.node
         }
