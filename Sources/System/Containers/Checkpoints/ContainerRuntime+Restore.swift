@@ -100,6 +100,8 @@ extension ContainerRuntime {
             try stage(specification, paths, of: request.id, hasNetworkHook: specification.makesNetwork, isRestore: true)
             try prepareOpenFiles("\(request.folder)/images/files.img", specification, in: folder)
             if map != nil { try openImages(in: request.folder) }
+            // The job may have been cancelled long ago, while a file server blocked one of the steps.
+            try Task.checkCancellation()
             func run() async throws -> RunningContainer {
                 try await failingOnForeignLock(in: request.id) {
                     try await restoreInspected(request, as: paths.unixUser, folder, cgroup)
