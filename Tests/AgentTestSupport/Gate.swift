@@ -12,6 +12,11 @@ final class Gate: Sendable {
 
     private let state = Mutex(State())
 
+    /// Whether waiting tasks behave like threads that a file server blocks.
+    private let ignoresCancellation: Bool
+
+    init(ignoringCancellation: Bool = false) { ignoresCancellation = ignoringCancellation }
+
     /// Waits until the gate is opened; a task that is cancelled goes no further.
     func pass() async throws {
         let number = state.withLock { state in
@@ -37,6 +42,7 @@ final class Gate: Sendable {
     }
 
     private func cancel(_ number: Int) {
+        if ignoresCancellation { return }
         state.withLock { $0.waiting.removeValue(forKey: number) }?.resume(throwing: CancellationError())
     }
 

@@ -102,8 +102,8 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
     }
 
     /// Holds a step until the gate is opened.
-    func hold(_ step: Step) -> Gate {
-        let gate = Gate()
+    func hold(_ step: Step, ignoringCancellation: Bool = false) -> Gate {
+        let gate = Gate(ignoringCancellation: ignoringCancellation)
         state.withLock { $0.gates[step] = gate }
         return gate
     }

@@ -178,12 +178,15 @@ import Telemetry
         else {
             return nil
         }
+        let rollback = Task(name: "restore.files") { try await recovery.prepareRestore(from: entry, on: host) }
         do {
-            switch try await recovery.prepareRestore(from: entry, on: host) {
+            switch try await StartWaiter(runner: runner, plan: plan).wait(for: rollback) {
             case .proceed: return nil
             case .restart(let reason): return (.failed(reason: reason, skippedCheckpoints: []), .checkpointOutdated)
             case .wait(let reason): return (.failed(reason: reason, skippedCheckpoints: []), .filesChanged)
             }
+        } catch _ where rollback.isCancelled {
+            return (.failed(reason: "it was being stopped", skippedCheckpoints: []), .restoreBlocked)
         } catch RestoreProblem.damaged(let reason) {
             await bestEffort("mark a checkpoint as damaged", of: job) {
                 try await checkpointStore.markDamaged(job: job, generation: generation, reason: reason)

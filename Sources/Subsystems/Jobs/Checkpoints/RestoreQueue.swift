@@ -30,7 +30,11 @@ import JobModel
             for await reason in aborts { return (.failed(reason: reason, skippedCheckpoints: []), nil) }
         }
         let shell = makeShell()
-        await runner.onAbort { shell.abort($0) }
-        return (await shell.run(), shell)
+        // The inner task is never cancelled, because an aborted shell must go on to remove its container.
+        let restore = Task<RestoreOutcome, any Error>(name: "restore.wait") {
+            await Task(name: "restore.run") { await shell.run() }.value
+        }
+        let outcome = try? await StartWaiter(runner: runner, plan: shell.plan).wait(for: restore) { shell.abort($0) }
+        return (outcome ?? .failed(reason: "\(AbandonedWork())", skippedCheckpoints: []), shell)
     }
 }

@@ -13,7 +13,7 @@ actor RestoreShell {
     /// The job that owns the checkpoint; it differs from the plan's job when one service instance is cloned from
     /// another.
     private let job: JobID
-    private let plan: ContainerPlan
+    let plan: ContainerPlan
     private let host: any CheckpointHost
     private let checkpointStore: any CheckpointStore
     private let logger: Logger

@@ -57,7 +57,7 @@ extension ContainerBasedDriver {
             return plan.image
         }
         do {
-            plan.image = try await StartWaiter(runner: runner, key: key).wait(for: startTask, of: record)
+            plan.image = try await StartWaiter(runner: runner, plan: plan).wait(for: startTask)
             metrics.containerStart.record(duration: began.duration(to: .now))
             return true
         } catch let failure as RPCFailure where failure.code == .unavailable {

@@ -3,45 +3,44 @@ import JobModel
 import LinuxSystem
 import Logging
 
-/// Waits for the start of a container, and lets a stop end the job even if a file server blocks that start.
+/// Waits for a step of a start or restore, and lets a stop end the job even if a file server blocks that step.
 ///
-/// A thread that waits for a file server cannot be interrupted. Such a start is abandoned, and cleaned up when it
-/// returns.
+/// Such a step is abandoned, and its container is removed when it returns.
 @NodeActor struct StartWaiter {
-    /// How long a cancelled start may take to return before it is abandoned.
-    private static let cancellationTimeout = Duration.seconds(5)
-
     let runner: JobRunner
-    let key: ContainerKey
+    let plan: ContainerPlan
 
-    /// Returns the result of the start, or throws `CancellationError` if it is abandoned.
-    func wait<Value: Sendable>(for start: Task<Value, any Error>, of record: JobRecord) async throws -> Value {
-        guard record.specification.touchesNodePaths else {
-            await runner.onAbort { _ in start.cancel() }
-            return try await start.value
+    /// Returns the result of the step, or throws `CancellationError` if it is abandoned.
+    ///
+    /// A stop calls `abort` with its reason, and cancels the step.
+    func wait<Value: Sendable>(
+        for step: Task<Value, any Error>,
+        abort: @escaping @Sendable (String) -> Void = { _ in }
+    ) async throws -> Value {
+        let waiting =
+            plan.specification.touchesNodePaths
+            ? Task(name: "container.start.wait") { try await step.valueUnlessAbandoned() } : step
+        await runner.onAbort { reason in
+            abort(reason)
+            waiting.cancel()
         }
-        let (results, sink) = AsyncStream<Result<Value, any Error>>.makeStream()
-        Task(name: "container.start.result") { sink.yield(await start.result) }
-        await runner.onAbort { [timeout = Self.cancellationTimeout] _ in
-            guard !start.isCancelled else { return }
-            start.cancel()
-            Task(name: "container.start.timeout") {
-                try? await Task.sleep(for: timeout)
-                sink.finish()
-            }
+        do { return try await waiting.value } catch is AbandonedWork {
+            await abandon(step)
+            throw CancellationError()
         }
-        for await result in results { return try result.get() }
-        runner.logger.warning("job.start.abandoned", metadata: ["job": "\(key)"])
+    }
+
+    private func abandon(_ step: Task<some Sendable, any Error>) async {
+        let key = plan.key
         let host = runner.host
-        await (host as? SystemContainerHost)?.disableBlockedStart(of: key)
+        runner.logger.warning("job.start.abandoned", metadata: ["job": "\(key)"])
+        await host.disableBlockedStart(of: key)
         Task(name: "container.start.abandoned") {
-            // A start that fails removes its own container.
-            guard case .success = await start.result else { return }
-            await bestEffort("remove an abandoned container", of: key) {
-                try await host.stop(key, grace: .zero)
-                try await host.remove(key)
-            }
+            // A step that fails removes its own container.
+            guard case .success = await step.result else { return }
+            // This fails if the step has left no container.
+            try? await host.stop(key, grace: .zero)
+            await bestEffort("remove an abandoned container", of: key) { try await host.remove(key) }
         }
-        throw CancellationError()
     }
 }

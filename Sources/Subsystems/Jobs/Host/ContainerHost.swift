@@ -195,6 +195,8 @@ package protocol ContainerHost: Sendable {
     ///
     /// Throws ``StartFenced`` if the node has no lease.
     func start(_ plan: ContainerPlan) async throws
+    /// Disconnects and kills what a blocked start or restore has created, so that its program does not run later.
+    func disableBlockedStart(of key: ContainerKey) async
     /// Waits until the container's first process has exited.
     ///
     /// The result is meaningless if the task was cancelled.
@@ -254,6 +256,8 @@ extension ContainerHost {
     package var network: (any NetworkHost)? { self as? any NetworkHost }
     /// A host has no batch system by default.
     package var mirroring: Mirroring? { nil }
+    /// Does nothing, for a host whose starts cannot block.
+    package func disableBlockedStart(of key: ContainerKey) async {}
     /// Applies the share as an ordinary memory limit.
     package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
         try setMemoryLimit(share, of: key)

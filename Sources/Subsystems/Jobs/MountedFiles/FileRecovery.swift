@@ -134,6 +134,8 @@ import Replication
         // result that was computed from that input.
         guard findings.conflicts.isEmpty else { return findings.possibleConflicts += rollbacks.flatMap(\.changes) }
         for rollback in rollbacks {
+            // The job may have ended long ago, while a file server blocked the comparison.
+            try Task.checkCancellation()
             let currentRecord = await context.newestState.job(record.id)
             guard currentRecord?.incarnation == plan.key.incarnation, currentRecord?.state != .stopping else {
                 throw CancellationError()

@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import tarfile
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -140,6 +141,23 @@ def hung_mount(cluster: Cluster) -> None:
     await_problem(cluster, "mountUnavailable", present=False)
 
 
+def hung_copy(cluster: Cluster) -> None:
+    """A job is cancelled although the copy of its output hangs, and the node keeps that output."""
+    prepare(cluster)
+    results = user_folder(cluster.folder / "results")
+    # The check before the copy does not look below the destination.
+    with hanging(user_folder(results / "out")):
+        output = {"to": str(results), "paths": ["/tmp/out"]}
+        job = Job(cluster, "copying", "mkdir /tmp/out; echo 42 >/tmp/out/answer; echo done", output=output, constraints=THERE)
+        eventually("its last line", lambda: "done" in job.command("logs"))
+        time.sleep(5)
+        job.command("cancel")
+        key = job.await_state("cancelled")["id"] + "-1"
+        expect("did not answer in time" in job.command("explain"), job.command("explain"))
+    cluster.godwit("output", "retry", key)
+    expect_equal("the result", (results / "out/answer").read_text(), "42\n")
+
+
 def missing_storage(cluster: Cluster) -> None:
     """A node without the storage of a volume fails no task, and takes such jobs again when it is mounted."""
     prepare(cluster)
@@ -265,4 +283,4 @@ def default_limits(cluster: Cluster) -> None:
     Job(cluster, "large", "dd if=/dev/zero of=/dev/null bs=100M count=1").await_state("failed", saying="of 32 MiB")
 
 
-CHECKS = [hung_mount, missing_storage, missing_folder, other_folder, crashing_job, memory_hog, default_limits]
+CHECKS = [hung_mount, hung_copy, missing_storage, missing_folder, other_folder, crashing_job, memory_hog, default_limits]

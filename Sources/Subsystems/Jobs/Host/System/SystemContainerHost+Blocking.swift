@@ -16,7 +16,7 @@ extension SystemContainerHost {
     }
 
     /// Disconnects and kills what a blocked start has created, so that its program does not run later.
-    func disableBlockedStart(of key: ContainerKey) async {
+    package func disableBlockedStart(of key: ContainerKey) async {
         // Both fail if the start has not created the container yet.
         try? await runtime.blockNetwork(of: id(key))
         try? await runtime.kill(id(key))
@@ -28,6 +28,29 @@ extension SystemContainerHost {
         let isUnresponsive: (any Error) -> Bool = { $0 is ContainerError }
         try await withRetries(.constant(.seconds(2)), within: timeout, if: isUnresponsive) {
             try await nodeFiles.requireResponsive(paths)
+        }
+    }
+
+    /// Runs a copy to these paths, and abandons it if it is cancelled or their file servers stop responding.
+    func copying<Value: Sendable>(
+        to paths: [String],
+        for job: JobRecord,
+        _ body: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        guard !paths.isEmpty else { return try await body() }
+        return try await withThrowingTaskGroup(of: Value?.self) { group in
+            group.addTask(name: "output.wait") {
+                try await Task(name: "output.copy") { try await body() }.valueUnlessAbandoned()
+            }
+            group.addTask(name: "output.watch") {
+                while (try? await Task.sleep(for: .seconds(60))) != nil {
+                    try await self.waitUntilResponsive(paths, for: job)
+                }
+                return nil
+            }
+            defer { group.cancelAll() }
+            for try await case let value? in group { return value }
+            throw CancellationError()
         }
     }
 

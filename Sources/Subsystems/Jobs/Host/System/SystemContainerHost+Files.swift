@@ -71,7 +71,7 @@ extension SystemContainerHost {
             let plan = reusedLogFolder == nil ? try await extractFiles(files.outputPaths, of: key, for: job) : nil
             report.missingPaths = plan?.missing ?? []
             report.warnings = plan?.warnings ?? []
-            // Check the file servers first: after a failure the output is kept, but a hanging copy cannot be cancelled.
+            // Check the file servers first, because a copy that hangs holds a thread until they answer.
             let stageOutPaths = files.stagedNodePaths.filter(\.isWritten).map(\.path)
             try await waitUntilResponsive(stageOutPaths + [job.specification.outputFolder].compactMap(\.self), for: job)
             var links: [String] = []
@@ -85,7 +85,9 @@ extension SystemContainerHost {
                 }
                 switch output.destination {
                 case .folder(let path):
-                    try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
+                    _ = try await copying(to: [path], for: job) { [runtime] in
+                        try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
+                    }
                 case .dataset:
                     // Refuse an incomplete version, because other jobs would read it at once.
                     let lacksRequired = output.requiredPaths?.contains(where: report.missingPaths.contains) == true
@@ -104,7 +106,9 @@ extension SystemContainerHost {
                     report.warnings.append(warning)
                 }
             } else {
-                report.staging = try await supplier.stageOut(plan?.staged ?? [], from: folder, for: key.job)
+                report.staging = try await copying(to: stageOutPaths, for: job) { [supplier] in
+                    try await supplier.stageOut(plan?.staged ?? [], from: folder, for: key.job)
+                }
                 links = report.staging.skippedLinks
             }
             if let first = links.first {
