@@ -101,6 +101,9 @@ def read_only(world: World) -> None:
     job = NODE[0].start("warned", "true", mounts=mounts)
     job.ended()
     expect("mode and times" in " ".join(job.do("show").split()), f"there is no warning: {job.do('show')}")
+    plain = NODE[0].start("plain-warned", "true")
+    plain.ended()
+    expect("mode or times" in " ".join(plain.do("explain").split()), f"there is no warning: {plain.do('explain')}")
 
 
 def old_kernel(world: World) -> None:

@@ -24,6 +24,8 @@ struct SubmountHook: JobHook {
         "A file system below a read-only mount is writable on this node. Add a read-only mount for it: "
     private static let metadataWarning =
         "This node uses PRoot, so the job can change the mode and times of read-only files, though not their content."
+    private static let imageMetadataNote =
+        "This node uses PRoot, so later jobs see it if this one changes the mode or times of the image's files."
     private static let emptyAutomounterWarning =
         "An automounter's folder may look empty in the job. Mount the entries that the job needs instead of "
     private static let automounterNote =
@@ -58,6 +60,8 @@ struct SubmountHook: JobHook {
         let hasReadOnlyMounts = job.mounts.contains(where: \.isReadOnly) || job.volumes.contains(where: \.isReadOnly)
         if host?.usesPRoot == true, hasReadOnlyMounts || job.usesDatasets {
             await context.warnAboutFiles(Self.metadataWarning)
+        } else if host?.usesPRoot == true, !job.runsOnNodeFiles, record.arrayID == nil {
+            await context.recordEvent(JobEvent(.warned, Self.imageMetadataNote))
         }
         if let recursive = try await host?.inspectRecursiveMounts(of: plan) {
             await warn(Self.writableWarning, recursive.writable, in: context)
