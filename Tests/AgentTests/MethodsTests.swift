@@ -17,7 +17,7 @@ import Transport
 /// An assembled agent answers every method as its declaration says.
 @Suite(.timeLimit(.minutes(5)))
 struct MethodsTests {
-    private static let ofAgents = Set(100..<140).union(297...300).union(372...376).union([380]).union(450...454)
+    private static let ofAgents = Set(100..<140).union(297...300).union(372...376).union([380, 460]).union(450...454)
     /// A forward is the router's own, and a network in memory has no certificates to renew.
     private static let routed = WireMethod.allCases.filter {
         ![.unspecified, .forward, .renew, .trustFetch, .keyLookup].contains($0)
