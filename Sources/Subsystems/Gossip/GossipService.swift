@@ -40,12 +40,16 @@ package final class GossipService: Service, GossipStreams {
         var endpoint: MemberEndpoint?
         var pools: GossipPools?
         var hasLeft = false
+        var suspects: (nodes: Set<NodeID>, until: ContinuousClock.Instant)?
         var contactCache = ContactCache()
         /// Numeric addresses of the nodes' names, so that a name is looked up once.
         var resolvedEndpoints: [String: MemberEndpoint] = [:]
         /// The node list last given to the pools, cached with the records that it was built from.
         var cachedNodes: (records: [NodeContact], nodes: [GossipNode], isComplete: Bool)?
     }
+
+    /// How long the list of suspects is reused, for each member; the leader asks for it in every placement pass.
+    private static let suspectsLifetimePerMember = Duration.microseconds(50)
 
     private let state = Mutex(State())
 
@@ -85,7 +89,11 @@ package final class GossipService: Service, GossipStreams {
 
     /// Nodes that are suspect or dead, have left, or are at a partitioned site.
     package func suspects() async -> Set<NodeID> {
-        Set(await view().filter { $0.mayHaveFailed || $0.member.status == .left }.map(\.member.node))
+        if let cached = state.withLock({ $0.suspects }), .now < cached.until { return cached.nodes }
+        let members = await view()
+        let nodes = Set(members.filter { $0.mayHaveFailed || $0.member.status == .left }.map(\.member.node))
+        state.withLock { $0.suspects = (nodes, .now + Self.suspectsLifetimePerMember * members.count) }
+        return nodes
     }
 
     /// The nodes that gossip considers alive and not suspect; empty while gossip is not running.
