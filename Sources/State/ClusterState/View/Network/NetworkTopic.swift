@@ -50,8 +50,11 @@ struct NetworkTopic: RawRepresentable, Sendable, Hashable, Codable {
     /// A service that its owner's warm functions may call.
     static func service(_ name: String, of owner: UserID) -> Self { Self(rawValue: "service/\(owner)/\(name)") }
 
-    /// Whether the topic changes with jobs in which its receivers take no part.
-    var isRouting: Bool { rawValue.hasPrefix(Self.routesPrefix) }
+    /// Whether the topic lists other nodes' containers for routes or isolation, which the kernel keeps over a restart.
+    var isRouting: Bool {
+        if case .account = FirewallRule.Party(rawValue) { return true }
+        return self == .unisolated || rawValue.hasPrefix(Self.routesPrefix)
+    }
 }
 
 /// One fact of a ``NetworkTopic``.
