@@ -147,6 +147,15 @@ struct LeaderLoopTests {
         #expect(await rig.leadership.unresponsiveNodes(rig.replica.state) == [Self.b, Self.c])
     }
 
+    @Test func `A node that gets leases but no view stops renewing until it has a view again`() {
+        var watch = ViewStreamWatch()
+        let answers = [true, true, true, false, true].map { lacksStream in
+            watch.recordGrant(lasting: .seconds(50))
+            return watch.mayRenew(lacksStream: lacksStream, fencing: FencingConfiguration())
+        }
+        #expect(answers == [true, true, false, true, true])
+    }
+
     @Test func aLossIsNotDeclaredAfterARenewalNorInAnotherTerm() async throws {
         let rig = try await Self.rig(["b", "c"])
         let term = try #require(await rig.leadership.syncWithReplica())

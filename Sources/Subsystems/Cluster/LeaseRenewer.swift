@@ -7,6 +7,24 @@ import Replication
 import SubsystemCore
 import Synchronization
 
+/// Ends the renewals of a node to which the leader grants leases but sends no view.
+///
+/// Such a node would look healthy, and be given jobs that it never sees.
+struct ViewStreamWatch {
+    /// The time that is allowed, in partition timeouts; a new leader of a large cluster has many streams to open.
+    private static let allowedTimeouts = 4
+
+    private var timeWithoutStream = Duration.zero
+
+    /// Counts the interval of a renewal that was granted while no stream was open.
+    mutating func recordGrant(lasting interval: Duration) { timeWithoutStream += interval }
+
+    mutating func mayRenew(lacksStream: Bool, fencing: FencingConfiguration) -> Bool {
+        if !lacksStream { timeWithoutStream = .zero }
+        return timeWithoutStream < fencing.partitionTimeout * Self.allowedTimeouts
+    }
+}
+
 /// Renews this node's lease, and sends the node's report with each request.
 final class LeaseRenewer: Sendable {
     /// When the next renewal is due.
@@ -32,6 +50,7 @@ final class LeaseRenewer: Sendable {
     private let history: HistoryCheck
     /// The revision of this node's problems that a leader has confirmed.
     private let delivered = Mutex<(leader: RaftMemberID, revision: UInt64)?>(nil)
+    private let streamWatch = Mutex(ViewStreamWatch())
 
     init(
         localNode: LocalNodeInfo,
@@ -59,6 +78,13 @@ final class LeaseRenewer: Sendable {
             await updateFence()
             return .normal
         }
+        let status = await replica.status
+        // A sole voter with a full disk grants leases but sends no views.
+        let lacksStream = status.isView && status.leader == nil && status.membership.voters.count > 1
+        guard streamWatch.withLock({ $0.mayRenew(lacksStream: lacksStream, fencing: fence.configuration) }) else {
+            await replica.recordLeaseFailure()
+            return .normal
+        }
         let (schedule, pause) = await nextRenewal(under: leader)
         var request = LeaseRequest(confirmedRevision: revision, pause: pause)
         request.historyIndex = await history.completeIndex()
@@ -67,6 +93,7 @@ final class LeaseRenewer: Sendable {
             await updateFence()
             return .normal
         }
+        if lacksStream { streamWatch.withLock { $0.recordGrant(lasting: fence.configuration.period + pause) } }
         fence.scale = grant.scale
         await updateFence(answer: (grant.index, sent))
         guard !fence.mayRun else { return schedule }
