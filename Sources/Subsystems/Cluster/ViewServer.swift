@@ -68,7 +68,7 @@ package final class ViewServer: Sendable {
         if owner == nil { try await requireMember(node, member: request.member) }
         let handle = try await streams.open(
             for: node,
-            of: owner,
+            owned: scanJobs(for: node, of: owner),
             keeping: request.knownJobs.suffix(ViewCoding.knownJobLimit).map { JobID(rawValue: $0) },
             needsHeartbeat: request.viewVersion == 0,
             in: term
@@ -88,6 +88,11 @@ package final class ViewServer: Sendable {
             if owner != nil { try await Task.sleep(for: min(busyTime * 4, .seconds(1))) }
         }
         throw RPCFailure(.unavailable, "the leader has changed, or the node has connected again", isSafeToRetry: true)
+    }
+
+    @concurrent private func scanJobs(for node: NodeID, of owner: UserID?) async -> OwnedJobScan? {
+        guard let owner else { return nil }
+        return OwnedJobScan(for: node, of: owner, in: await replica.state)
     }
 
     private static func authorize(_ request: WireViewFollowRequest, _ call: RPCCall, in state: ClusterState) throws {

@@ -50,7 +50,7 @@ actor ViewStreams {
     /// Opens a stream in a term whose leadership the caller has confirmed, and ends the node's earlier stream.
     func open(
         for node: NodeID,
-        of owner: UserID?,
+        owned: OwnedJobScan?,
         keeping jobs: [JobID],
         needsHeartbeat: Bool,
         in term: Term
@@ -58,11 +58,11 @@ actor ViewStreams {
         await refresh()
         guard status?.term == term else { throw Self.notLeaderFailure }
         // The dispatcher stops the view of a worker only at the moment of its departure.
-        guard owner != nil || dispatcher.state.node(node)?.state ?? .left != .left else {
+        guard owned != nil || dispatcher.state.node(node)?.state ?? .left != .left else {
             throw RPCFailure(.forbidden, "node \(node) has left the cluster; join again with --join")
         }
         remove(node)
-        dispatcher.subscribe(node, of: owner, keeping: jobs)
+        dispatcher.subscribe(node, owned: owned, keeping: jobs)
         if needsHeartbeat { heartbeatNodes.insert(node) }
         let (signals, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         lastNumber += 1

@@ -39,7 +39,7 @@ extension ClusterState {
         for part in changes.parts { addPart(part) }
         let changedSections = Set((removed + changes.parts.map(\.key)).map(\.section))
         for section in ViewSections.selectable where changedSections.contains(section.name) { install(section) }
-        if let network = changes.network { applyNetworkChanges(network) }
+        if let network = changes.network { applyTopicChanges(network) }
         return changedJobs(since: before)
     }
 
@@ -57,6 +57,7 @@ extension ClusterState {
         switch part.value {
         case let job as JobSection: jobTable.applyViewChanges([job.record], removing: [], limits: limits)
         case let node as NodeSection: nodeTable.replace([node.record], removing: [])
+        case let topic as TopicSection: networkView.topics.merge(topic.facts.topics) { $1 }
         case .some(let value): stored.value = value
         // The section comes from a newer release.
         case nil: return

@@ -81,3 +81,31 @@ struct OwnedJobSection: ViewSection {
 
     static func changedScopes(in delta: StateDelta) -> ViewScopes { .only(delta.jobs.map(\.rawValue)) }
 }
+
+/// The jobs that an owned node may see in one state.
+///
+/// Finding them may visit all jobs, so the leader does that outside the dispatcher, which serves all nodes.
+package struct OwnedJobScan: Sendable {
+    /// The user who owns the node.
+    let owner: UserID
+    private let state: ClusterState
+    private let jobs: [JobID]
+
+    package init(for node: NodeID, of owner: UserID, in state: ClusterState) {
+        var found: [JobID] = []
+        for group in state.machines[node] == nil ? [JobGroup.all] : JobRecord.viewGroups(of: node) {
+            state.visit(group) { job in
+                if state.isVisible(job, toOwned: node, isKnown: false) {
+                    found += [job.id] + state.siblings(of: job).map(\.id)
+                }
+                return true
+            }
+        }
+        self.owner = owner
+        self.state = state
+        jobs = found
+    }
+
+    /// The jobs that the node may be allowed to see in a later state.
+    func candidates(in later: ClusterState) -> [JobID] { jobs + later.changedJobs(since: state) }
+}

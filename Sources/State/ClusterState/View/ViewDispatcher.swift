@@ -11,6 +11,7 @@ package struct ViewDispatcher: Sendable {
 
     private(set) var graph = ViewGraph()
     private var network = NetworkIndex()
+    private var topics = TopicCache()
     private var subscribers: [NodeID: Subscriber] = [:]
     private var ownedNodes: [UserID: Set<NodeID>] = [:]
     private var replicas: Set<NodeID> = []
@@ -39,11 +40,11 @@ package struct ViewDispatcher: Sendable {
         return affected
     }
 
-    /// Starts the view of a node again; `known` are the jobs that it wants to keep, and `owner` marks an owned node.
-    package mutating func subscribe(_ node: NodeID, of owner: UserID? = nil, keeping known: [JobID] = []) {
+    /// Starts the view of a node again; `known` are the jobs that it wants to keep, and `owned` marks an owned node.
+    package mutating func subscribe(_ node: NodeID, owned: OwnedJobScan? = nil, keeping known: [JobID] = []) {
         unsubscribe(node)
-        subscribers[node] = Subscriber(owner: owner)
-        if let owner { return addRoots(ofOwned: node, of: owner, keeping: known) }
+        subscribers[node] = Subscriber(owner: owned?.owner)
+        if let owned { return addRoots(ofOwned: node, owned, keeping: Set(known)) }
         graph.addRoot(WorkerSection.key(node.rawValue), to: node)
         for replica in replicas { graph.addRoot(.node(replica), to: node) }
         var jobs = known.filter { state.job($0) != nil }
@@ -92,7 +93,13 @@ package struct ViewDispatcher: Sendable {
         changes.parts = parts
         changes.removedParts = removed.isEmpty ? nil : removed
         let networkView = network.view(for: node)
-        changes.network = networkView.changes(since: subscriber.sentNetwork)
+        // Topics become parts only to share their bytes.
+        if subscriber.isNew, parts.contains(where: { !$0.bytes.isEmpty }) {
+            changes.parts += try topics.parts(of: networkView, encode: encode)
+            changes.network = NetworkViewChanges(isWhole: true)
+        } else {
+            changes.network = networkView.changes(since: subscriber.sentNetwork)
+        }
         subscribers[node]?.sentNetwork = networkView
         return changes
     }
@@ -136,20 +143,14 @@ package struct ViewDispatcher: Sendable {
         }
     }
 
-    private mutating func addRoots(ofOwned node: NodeID, of owner: UserID, keeping known: [JobID]) {
-        ownedNodes[owner, default: []].insert(node)
-        graph.addRoot(OwnerSection.key(owner.rawValue), to: node)
-        let state = state
-        var jobs = known.filter { id in state.job(id).map { state.isVisible($0, toOwned: node, isKnown: true) } == true
-        }
-        for group in state.machines[node] == nil ? [JobGroup.all] : JobRecord.viewGroups(of: node) {
-            state.visit(group) { job in
-                guard state.isVisible(job, toOwned: node, isKnown: false) else { return true }
-                let siblings = state.siblings(of: job).filter { state.isVisible($0, toOwned: node, isKnown: false) }
-                jobs += [job.id] + siblings.map(\.id)
-                return true
+    private mutating func addRoots(ofOwned node: NodeID, _ scan: OwnedJobScan, keeping known: Set<JobID>) {
+        ownedNodes[scan.owner, default: []].insert(node)
+        graph.addRoot(OwnerSection.key(scan.owner.rawValue), to: node)
+        for id in known.union(scan.candidates(in: state)) {
+            guard let job = state.job(id), state.isVisible(job, toOwned: node, isKnown: known.contains(id)) else {
+                continue
             }
+            graph.addRoot(OwnedJobSection.key(id.rawValue), to: node)
         }
-        for id in jobs { graph.addRoot(OwnedJobSection.key(id.rawValue), to: node) }
     }
 }

@@ -46,7 +46,7 @@ extension ViewSection {
 enum ViewSections {
     /// The sections that nodes and jobs select, in the order of their installation.
     static let selectable: [any ViewSection.Type] = cluster + access + data
-    static let all: [any ViewSection.Type] = selectable + records + owned
+    static let all: [any ViewSection.Type] = selectable + records + owned + [TopicSection.self]
     static let byName: [String: any ViewSection.Type] = all.reduce(into: [:]) { $0[$1.name] = $1 }
 }
 
