@@ -82,7 +82,13 @@ final class LeaderLocator: Sendable {
         if let position = voters.firstIndex(where: { $0 == known.informant }) { voters.swapAt(0, position) }
         let (leader, hasAnswer) = await ask(voters.map(Source.node))
         if let leader { return leader }
-        guard !hasAnswer else { throw RPCFailure(.unavailable, "the voters know no leader that this node can reach") }
+        guard !hasAnswer else {
+            // The voter that answers may be as outdated as this node. A node that an administrator has named as a
+            // voter needs no witness.
+            let namedVoters = await replica.state.access.voters
+            if let leader = await confirmClaim(where: { namedVoters.contains($0) }) { return leader }
+            throw RPCFailure(.unavailable, "the voters know no leader that this node can reach")
+        }
         guard let leader = await findWithoutVoters(standbys: nodes(of: group.learners)) else {
             throw RPCFailure(
                 .unavailable,
@@ -116,7 +122,11 @@ final class LeaderLocator: Sendable {
         defer { state.withLock { $0.nextWideSearch = .now + Self.wideSearchInterval } }
         let sources = standbys.shuffled().prefix(Self.standbyLimit).map(Source.node) + seeds.map(Source.seed)
         if let leader = await ask(sources).leader { return leader }
-        guard let claim = state.withLock({ exchange(&$0.claim, with: nil) }) else { return nil }
+        return await confirmClaim { _ in true }
+    }
+
+    private func confirmClaim(where isAllowed: (NodeID) -> Bool) async -> Leader? {
+        guard let claim = state.withLock({ exchange(&$0.claim, with: nil) }), isAllowed(claim.node) else { return nil }
         directory.learn(claim.node, address: claim.address, from: .contact)
         var leader = await confirm(claim.node)
         leader?.isStranger = true
