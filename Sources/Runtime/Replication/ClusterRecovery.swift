@@ -65,7 +65,9 @@ package struct ClusterRecovery: Sendable {
         var replayedRecords = ReplicaRecords()
         for entry in persisted.entries {
             var accepted: [Acceptance] = []
-            defer { replayedRecords.add(accepted, after: state, at: entry.index) }
+            defer {
+                replayedRecords.add(accepted, audit: state.audit(after: replayedRecords.lastAudit), at: entry.index)
+            }
             switch entry.payload {
             case .empty: break
             case .membership(let next, _): membership = next
