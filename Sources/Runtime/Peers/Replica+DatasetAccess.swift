@@ -36,6 +36,7 @@ extension Replica {
     package func requireDatasetAccess(toOutputOf id: JobID, for request: RPCRequest, at time: Timestamp) async throws {
         guard case .user(_, let user, let right) = request.peer, right != .admin else { return }
         if let replicas = FullReplicas.current { return try await replicas.requireGrants(of: user, for: id) }
+        if state.isWorkerView { try requireWholeState() }
         guard !state.datasets.all.isEmpty else { return }
         if let job = try await job(id) { return try await requireDatasetAccess(to: job, for: request, at: time) }
         guard let record = try await recordStore().provenance(of: id) else {

@@ -21,6 +21,9 @@ struct OutputHandler: Sendable {
     let otherNodes: PeerQueries?
     let now: @Sendable () -> Timestamp
 
+    /// How often a worker checks grants during a stream, for which it must ask a full replica.
+    private static let workerCheckPeriod = Duration.seconds(1)
+
     var routes: [Route] {
         [Route(streaming: .jobLogs, logs)]
     }
@@ -40,8 +43,12 @@ struct OutputHandler: Sendable {
             return try await sendOutput(of: record, request, call, history: history)
         }
         // Check access before each message, since a data set grant may end while the log is being followed.
+        let replicas = FullReplicas.current
+        let nextCheck = Mutex(ContinuousClock.now)
         let sink = CheckedSink(call.sink) {
+            guard nextCheck.withLock({ $0 <= .now }) else { return }
             try await replica.requireDatasetAccess(to: record, for: call.request, at: now())
+            if replicas != nil { nextCheck.withLock { $0 = .now + Self.workerCheckPeriod } }
         }
         try await sink.check()
         let checkedCall = RPCCall(request: call.request, deadline: call.deadline, sink: sink)
