@@ -51,7 +51,8 @@ struct FilePeersQuery: StateQuery {
     let limit: Int
 
     func answer(in state: ClusterState, for node: NodeID) -> [FilePeer] {
-        state.job(job).map { FilePeer.all(for: $0, of: node, in: state, limit: max(0, limit)) } ?? []
+        guard let record = state.job(job), record.isReportable(by: node) else { return [] }
+        return FilePeer.all(for: record, of: node, in: state, limit: max(0, limit))
     }
 }
 

@@ -4,6 +4,7 @@ import ClusterState
 import ControlMessages
 import FoundationEssentials
 import Jobs
+import LinuxSystem
 import Logging
 import Methods
 import Peers
@@ -19,6 +20,8 @@ import Transport
 extension FileService {
     /// The maximum number of entries and bytes in one reply.
     private static let listLimit = (count: 1000, bytes: 512 << 10)
+    /// The most nodes that are asked at once; in a larger cluster, only those that are likely to keep output are asked.
+    private static let fanOutLimit = 128
 
     // MARK: Requests from users
 
@@ -40,22 +43,21 @@ extension FileService {
             return owner.account.flatMap(state.shares.account)?.hasMember(user) == true
         }
         var mergedReply = try await perform(order, on: node)
-        await withTaskGroup(of: WireKeptOutputReply.self) { group in
-            for other in others {
-                let hasOutputLabel = other.labels.contains(NodeRecord.keptOutputLabel)
-                // The label is set a few seconds after the output is kept, so unlabelled nodes are asked too.
-                guard hasOutputLabel || other.state == .active else { continue }
-                group.addTask(name: "output.list") {
-                    let unreachableWarning =
-                        "Node \(other.node) keeps output and does not answer; see `godwit node list`."
-                    return (try? await self.perform(order, on: other.node))
-                        ?? .with { $0.warnings = hasOutputLabel ? [unreachableWarning] : [] }
-                }
-            }
-            for await reply in group {
-                mergedReply.outputs += reply.outputs
-                mergedReply.warnings += reply.warnings
-            }
+        let asksAll = others.count <= Self.fanOutLimit
+        let jobNode = asksAll || request.job.isEmpty ? nil : try? await replica.resolve(request.job).node
+        // The label is set a few seconds after the output is kept, so unlabelled nodes are asked too.
+        let askedNodes = others.filter { other in
+            other.labels.contains(NodeRecord.keptOutputLabel)
+                || other.state == .active && (asksAll || other.node == jobNode)
+        }
+        let replies = try await askedNodes.concurrentMap(limit: Self.fanOutLimit) { other -> WireKeptOutputReply in
+            if let reply = try? await self.perform(order, on: other.node) { return reply }
+            let warning = "Node \(other.node) keeps output and does not answer; see `godwit node list`."
+            return .with { $0.warnings = other.labels.contains(NodeRecord.keptOutputLabel) ? [warning] : [] }
+        }
+        for reply in replies {
+            mergedReply.outputs += reply.outputs
+            mergedReply.warnings += reply.warnings
         }
         if !viewer.sharedAccounts.isEmpty {
             var visibleOutputs: [WireKeptOutput] = []

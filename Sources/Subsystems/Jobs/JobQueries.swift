@@ -18,7 +18,9 @@ struct OtherWritersQuery: StateQuery {
     let since: Timestamp
 
     func answer(in state: ClusterState, for node: NodeID) -> [String]? {
-        guard let record = state.job(job), case .jobs(let jobs) = state.otherWriters(of: record, since: since) else {
+        guard let record = state.job(job), record.isReportable(by: node),
+            case .jobs(let jobs) = state.otherWriters(of: record, since: since)
+        else {
             return nil
         }
         return jobs
@@ -44,7 +46,8 @@ struct AddressBlockerQuery: StateQuery {
     let network: NodeNetwork?
 
     func answer(in state: ClusterState, for node: NodeID) -> String? {
-        state.job(job).flatMap { state.addressBlocker(to: $0, on: network ?? state.network.offer(of: node)) }
+        guard let record = state.job(job), record.isReportable(by: node) else { return nil }
+        return state.addressBlocker(to: record, on: network ?? state.network.offer(of: node))
     }
 }
 
@@ -67,11 +70,11 @@ struct VolumeQuery: StateQuery {
     }
 }
 
-/// The names of the folders of all volumes.
+/// The names of the folders of all volumes; nil for a node that scans no storage.
 struct VolumeFoldersQuery: StateQuery {
     static let name = "volumeFolders"
 
-    func answer(in state: ClusterState, for node: NodeID) -> Set<String> {
-        Set(state.volumes.folderNames.map(\.description))
+    func answer(in state: ClusterState, for node: NodeID) -> Set<String>? {
+        state.storagesToScan(on: node).isEmpty ? nil : Set(state.volumes.folderNames.map(\.description))
     }
 }

@@ -40,7 +40,8 @@ package actor UnknownVolumes: UnknownDataStore {
             try await Task.sleep(for: .milliseconds(20))
         }
         // A volume may have been created or deleted meanwhile.
-        let known = try await replica.answer(VolumeFoldersQuery(), for: node, retries: false).union(before)
+        let after = try await replica.answer(VolumeFoldersQuery(), for: node, retries: false)
+        guard let before, let known = after?.union(before) else { return [] }
         return storages.flatMap { storage in
             (folders[storage.root] ?? []).filter { !known.contains($0.description) }.map { folder in
                 var item = WireUnknownItem(kind, "\(storage.name)/\(folder)")
