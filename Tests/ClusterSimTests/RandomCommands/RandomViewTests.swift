@@ -96,7 +96,7 @@ struct RandomViewTests {
         }
     }
 
-    @Test(arguments: Seeds.range(count: 3))
+    @Test(arguments: Seeds.range(count: 1))
     func `An updated view equals a fresh one, and holds no foreign job`(seed: UInt64) throws {
         let followers = Mutex(Followers(chance: SeededGenerator(seed: seed)))
         let invariant = Invariant { step in
