@@ -336,7 +336,8 @@ final class SimulatedAgent {
         }
         switch packet {
         case .raft(let message):
-            if world.options.hasViews { views.lastRaftMessage = now }
+            // Removed voters still ask each other for votes, so only the leader's messages count.
+            if world.options.hasViews, message.from == raft?.leader { views.lastRaftMessage = now }
             raft?.receive(message, now: now)
         case .viewRequest(let request): serveView(request, to: sender)
         case .viewUpdate(let update): applyViewUpdate(update)
