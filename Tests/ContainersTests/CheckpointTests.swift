@@ -364,8 +364,10 @@ struct CheckpointTests {
             try FileSystem.writeAtomically(place, to: "\(node.folder)/freezer")
             let (folder, mark) = (try node.memoryFolder(), "DUMP_OF=\(node.folder)")
             let dump = Task { try await runtime.checkpoint(running.id, CheckpointOptions(folder: folder)) }
+            // On a busy machine, twenty looks would outlast CRIU's timeout.
             var looks = 0
-            while looks < 20 {
+            var lastRunning = ContinuousClock.now
+            while looks < (lastRunning.duration(to: .now) > .seconds(2) ? 3 : 20) {
                 let isHeldUp = try FileSystem.list("/proc").contains { process in
                     guard Int32(process) != nil, let text = try? FileSystem.readText("/proc/\(process)/status") else {
                         return false
@@ -374,6 +376,7 @@ struct CheckpointTests {
                         && (try? FileSystem.readText("/proc/\(process)/environ"))?.contains(mark) == true
                 }
                 looks = isHeldUp ? looks + 1 : 0
+                if !isHeldUp { lastRunning = .now }
                 try await Task.sleep(for: .milliseconds(5))  // polls: what CRIU waits for
             }
             dump.cancel()

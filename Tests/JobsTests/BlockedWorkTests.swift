@@ -30,7 +30,7 @@ struct BlockedWorkTests {
 
     @Test func `Cancelled work that returns in time keeps its result`() async throws {
         let work = Task<Int, any Error> {
-            try? await Task.sleep(for: .seconds(600))
+            try? await Gate().pass()
             return 7
         }
         let waiting = Task { try await work.valueUnlessAbandoned(after: .seconds(120)) }
