@@ -132,8 +132,6 @@ struct TrustServiceTests {
             list.bind(keyLookup: { _ in false })
             #expect(try await refusal(of: key.bundle(as: holder))?.code == .unavailable)
             list.bind(keyLookup: { asked in
-                // The client's first frame arrives meanwhile.
-                try? await Task.sleep(for: .milliseconds(50))
                 var users = RegisteredUsers()
                 users.keys[hash] = holder
                 if asked == hash { list.bind(users: users) }

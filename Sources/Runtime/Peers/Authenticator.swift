@@ -129,7 +129,7 @@ package struct Authenticator: Authenticating {
                     "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)"
                 )
             }
-            // A non-voter's assertion gives no access to private jobs. A standby answers instead, which a worker cannot.
+            // A non-voter's assertion gives no access to private jobs. A standby answers instead; a worker cannot.
             let isWorker = await !replica.isFullReplica(agent)
             let viewer: Viewer = isWorker ? .worker(agent) : named.viewer
             if await replica.state.visibility(for: viewer).isRestricted {

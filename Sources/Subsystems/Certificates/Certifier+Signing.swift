@@ -12,7 +12,7 @@ import TLS
 import Transport
 
 // Signing certificates, on an agent that has a CA key (an issuer). The agent signs a request only if its own copy of
-// the replicated state authorizes it. A worker has no such copy and relies on the voter, which could write the state anyway.
+// the replicated state authorizes it. A worker has no copy and trusts the voter, which could write the state anyway.
 extension Certifier {
     /// The certificate that the state grants to a request.
     private struct Grant {

@@ -22,6 +22,7 @@ from cluster import ADMINISTRATOR, Cluster
 from datasets.catalog import image
 from expectations import eventually, expect, note
 from residency.capture import capture
+from scale import workers
 from services.autoscaling import add_machine_class, machines, route_to_machines
 from web.server import await_port, create_token, free_port, running, shared_server
 from web.workspace import NAVIGATION, Visitor, Workspace, await_copy, offered
@@ -459,5 +460,14 @@ def no_voter(cluster: Cluster) -> None:
         expect_only_inside(cluster, "job", "logs", "old")
 
 
+def only_views(cluster: Cluster) -> None:
+    """The log of an archived job stays inside north also if its node has neither the archive nor the grants."""
+    for name in NORTH:
+        workers.restart(cluster.nodes[name], "cluster.voter=never")
+    eventually("their views", lambda: not any(workers.has_log(cluster.nodes[name]) for name in NORTH), 120, 1)
+    with link("the log on a worker"):
+        expect_only_inside(cluster, "job", "logs", "old")
+
+
 CHECKS = [prepare, ranking, control, drain, lost_node, logs, output, calls, forward, two_sites, workspace]
-CHECKS += [workspace_on_machine, machine, derived, no_voter]
+CHECKS += [workspace_on_machine, machine, derived, no_voter, only_views]
