@@ -91,6 +91,12 @@ struct WorkerLifecycleTests {
         }
     }
 
+    @Test func workersOfALargeClusterSearchMoreSlowlyButWithinTheirLease() {
+        #expect(SearchPace(nodeCount: 10, partitionTimeout: .seconds(30)).longestRetryDelay == .milliseconds(500))
+        #expect(SearchPace(nodeCount: 10_000, partitionTimeout: .seconds(30)).spread == .seconds(5))
+        #expect(SearchPace(nodeCount: 10_000, partitionTimeout: .seconds(6)).longestRetryDelay == .seconds(1))
+    }
+
     @Test func aViewThatCouldNotBeWrittenIsWrittenLater() async throws {
         try await ClusterBench.with(["a"]) { bench, agents in
             let disk = InMemoryStateStore()

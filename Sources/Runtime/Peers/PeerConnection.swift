@@ -37,6 +37,9 @@ package struct PeerSettings: Sendable {
     var connectTimeout = TimeAmount.seconds(2)
     /// The connection is closed if calls are pending and the peer is silent for twice this interval.
     var keepaliveInterval = TimeAmount.seconds(2)
+    /// The longer times of a worker: when many workers give up on a busy leader, their handshakes keep it busy.
+    var workerHandshakeTimeout = TimeAmount.seconds(10)
+    var workerKeepaliveInterval = TimeAmount.seconds(5)
     /// The flow-control window of relayed bulk transfers: enough for 1 Gbit/s at a round trip of 16 ms.
     static let relayedWindowBytes = 4 << 20
 

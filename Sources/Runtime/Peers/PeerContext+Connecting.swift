@@ -86,12 +86,13 @@ extension PeerContext {
     /// The RPC client settings for connections between agents.
     private var clientConfiguration: RPCClientConfiguration {
         var limits = RPCLimits.client
-        limits.handshakeTimeout = settings.connectTimeout
+        let isWorker = directory.isOnWorker
+        limits.handshakeTimeout = isWorker ? settings.workerHandshakeTimeout : settings.connectTimeout
         return RPCClientConfiguration(
             software: software,
             limits: limits,
             connectTimeout: settings.connectTimeout,
-            keepaliveInterval: settings.keepaliveInterval
+            keepaliveInterval: isWorker ? settings.workerKeepaliveInterval : settings.keepaliveInterval
         )
     }
 }

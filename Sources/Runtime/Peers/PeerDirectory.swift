@@ -29,6 +29,7 @@ package final class PeerDirectory: Sendable {
         var table = PeerTable()
         var lineage: UInt64? = 0
         var ownAddress: PeerAddress?
+        var isOnWorker = false
         /// The log index of the table's state.
         var index: LogIndex = 0
         var leader: RaftMemberID?
@@ -57,6 +58,12 @@ package final class PeerDirectory: Sendable {
     package var lineage: UInt64? {
         get { state.withLock(\.lineage) }
         set { state.withLock { $0.lineage = newValue } }
+    }
+
+    /// Whether this node has a view and no owner.
+    package var isOnWorker: Bool {
+        get { state.withLock(\.isOnWorker) }
+        set { state.withLock { $0.isOnWorker = newValue } }
     }
 
     /// This agent's advertised address; nil until it listens.

@@ -95,6 +95,7 @@ package final class ClusterNode: Service {
         locator = LeaderLocator(
             seeds: seeds,
             replica: replica,
+            fence: fence,
             directory: directory,
             link: peers,
             uplink: localNode.owner == nil ? nil : uplink
@@ -256,6 +257,7 @@ package final class ClusterNode: Service {
     package func onRecovery(_ handler: @escaping @Sendable ([PeerAddress]) -> Void) { viewFollower.onRecovery(handler) }
 
     private func followView() async {
+        await updateDirectory()
         await viewFollower.follow(into: replica, locator) { await self.updateDirectory() }
     }
 
@@ -332,6 +334,7 @@ package final class ClusterNode: Service {
     /// It must run before the agent's port opens, or any node could claim any Raft member ID.
     package func updateDirectory() async {
         let status = await replica.status
+        directory.isOnWorker = status.isView && localNode.owner == nil
         // A full replica keeps the lineage from its start or join, because its state has none until the first snapshot
         // is applied.
         if status.isView, let lineage = await replica.lineage { directory.lineage = lineage }

@@ -33,16 +33,12 @@ final class LeaderLocator: Sendable {
         var nextWideSearch = ContinuousClock.now
     }
 
-    private static let timeout = Duration.seconds(2)
     private static let uplinkTimeout = Duration.seconds(5)
-    /// How long one source is given before the next is asked too.
-    private static let stagger = Duration.milliseconds(300)
-    /// The interval between searches beyond the voters, because each question to a seed costs a TLS handshake.
-    private static let wideSearchInterval = Duration.seconds(3)
     private static let standbyLimit = 4
 
     private let seeds: [PeerAddress]
     private let replica: Replica
+    private let fence: LeaderFence
     private let directory: PeerDirectory
     private let link: any PeerLink
     /// Set only on an owned node: returns the agent through which it is connected to the cluster.
@@ -52,15 +48,22 @@ final class LeaderLocator: Sendable {
     init(
         seeds: [PeerAddress],
         replica: Replica,
+        fence: LeaderFence,
         directory: PeerDirectory,
         link: any PeerLink,
         uplink: (@Sendable () -> NodeID?)?
     ) {
         self.seeds = seeds
         self.replica = replica
+        self.fence = fence
         self.directory = directory
         self.link = link
         self.uplink = uplink
+    }
+
+    /// The pace for the cluster's size, as of the last lease.
+    var pace: SearchPace {
+        SearchPace(nodeCount: fence.scale.nodeCount, partitionTimeout: fence.configuration.partitionTimeout)
     }
 
     func recordJoin(_ answer: JoinReply) {
@@ -119,7 +122,7 @@ final class LeaderLocator: Sendable {
 
     private func findWithoutVoters(standbys: [NodeID]) async -> Leader? {
         guard state.withLock({ $0.nextWideSearch <= .now }) else { return nil }
-        defer { state.withLock { $0.nextWideSearch = .now + Self.wideSearchInterval } }
+        defer { state.withLock { $0.nextWideSearch = .now + pace.wideSearchInterval } }
         let sources = standbys.shuffled().prefix(Self.standbyLimit).map(Source.node) + seeds.map(Source.seed)
         if let leader = await ask(sources).leader { return leader }
         return await confirmClaim { _ in true }
@@ -138,7 +141,7 @@ final class LeaderLocator: Sendable {
         await withTaskGroup(of: (leader: Leader?, hasAnswer: Bool).self) { group in
             for (position, source) in sources.enumerated() {
                 group.addTask {
-                    guard (try? await Task.sleep(for: Self.stagger * position)) != nil else { return (nil, false) }
+                    guard (try? await Task.sleep(for: self.pace.stagger * position)) != nil else { return (nil, false) }
                     return await self.ask(source)
                 }
             }
@@ -155,8 +158,8 @@ final class LeaderLocator: Sendable {
     private func ask(_ source: Source) async -> (leader: Leader?, hasAnswer: Bool) {
         let answer =
             switch source {
-            case .node(let node): try? await link.ping(node, timeout: Self.timeout)
-            case .seed(let address): try? await link.ping(at: address, timeout: Self.timeout)
+            case .node(let node): try? await link.ping(node, timeout: pace.pingTimeout)
+            case .seed(let address): try? await link.ping(at: address, timeout: pace.pingTimeout)
             }
         guard let answer else { return (nil, false) }
         if case .node(let node) = source {
@@ -172,7 +175,7 @@ final class LeaderLocator: Sendable {
     }
 
     private func confirm(_ node: NodeID) async -> Leader? {
-        guard let status = try? await link.ping(node, timeout: Self.timeout), status.isLeader else { return nil }
+        guard let status = try? await link.ping(node, timeout: pace.pingTimeout), status.isLeader else { return nil }
         return Leader(node: node, status: status)
     }
 }

@@ -29,7 +29,7 @@ final class ViewFollower: ViewSource {
         var onRecovery: @Sendable ([PeerAddress]) -> Void = { _ in }
     }
 
-    private static let retryDelays = Duration.milliseconds(20)...Duration.milliseconds(500)
+    private static let firstRetryDelay = Duration.milliseconds(20)
     /// A stream is given up after this many checks in a row that found no leader.
     private static let failedCheckLimit = 3
 
@@ -60,7 +60,7 @@ final class ViewFollower: ViewSource {
     ///
     /// It returns when the replica is a full replica, or the task is cancelled.
     func follow(into replica: Replica, _ locator: LeaderLocator, onChange: @escaping @Sendable () async -> Void) async {
-        var retryDelay = Self.retryDelays.lowerBound
+        var retryDelay = Self.firstRetryDelay
         while !Task.isCancelled {
             var reason = "the stream has ended"
             do {
@@ -71,8 +71,10 @@ final class ViewFollower: ViewSource {
             let hadLeader = recordEnd(problem: hasView ? "It receives no updates from the leader: \(reason)" : nil)
             guard hasView else { return }
             await replica.recordAskedLeader(nil)
-            retryDelay = hadLeader ? Self.retryDelays.lowerBound : min(retryDelay * 1.5, Self.retryDelays.upperBound)
-            try? await Task.sleep(for: retryDelay * Double.random(in: 0.5...1.5))
+            let pace = locator.pace
+            retryDelay =
+                hadLeader ? Self.firstRetryDelay + pace.spread / 2 : min(retryDelay * 1.5, pace.longestRetryDelay)
+            try? await Task.sleep(for: retryDelay * Double.random(in: hadLeader ? 0...2 : 0.5...1.5))
         }
     }
 
