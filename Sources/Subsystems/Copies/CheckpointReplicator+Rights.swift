@@ -24,7 +24,7 @@ extension CheckpointReplicator {
             caller: caller,
             isOwned: isOwned
         )
-        // Wait, because the caller may have learned of its assignment before this node. A worker asks the leader instead.
+        // The caller may have learned of its assignment first, so a full replica waits and a worker asks the leader.
         let timeout: Duration = await replica.isWorkerView ? .zero : .seconds(2)
         let allowingState = try await replica.wait(within: timeout) { state in
             await replica.isVoter(caller) && !isOwned || query.answer(in: state, for: node)
