@@ -67,7 +67,9 @@ struct ReplicaTests {
         let store = InMemoryStateStore()
         let replica = try await Self.replica(store)
         func waitForCommit(after index: UInt64) async throws -> UInt64 {
-            while await replica.status.committed <= index { try await Task.sleep(for: .milliseconds(1)) }
+            while await replica.status.committed <= index {
+                try await Task.sleep(for: .milliseconds(1))  // polls: the commit index
+            }
             return await replica.status.committed
         }
         let gate = DispatchSemaphore(value: 0)

@@ -24,6 +24,7 @@ package actor LeaderLoop: Service {
     }
 
     private nonisolated let executor = DedicatedExecutor(name: "godwit-leader")
+    /// Runs this actor outside the cooperative thread pool, because reading a long queue takes seconds.
     package nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
     private let controllers: [any LeaderController]

@@ -33,10 +33,13 @@ package struct NodeRecord: Sendable, Codable, Equatable {
         set { box = Box(newValue) }
     }
 
+    /// The node's name.
     package var node: NodeID { box.fields.node }
     /// The node's number in the Raft group; never 0.
     package var member: UInt64 { box.fields.member }
+    /// The site that the node belongs to.
     package var site: SiteID { box.fields.site }
+    /// Whether the node is a worker or a gateway.
     package var role: NodeRole { box.fields.role }
     /// Set only for a node that a user owns.
     ///
@@ -81,6 +84,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     package var version: String { box.fields.version }
     /// The newest state format that the node's agent supports.
     package var speaks: Int { box.fields.speaks }
+    /// The node's place in its lifecycle.
     package var state: State { box.fields.state }
     /// Whether the node is unschedulable.
     package var isCordoned: Bool { box.fields.isCordoned }

@@ -21,6 +21,7 @@ package actor StartEstimator: Service {
     private static let largeIntervalFactor = 20
 
     private nonisolated let executor = DedicatedExecutor(name: "godwit-estimates")
+    /// Runs this actor outside the cooperative thread pool, because reading a long queue takes seconds.
     package nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
     private let replica: Replica
