@@ -5,6 +5,7 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
     /// An instance that has not ended.
     package struct Instance: Sendable, Codable, Equatable {
         package let id: JobID
+        /// Its name in messages, such as `shop[3]`.
         package let name: String
         /// Nil while it has no container.
         package let address: IPv4Address?
