@@ -2,7 +2,7 @@ package import JobModel
 
 /// A kind of content of views, with the rules for who gets it and when it changes.
 ///
-/// A section has one value for each *scope*, such as a volume's key or a node's name. A section that is the same for all
+/// A section has one value for each *scope*, such as a volume's key or a node's name. A section that is equal for all
 /// nodes has the empty scope. The leader computes and encodes a value once, however many views hold it, and sends it
 /// only when it has changed.
 protocol ViewSection: Sendable, Codable, Equatable {
