@@ -7,6 +7,7 @@ package struct CheckedSink: RPCSink {
     /// Throws if the stream must end.
     package let check: @Sendable () async throws -> Void
 
+    /// Wraps a sink; `check` throws if a message may not be sent.
     package init(_ sink: any RPCSink, check: @escaping @Sendable () async throws -> Void) {
         self.sink = sink
         self.check = check

@@ -8,7 +8,9 @@ import Synchronization
 package final class PackedLogStore: Sendable {
     /// The only file of a small log.
     package struct File: Sendable, Equatable {
+        /// The position of the file in the rotation of its log.
         package var number: Int
+        /// The bytes that the file had.
         package var content: [UInt8]
 
         package init(number: Int, content: [UInt8]) {
