@@ -9,10 +9,8 @@ package final class PackedLogStore: Sendable {
     /// The only file of a small log.
     package struct File: Sendable, Equatable {
         /// The position of the file in the rotation of its log.
-        /// The number in its name, from 1.
         package var number: Int
         /// The bytes that the file had.
-        /// The lines as the shim wrote them.
         package var content: [UInt8]
 
         package init(number: Int, content: [UInt8]) {
