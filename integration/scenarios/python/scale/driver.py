@@ -124,7 +124,10 @@ class Driver:
     def expect_uninvolved(self, work: Callable[[], object]) -> float:
         """The idle worker neither stores nor writes anything during the work; returns its received bytes a second."""
         files, received, began = workers.file_versions(self.idle), workers.traffic(self.idle)[0], time.monotonic()
+        leaders = workers.count_logged(self.idle, "view.following")
         work()
+        if workers.count_logged(self.idle, "view.following") != leaders:
+            raise Late("the leader changed during a measurement")
         rate = (workers.traffic(self.idle)[0] - received) / (time.monotonic() - began)
         note(f"uninvolved worker: {resident_megabytes([self.idle.process]):.0f} MB, receives {rate:.0f} bytes/s")
         expect_equal("its changed files", workers.file_versions(self.idle) - files, set())

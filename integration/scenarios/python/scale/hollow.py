@@ -68,6 +68,7 @@ class Fleet:
         return sum(len(group.nodes) for group in self.groups)
 
     def grow(self, size: int, sampling_seconds: float) -> None:
+        expect(all(group.is_ready for group in self.groups), "earlier hollow workers have not joined")
         while self.size < size:
             self.add(min(size - self.size, WORKERS_PER_PROCESS), sampling_seconds)
 
@@ -88,12 +89,12 @@ class Fleet:
             "vcpus": VCPUS,
             "partitionTimeoutSeconds": 30,
             "samplingSeconds": sampling_seconds,
-            "joinsAtOnce": 32,
+            "joinsAtOnce": 2 + count // 100,
             "logLevel": "warning",
         }
         command = [*(prefix or []), os.environ["GODWIT_INTEGRATION"], "hollow", json.dumps(defaults | settings)]
         with (folder / "events").open("ab") as output, (folder / "log").open("ab") as log:
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=log)
+            process = subprocess.Popen(command, stdout=output, stderr=log, start_new_session=True)
         group = Group(process, (folder / "events").open("rb"), [f"hollow-{number}" for number in numbers])
         self.groups.append(group)
         eventually(f"the join of {count} hollow workers", lambda: self.read() or group.is_ready, 120 + count / 2)
