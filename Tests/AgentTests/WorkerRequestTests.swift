@@ -5,6 +5,7 @@ import JobModel
 import Methods
 import NIO
 import NIOHTTP1
+import Placement
 import SwiftProtobuf
 import TLS
 import Testing
@@ -94,6 +95,38 @@ struct WorkerRequestTests {
             #expect(await worker.assembly.monitoring.respond(to: scrape).text.contains("cluster-metrics=yes"))
             try await leader.replica.propose(.access(.setGates([.privacy], closed: false, by: nil, time: .epoch)))
             #expect(await worker.assembly.monitoring.respond(to: scrape).status == .ok)
+        }
+    }
+
+    @Test func `Only a worker that could vote passes on the unsigned reads of older clients`() async throws {
+        var plan = VoterPlan(stabilizationTime: .zero)
+        plan.standbys = 0
+        try await ClusterBench.with(["a"], voterPlan: plan) { bench, agents in
+            let leader = agents[0]
+            let candidate = try await bench.agent("c", seeds: ["a"])
+            let worker = try await bench.worker("w", seeds: ["a"])
+            try await ClusterBench.until { await !leader.replica.isFullReplica(candidate.node) }
+            try await leader.replica.propose(
+                .access(.setGates([.unsignedActs, .privacy], closed: true, by: nil, time: .epoch))
+            )
+            let signer = PlainSigner(identity: PeersInMemoryNetwork.identity(leader.node))
+            let authenticator = Authenticator(node: leader.node, replica: leader.replica, signer: signer) { .epoch }
+            func believedMethods(through agent: ClusterAgent) async -> Set<WireMethod> {
+                let sender = PeersInMemoryNetwork.identity(agent.node)
+                var believed: Set<WireMethod> = []
+                for number in WireMethod.allCases {
+                    guard let method = try? leader.assembly.routes.route(of: number).method else { continue }
+                    let request = RPCRequest(method: number, payload: ByteBuffer(), peer: ClusterAgent.user)
+                    let caller = try? await authenticator.caller(of: request, method, from: sender, isForHolder: true)
+                    if caller?.0 == ClusterAgent.user { believed.insert(number) }
+                }
+                return believed
+            }
+            let reads: Set<WireMethod> = [
+                .status, .clusterMembers, .clusterEvents, .changes, .networkShow, .checkpointVerify,
+            ]
+            #expect(await believedMethods(through: candidate) == reads)
+            #expect(await believedMethods(through: worker).isEmpty)
         }
     }
 

@@ -53,6 +53,11 @@ package protocol Authenticating: Sendable {
 
 /// Authenticates the callers of an agent.
 package struct Authenticator: Authenticating {
+    /// The reads that clients before 0.6.0 do not sign, because every agent answered them itself.
+    private static let formerlyLocalReads: [WireMethod] = [
+        .status, .clusterMembers, .clusterEvents, .changes, .networkShow, .checkpointVerify,
+    ]
+
     private let node: NodeID
     private let replica: Replica
     private let signer: any Signer
@@ -123,6 +128,11 @@ package struct Authenticator: Authenticating {
             // If unsigned requests are allowed, an unverifiable signature is tolerated too, because the forwarding
             // agent could simply have removed it.
             if allowsUnsigned, !error.isFinal { return (named, .assertion(of: agent)) }
+            if !error.isFinal, case .user = named, Self.formerlyLocalReads.contains(method.number),
+                await isStandbyCandidate(agent)
+            {
+                return (named, .assertion(of: agent))
+            }
             guard method.permission == .user(.read), method.scope != .jobOutput, !error.isFinal else {
                 throw RPCFailure(
                     .forbidden,
@@ -148,6 +158,14 @@ package struct Authenticator: Authenticating {
             let reducedRole = AccessRole(right.permissions.intersection(.read))
             return (.user(cluster: cluster, user: user, right: reducedRole), .assertion(of: agent))
         }
+    }
+
+    /// Whether a node is a worker to which the cluster could give the whole state and a vote at any time.
+    private func isStandbyCandidate(_ agent: NodeID) async -> Bool {
+        guard await !replica.isFullReplica(agent) else { return false }
+        let state = await replica.state
+        guard !state.isView, let record = state.node(agent), record.state != .left else { return false }
+        return record.mayHoldLog && state.access.mayVote(agent)
     }
 
     /// Narrows the caller's role from `read` to `readOwn` if the request was signed with a `readOwn` key.
