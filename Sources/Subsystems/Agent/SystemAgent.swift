@@ -196,6 +196,9 @@ struct SystemAgent: Sendable {
         defer { receiveTask.cancel() }
         let addressTask = Task(name: "cluster.address") { await trackAddressChanges(from: ownAddress) }
         defer { addressTask.cancel() }
+        let oldCopies = OldStateCopies(folder: configuration.folders.state)
+        let copiesTask = Task(name: "state.copies") { await oldCopies.watch(base.replica, logger: base.logger) }
+        defer { copiesTask.cancel() }
         let node = base.node
         let cluster = base.settings.nodeInfo.cluster
         let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
