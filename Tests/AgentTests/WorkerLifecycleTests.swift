@@ -172,6 +172,35 @@ struct WorkerLifecycleTests {
         }
     }
 
+    @Test func anOutdatedVoterThatAnswersDoesNotHideTheLeader() async throws {
+        try await ClusterBench.with(["a", "b", "c"]) { bench, agents in
+            let disk = try await store("s", bench)
+            let standby = try await bench.agent("s", seeds: ["a"], store: disk)
+            let worker = try await bench.worker("w", seeds: ["a"])
+            for agent in [agents[0], agents[1], standby] { await agent.kill() }
+            bench.network.cut(from: agents[2].node, to: standby.node)
+            bench.network.cut(from: standby.node, to: agents[2].node)
+            try await disk.resetHistory(AgentProgram.initialBatch(of: ClusterRecovery(disk.load())))
+            _ = try await bench.agent("s", store: disk)
+            try await ClusterBench.until { worker.assembly.departure.reason != nil }
+            #expect(worker.assembly.departure.rejoinAddresses.map(\.host) == ["s"])
+        }
+    }
+
+    @Test func copiesOfTheWholeStateAreFoundButNotThoseOfAView() throws {
+        let folder = "/tmp/godwit-copies-test-\(UInt64.random(in: 0 ... .max))"
+        try FileSystem.createFolder(folder, mode: 0o700)
+        defer { try? FileSystem.removeAll(folder) }
+        for name in ["state", "state.before-rejoin", "state.before-version-11"] {
+            try FileSystem.createFolder("\(folder)/\(name)", mode: 0o700)
+        }
+        for name in ["records.sqlite", "records.sqlite.old"] {
+            try FileSystem.writeAtomically("x", to: "\(folder)/state/\(name)", mode: 0o600)
+        }
+        let expected = ["\(folder)/state.before-version-11", "\(folder)/state/records.sqlite.old"]
+        #expect(OldStateCopies(folder: folder).paths == expected)
+    }
+
     @Test func aWorkerLeavesButTheOnlyFullReplicaCannot() async throws {
         try await ClusterBench.with(["a"]) { bench, agents in
             let worker = try await bench.worker("w", seeds: ["a"])

@@ -10,7 +10,7 @@ import Transport
 /// Finds the leader for a node that gets no Raft messages.
 ///
 /// The leader decides what a node runs, so the rule of ``VoterVerifier`` applies: a known voter must name it. Other
-/// agents are believed only while no known voter answers, and only about a node that may vote.
+/// agents are believed only while no known voter leads to it, and only about a node that may vote.
 final class LeaderLocator: Sendable {
     /// A node that has confirmed that it leads.
     struct Leader: Sendable {
@@ -31,6 +31,8 @@ final class LeaderLocator: Sendable {
         var votersAtJoin: [NodeID] = []
         var claim: (node: NodeID, address: PeerAddress)?
         var nextWideSearch = ContinuousClock.now
+        /// When the searches began to fail; nil after a success.
+        var failingSince: ContinuousClock.Instant?
     }
 
     private static let uplinkTimeout = Duration.seconds(5)
@@ -79,6 +81,17 @@ final class LeaderLocator: Sendable {
     /// Makes one attempt to find the leader.
     func find() async throws -> Leader {
         if let uplink { return try await find(through: uplink()) }
+        do {
+            let leader = try await search()
+            state.withLock { $0.failingSince = nil }
+            return leader
+        } catch {
+            state.withLock { $0.failingSince = $0.failingSince ?? ContinuousClock.now }
+            throw error
+        }
+    }
+
+    private func search() async throws -> Leader {
         let group = await replica.status.membership
         let known = state.withLock { $0 }
         var voters = (group.isEmpty ? known.votersAtJoin : nodes(of: group.voters)).shuffled()
@@ -90,9 +103,20 @@ final class LeaderLocator: Sendable {
             // voter needs no witness.
             let namedVoters = await replica.state.access.voters
             if let leader = await confirmClaim(where: { namedVoters.contains($0) }) { return leader }
-            throw RPCFailure(.unavailable, "the voters know no leader that this node can reach")
+            // An election would be over by now. Any node can claim to lead, so only standbys and seeds are asked.
+            if let since = known.failingSince, since + pace.wideSearchInterval <= .now, await replica.isView,
+                let leader = await findWithoutVoters(standbys: nodes(of: group.learners), acceptsClaim: false),
+                await replica.state.access.mayVote(leader.node)
+            {
+                return leader
+            }
+            throw RPCFailure(
+                .unavailable,
+                "the voters know no leader that this node can reach. If they have been replaced, name a present one in "
+                    + "cluster.join, and restart this agent"
+            )
         }
-        guard let leader = await findWithoutVoters(standbys: nodes(of: group.learners)) else {
+        guard let leader = await findWithoutVoters(standbys: nodes(of: group.learners), acceptsClaim: true) else {
             throw RPCFailure(
                 .unavailable,
                 "no voter answers. If all have been replaced, name a present one in cluster.join, and restart this agent"
@@ -120,11 +144,12 @@ final class LeaderLocator: Sendable {
         return Leader(node: leader, status: try await link.ping(leader, timeout: Self.uplinkTimeout))
     }
 
-    private func findWithoutVoters(standbys: [NodeID]) async -> Leader? {
+    private func findWithoutVoters(standbys: [NodeID], acceptsClaim: Bool) async -> Leader? {
         guard state.withLock({ $0.nextWideSearch <= .now }) else { return nil }
         defer { state.withLock { $0.nextWideSearch = .now + pace.wideSearchInterval } }
         let sources = standbys.shuffled().prefix(Self.standbyLimit).map(Source.node) + seeds.map(Source.seed)
         if let leader = await ask(sources).leader { return leader }
+        guard acceptsClaim else { return nil }
         return await confirmClaim { _ in true }
     }
 
