@@ -2,9 +2,18 @@ import Checkpointing
 import JobModel
 import ClusterState
 import LinuxSystem
+import Replication
 
 // Taking over one job from the previous agent.
 extension JobRunner {
+    /// Runs the last step of an adoption, which reports to the leader.
+    ///
+    /// On a node that is cut off it becomes the job's operation, so that the agent starts without waiting for a leader.
+    private func finishAdoption(_ body: @escaping @NodeActor () async -> Void) async {
+        guard await controller.replica.leader == nil, !fence.mayRun, operation == nil else { return await body() }
+        runOperation(.report, body)
+    }
+
     /// Watches a container that runs, or reports the exit of one that ended meanwhile.
     func adopt(_ found: FoundContainer, _ record: JobRecord, stored: [CheckpointRecord]) async {
         let key = found.key
@@ -16,7 +25,9 @@ extension JobRunner {
             // Use the time at which the container really ended, not the time of the adoption, to judge the job's
             // deadline.
             let moment = found.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
-            guard record.specification.files.hasOutput else { return await handleExit(key, exit, at: moment) }
+            guard record.specification.files.hasOutput else {
+                return await finishAdoption { [self] in await handleExit(key, exit, at: moment) }
+            }
             // Storing output may take hours, and the agent serves no requests until the adoption has returned.
             runOperation(.report) { [self] in await handleExit(key, exit, at: moment) }
         case .running:
@@ -34,7 +45,9 @@ extension JobRunner {
             }
             bestEffort("set the CPU limit", of: key) { try host.setCPULimit(record.cpuLimit, of: key) }
             for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: hookContext) }
-            await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
+            await finishAdoption { [self] in
+                await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
+            }
         }
     }
 
@@ -45,9 +58,19 @@ extension JobRunner {
         case .running, .checkpointing, .stopping:
             await recordCompletedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
-            await report([
-                .job(.exited(job: record.id, incarnation: record.incarnation, exit: .lost, consumed: nil, time: now()))
-            ])
+            await finishAdoption { [self] in
+                await report([
+                    .job(
+                        .exited(
+                            job: record.id,
+                            incarnation: record.incarnation,
+                            exit: .lost,
+                            consumed: nil,
+                            time: now()
+                        )
+                    )
+                ])
+            }
         case .queued, .starting, .restoring, .migrating, .suspended, .completed, .failed, .cancelled: break
         }
     }
