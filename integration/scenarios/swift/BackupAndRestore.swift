@@ -86,6 +86,8 @@ struct BackupAndRestore: Scenario {
         try await n1.end(SIGKILL)
         try await restore("backup", options, says: "never overwrites")
         try FileSystem.removeAll(n1.stateFolder)
+        // A worker may keep running only if it confirms that it has no leader.
+        try await n2.pause()
         try await restore("backup", options, says: "still answers: n2")
         try await n2.end(SIGKILL)
         try FileSystem.writeAtomically(Array(FileSystem.read(folder + "/backup").dropLast()), to: folder + "/cut")
