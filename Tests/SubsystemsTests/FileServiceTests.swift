@@ -97,6 +97,27 @@ struct FileServiceTests {
         }
     }
 
+    @Test func `A worker that pulls an image for an isolated job elsewhere connects to no node`() async throws {
+        try await ClusterBench.withWorkers { leader, workers in
+            var job = try await workers[1].runJob(with: #""labels": {"kind": "remote"}"#)
+            job.specification.container.isIsolated = true
+            let distant = NodeRegistration(
+                node: NodeID(rawValue: "distant"),
+                member: 99,
+                site: SiteID(rawValue: "inland"),
+                address: "203.0.113.9:7420",
+                vcpus: 1,
+                memory: .gibibytes(1),
+                labels: [NodeRecord.nonVoterLabel],
+                time: WallClock.now()
+            )
+            try await leader.replica.propose(.node(.registerNode(distant)))
+            let access = try await workers[0].fileServices.files.imageAccess(forRemote: job)
+            let refused = ["203.0.113.9", "203.0.113.10"].filter { access.connectionRefusal?($0, 443) != nil }
+            #expect(refused == ["203.0.113.9"])
+        }
+    }
+
     @Test func `A worker keeps and serves the only copy of an upload for a job that its view lacks`() async throws {
         try await ClusterBench.withWorkers { leader, workers in
             let holder = workers[0]

@@ -52,7 +52,21 @@ extension FileService {
 
     /// Restricts `access` to the registries that an isolated job of `account` may reach; nil means no restriction.
     func restrictConnections(_ access: inout ImageAccess, for account: AccountID?) async {
-        access.connectionRefusal = await replica.state.connectionRefusal(for: account, on: node)
+        restrictConnections(&access, with: await replica.state.connectionRefusal(for: account, on: node))
+    }
+
+    /// The access with which this node pulls the image of a job that runs elsewhere.
+    ///
+    /// A worker's view lacks the addresses that such a job must not reach, so it asks the leader.
+    func imageAccess(forRemote job: JobRecord) async throws -> ImageAccess {
+        var access = await imageAccess(for: job)
+        restrictConnections(&access, with: try await replica.connectionRefusal(for: job.isolatedAccount, on: node))
+        return access
+    }
+
+    private func restrictConnections(_ access: inout ImageAccess, with filter: (@Sendable (String, UInt16) -> String?)?)
+    {
+        access.connectionRefusal = filter
         var probe = registries
         probe.http = probe.http.withAddressCheck(access.connectionRefusal)
         access.probe = { [probe] in await probe.digest(of: $0, logins: $1) }
@@ -75,7 +89,7 @@ extension FileService {
         }
         return try await mappingErrors {
             let image = try await nodeFiles.imageForPeer(of: job, under: securityContext) {
-                await imageAccess(for: job)
+                try await imageAccess(forRemote: job)
             }
             guard var image else { throw notFound }
             image.healthCheck = await nodeFiles.images.healthCheck(of: image.key, from: job.specification.image)

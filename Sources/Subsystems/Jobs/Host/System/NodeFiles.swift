@@ -99,13 +99,13 @@ package struct NodeFiles: Sendable {
     package func imageForPeer(
         of job: JobRecord,
         under securityContext: SecurityContext?,
-        access makeAccess: () async -> ImageAccess
+        access makeAccess: () async throws -> ImageAccess
     ) async throws -> PreparedImage? {
         let source = job.specification.image
         if case .rootFolder = source { return nil }
         if let image = await cachedImage(of: job) { return image }
         try await requireResponsive(job.specification.imagePaths)
-        var access = await makeAccess()
+        var access = try await makeAccess()
         // Do not fetch from a peer here, or two nodes that both lack the image would keep asking each other.
         access.fetchFromPeer = nil
         let image = try await images.prepare(source, under: securityContext, access: access)
