@@ -147,6 +147,6 @@ def once(cluster: Cluster) -> None:
     fleet.expect_no_overlap()
 
 
-CHECKS = [baseline, rest, throughput, joining, latency, voter_restarts, leader_killed, once]
+CHECKS = [baseline, rest, throughput, joining, latency, leader_killed, voter_restarts, once]
 if NODES == BASE_NODES:
     CHECKS.insert(0, hollow_and_real)

@@ -172,20 +172,23 @@ class Driver:
         self.await_short_jobs()
         return found
 
-    def kill_leader(self) -> tuple[float, int]:
-        """Returns the seconds until a write succeeds, and the jobs that were frozen within one lease."""
+    def kill_leader(self, cut_off_batch: str | None = None) -> tuple[float, int]:
+        """Returns the seconds until a write succeeds, and the jobs of other batches that freeze within one lease."""
 
         def freezes() -> int:
-            return self.fleet.count("freeze") + workers.count_logged(self.busy, "container.fenced")
+            self.fleet.read()
+            batches = [event.name.partition("-")[0] for event in self.fleet.events if event.kind == "freeze"]
+            return len(batches) - batches.count(cut_off_batch) + workers.count_logged(self.busy, "container.fenced")
 
-        leader, before = self.cluster.leader(), freezes()
+        leader, before, node = self.cluster.leader(), freezes(), self.fleet.groups[0].nodes[-1]
         began = time.monotonic()
         leader.kill()
-        eventually("a write", lambda: self.cluster.admin("node", "label", "north1", "killed=yes") or True, 120, 0.02)
+        eventually("a write", lambda: self.cluster.admin("node", "cordon", node) or True, 120, 0.02)
         seconds = time.monotonic() - began
         time.sleep(max(0, LEASE_SECONDS + 2 - seconds))
         frozen = freezes() - before
         self.start_voter(leader)
+        eventually("the end of the cordon", lambda: self.cluster.admin("node", "undrain", node) or True)
         return seconds, frozen
 
     def start_voter(self, node: Node) -> float:

@@ -3,7 +3,6 @@
 import collections
 import json
 import os
-import resource
 import subprocess
 from dataclasses import dataclass
 from typing import BinaryIO, NamedTuple
@@ -59,9 +58,6 @@ class Fleet:
         self.events: list[Event] = []
         self._counts: collections.Counter[tuple[str, str]] = collections.Counter()
         self._next_number = 0
-        _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-        for process in [os.getpid(), *(node.process for node in cluster.nodes.values())]:
-            resource.prlimit(process, resource.RLIMIT_NOFILE, (most_files, most_files))
 
     @property
     def size(self) -> int:
@@ -89,7 +85,7 @@ class Fleet:
             "vcpus": VCPUS,
             "partitionTimeoutSeconds": 30,
             "samplingSeconds": sampling_seconds,
-            "joinsAtOnce": 2 + count // 100,
+            "joinsAtOnce": 4 + count // 100,
             "logLevel": "warning",
         }
         command = [*(prefix or []), os.environ["GODWIT_INTEGRATION"], "hollow", json.dumps(defaults | settings)]

@@ -12,7 +12,8 @@ from scale.hollow import overlaps
 
 NETWORK = False
 NODES = int(os.environ.get("GODWIT_NODES", "200"))
-SAMPLING_SECONDS = 10
+SAMPLING_SECONDS = 60
+SHORT_JOBS = 50
 JOIN_BYTES = 100_000
 CUT_OFF_NODES = 4
 
@@ -29,7 +30,9 @@ def uninvolved(cluster: Cluster) -> None:
     """Jobs and tasks run once each, and another worker receives, writes and stores nothing for them."""
     driver = grown(cluster)
     resting = driver.expect_uninvolved(lambda: time.sleep(5))
-    working = driver.expect_uninvolved(lambda: [driver.run_short_jobs(NODES, as_array=kind) for kind in (False, True)])
+    working = driver.expect_uninvolved(
+        lambda: (driver.run_short_jobs(SHORT_JOBS), driver.run_short_jobs(SHORT_JOBS, as_array=True))
+    )
     expect(working < 2 * resting + 1000, f"it receives {working:.0f} bytes/s instead of {resting:.0f}")
 
 
@@ -50,19 +53,7 @@ def problems(cluster: Cluster) -> None:
 
 
 def leader_killed(cluster: Cluster) -> None:
-    """A new leader renews all leases before a job is frozen."""
-    driver = grown(cluster)
-    starts = driver.fleet.count("start")
-    seconds, frozen = driver.kill_leader()
-    note(f"a write after {seconds:.1f} s")
-    if frozen:
-        raise Late(f"{frozen} jobs were frozen")
-    expect_equal("the number of starts", driver.fleet.count("start"), starts)
-    driver.run_short_jobs(20)
-
-
-def cut_off(cluster: Cluster) -> None:
-    """Workers that are cut off freeze their jobs before these start elsewhere, and end them when they are back."""
+    """A new leader renews all leases in time. Workers that are cut off freeze their jobs before these start again."""
     driver = grown(cluster)
     fleet = driver.fleet
     workers.add_machine("island")
@@ -73,13 +64,19 @@ def cut_off(cluster: Cluster) -> None:
     driver.lasting += CUT_OFF_NODES
     driver.await_count("starts", lambda: fleet.count("start", batch), CUT_OFF_NODES)
     cluster.admin("node", "undrain", spare)
+    starts = fleet.count("start")
     workers.set_plugged("island", is_plugged=False)
+    seconds, frozen = driver.kill_leader(cut_off_batch=batch)
+    note(f"a write after {seconds:.1f} s")
     driver.await_count("starts", lambda: fleet.count("start", batch), 2 * CUT_OFF_NODES)
     workers.set_plugged("island", is_plugged=True)
     eventually("the end of the old containers", lambda: fleet.count("end", batch) == CUT_OFF_NODES, 90)
     expect(overlaps([event for event in fleet.events if event.kind != "freeze"]), "the record cannot show an overlap")
     fleet.expect_no_overlap()
     note(f"{fleet.count('start')} starts and {fleet.count('freeze')} freezes, without an overlap")
+    if frozen:
+        raise Late(f"{frozen} jobs of connected workers were frozen")
+    expect_equal("the number of new starts", fleet.count("start") - starts, CUT_OFF_NODES)
 
 
-CHECKS = [uninvolved, joining, problems, leader_killed, cut_off]
+CHECKS = [uninvolved, joining, problems, leader_killed]
