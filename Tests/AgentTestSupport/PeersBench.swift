@@ -407,6 +407,7 @@ final class FixedRouting: CallRouting {
     func requestRate() -> Int? { nil }
     func workerView() -> Replica? { nil }
     func isFullReplica(_ node: NodeID) -> Bool { true }
+    func viewer(ofWorker node: NodeID) -> Viewer { .worker(node) }
     func holder(ofJob reference: String, for viewer: Viewer) async -> JobLocation {
         state.withLock { $0.holders[reference] ?? .unknown }
     }

@@ -13,6 +13,7 @@ import Transport
 
 @testable import Agent
 @testable import AgentTestSupport
+@testable import Cluster
 @testable import Control
 @testable import Jobs
 @testable import Monitoring
@@ -23,6 +24,7 @@ import Transport
 /// A worker has only a view, but its users get the leader's answers.
 @Suite(.timeLimit(.minutes(5)))
 struct WorkerRequestTests {
+    private static let administrator = UserID(rawValue: "ada")
     private let privacy = PrivacyTests()
 
     private func userReads(of agent: ClusterAgent) -> [WireMethod] {
@@ -72,6 +74,7 @@ struct WorkerRequestTests {
             let worker = try await bench.worker("w", seeds: ["a"])
             let identity = PeersInMemoryNetwork.identity(worker.node)
             try await leader.replica.propose(.access(.setGates([.unsignedActs], closed: true, by: nil, time: .epoch)))
+            try await leader.replica.propose(.access(.allowVoters([leader.node], by: Self.administrator, time: .epoch)))
             for method in userReads(of: leader) + [.nodeShow, .nodeMetrics] {
                 for request in [0, 2, 3].map({ PrivacyTests.plainRequests[$0] }) {
                     let own = await privacy.answer(method, request, leader, as: identity)
@@ -92,32 +95,62 @@ struct WorkerRequestTests {
             #expect(!oldStatus.hasPrefix("refused"))
 
             let scrape = HTTPListener.Request(path: ["targets"], host: "w:1", client: ClusterAgent.user)
-            #expect(await worker.assembly.monitoring.respond(to: scrape).text.contains("cluster-metrics=yes"))
+            #expect(await worker.assembly.monitoring.respond(to: scrape).text.contains("reads-all-jobs=yes"))
             try await leader.replica.propose(.access(.setGates([.privacy], closed: false, by: nil, time: .epoch)))
             #expect(await worker.assembly.monitoring.respond(to: scrape).status == .ok)
         }
     }
 
-    @Test func `Only a worker that could vote passes on the unsigned reads of older clients`() async throws {
+    @Test func `Unsigned reads pass through a worker that is allowed to vote, or has the label`() async throws {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let leader = agents[0]
+            _ = try await PlantedWork(on: leader)
+            let worker = try await bench.worker("w", seeds: ["a"])
+            try await leader.replica.propose(.access(.setGates([.unsignedActs], closed: true, by: nil, time: .epoch)))
+            func list(as caller: PeerIdentity) async -> String {
+                await privacy.answer(.jobList, [], worker, as: caller)
+            }
+            let certificate = PeersInMemoryNetwork.identity(worker.node)
+            let scrape = HTTPListener.Request(path: ["targets"], host: "w:1", client: ClusterAgent.user)
+            #expect(await list(as: PlantedWork.owner).contains("zq7job"))
+            #expect(await !list(as: PlantedWork.stranger).contains("zq7job"))
+            #expect(await !list(as: certificate).contains("zq7job"))
+            #expect(await worker.assembly.monitoring.respond(to: scrape).status == .ok)
+
+            try await leader.replica.propose(.access(.allowVoters([leader.node], by: Self.administrator, time: .epoch)))
+            #expect(await list(as: PlantedWork.owner).contains("godwit node label w reads-all-jobs=yes"))
+
+            let labels = [Label(key: "reads-all-jobs", value: "yes")]
+            try await leader.replica.propose(
+                .share(.labelNode(worker.node, labels: labels, by: Self.administrator, time: .epoch))
+            )
+            #expect(await list(as: PlantedWork.owner).contains("zq7job"))
+            #expect(await list(as: certificate).contains("zq7job"))
+            #expect(await worker.assembly.monitoring.respond(to: scrape).status == .ok)
+        }
+    }
+
+    @Test func `A worker's assertion changes nothing, and keeps a role only for older clients' reads`() async throws {
         var plan = VoterPlan(stabilizationTime: .zero)
         plan.standbys = 0
         try await ClusterBench.with(["a"], voterPlan: plan) { bench, agents in
             let leader = agents[0]
-            let candidate = try await bench.agent("c", seeds: ["a"])
-            let worker = try await bench.worker("w", seeds: ["a"])
-            try await ClusterBench.until { await !leader.replica.isFullReplica(candidate.node) }
+            let worker = try await bench.agent("c", seeds: ["a"])
+            _ = try await bench.worker("w", seeds: ["a"])
+            try await ClusterBench.until { await !leader.replica.isFullReplica(worker.node) }
             try await leader.replica.propose(
                 .access(.setGates([.unsignedActs, .privacy], closed: true, by: nil, time: .epoch))
             )
             let signer = PlainSigner(identity: PeersInMemoryNetwork.identity(leader.node))
             let authenticator = Authenticator(node: leader.node, replica: leader.replica, signer: signer) { .epoch }
-            func believedMethods(through agent: ClusterAgent) async -> Set<WireMethod> {
-                let sender = PeersInMemoryNetwork.identity(agent.node)
+            func believedMethods() async -> Set<WireMethod> {
+                let sender = PeersInMemoryNetwork.identity(worker.node)
                 var believed: Set<WireMethod> = []
                 for number in WireMethod.allCases {
                     guard let method = try? leader.assembly.routes.route(of: number).method else { continue }
                     let request = RPCRequest(method: number, payload: ByteBuffer(), peer: ClusterAgent.user)
                     let caller = try? await authenticator.caller(of: request, method, from: sender, isForHolder: true)
+                    if method.effect != .read || method.scope == .jobOutput { #expect(caller?.0 == nil, "\(number)") }
                     if caller?.0 == ClusterAgent.user { believed.insert(number) }
                 }
                 return believed
@@ -125,8 +158,30 @@ struct WorkerRequestTests {
             let reads: Set<WireMethod> = [
                 .status, .clusterMembers, .clusterEvents, .changes, .networkShow, .checkpointVerify,
             ]
-            #expect(await believedMethods(through: candidate) == reads)
-            #expect(await believedMethods(through: worker).isEmpty)
+            #expect(await believedMethods() == reads)
+            #expect(await leader.replica.state.viewer(ofWorker: worker.node).seesAll)
+            try await leader.replica.propose(.access(.allowVoters([leader.node], by: Self.administrator, time: .epoch)))
+            #expect(await believedMethods().isEmpty)
+            #expect(await !leader.replica.state.viewer(ofWorker: worker.node).seesAll)
+        }
+    }
+
+    @Test func `The ID of another node's job gives a worker neither its command nor a place in the view`() async throws
+    {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let leader = agents[0]
+            let foreign = try await JobID(rawValue: PlantedWork(on: leader).id)
+            let worker = try await bench.worker("w", seeds: ["a"])
+            let record = try #require(await worker.replica.job(foreign))
+            #expect(record.node == leader.node)
+            #expect(record.specification.command.isEmpty)
+            #expect(record.specification.environment.isEmpty)
+            #expect(record.specification.labels.isEmpty)
+            #expect(record.sealedEnvironment == nil)
+
+            let kept = KeptJobs(replica: leader.replica)
+            #expect(await kept.allowed(among: [foreign], on: worker.node).isEmpty)
+            #expect(await kept.allowed(among: [foreign], on: leader.node) == [foreign])
         }
     }
 

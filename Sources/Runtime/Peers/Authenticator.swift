@@ -53,11 +53,6 @@ package protocol Authenticating: Sendable {
 
 /// Authenticates the callers of an agent.
 package struct Authenticator: Authenticating {
-    /// The reads that clients before 0.6.0 do not sign, because every agent answered them itself.
-    private static let formerlyLocalReads: [WireMethod] = [
-        .status, .clusterMembers, .clusterEvents, .changes, .networkShow, .checkpointVerify,
-    ]
-
     private let node: NodeID
     private let replica: Replica
     private let signer: any Signer
@@ -128,44 +123,41 @@ package struct Authenticator: Authenticating {
             // If unsigned requests are allowed, an unverifiable signature is tolerated too, because the forwarding
             // agent could simply have removed it.
             if allowsUnsigned, !error.isFinal { return (named, .assertion(of: agent)) }
-            if !error.isFinal, case .user = named, Self.formerlyLocalReads.contains(method.number),
-                await isStandbyCandidate(agent)
-            {
-                return (named, .assertion(of: agent))
-            }
-            guard method.permission == .user(.read), method.scope != .jobOutput, !error.isFinal else {
-                throw RPCFailure(
-                    .forbidden,
-                    "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)"
-                )
-            }
-            // A non-voter's assertion gives no access to private jobs. A standby answers instead; a worker cannot.
-            let isWorker = await !replica.isFullReplica(agent)
-            let viewer: Viewer = isWorker ? .worker(agent) : named.viewer
-            if await replica.state.visibility(for: viewer).isRestricted {
-                // Clients before 0.6.0 do not sign these, and get what every user may see.
-                if isWorker, [.status, .clusterMembers, .changes].contains(method.number), let user = viewer.user {
-                    return (.user(cluster: named.cluster, user: user, right: .readOwn), .assertion(of: agent))
-                }
-                throw RPCFailure(
-                    .forbidden,
-                    "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)",
-                    isSafeToRetry: true
-                )
-            }
-            // The caller gets no more access than the forwarding agent has.
-            guard case .user(let cluster, let user, let right) = named else { return (sender, .connection) }
-            let reducedRole = AccessRole(right.permissions.intersection(.read))
-            return (.user(cluster: cluster, user: user, right: reducedRole), .assertion(of: agent))
+            let caller = try await unsignedCaller(named, of: method, from: sender, error)
+            return (caller, caller == sender ? .connection : .assertion(of: agent))
         }
     }
 
-    /// Whether a node is a worker to which the cluster could give the whole state and a vote at any time.
-    private func isStandbyCandidate(_ agent: NodeID) async -> Bool {
-        guard await !replica.isFullReplica(agent) else { return false }
+    /// The identity under which a read is answered that a non-voter has forwarded without a valid signature.
+    private func unsignedCaller(
+        _ named: PeerIdentity,
+        of method: MethodDescriptor,
+        from sender: PeerIdentity,
+        _ problem: Unauthenticated
+    ) async throws -> PeerIdentity {
+        let agent = NodeID(rawValue: sender.commonName)
+        let message = "node \(agent) forwarded the request of \(named) without a valid signature: \(problem.text)"
+        guard !problem.isFinal, method.effect == .read else { throw RPCFailure(.forbidden, message) }
+        let isWorker = await !replica.isFullReplica(agent)
         let state = await replica.state
-        guard !state.isView, let record = state.node(agent), record.state != .left else { return false }
-        return record.mayHoldLog && state.access.mayVote(agent)
+        let isTrustedWorker = isWorker && state.trustsReads(through: agent)
+        // Clients before 0.6.0 do not sign these, because every agent answered them itself.
+        if isTrustedWorker, method.routing == .fullReplica, case .user = named { return named }
+        let remedy = isWorker ? ". For this node alone, use `\(ClusterState.commandToTrust(agent))`" : ""
+        guard method.permission == .user(.read), method.scope != .jobOutput else {
+            throw RPCFailure(.forbidden, method.routing == .fullReplica ? message + remedy : message)
+        }
+        // After this refusal, a standby answers from its own state.
+        let viewer: Viewer = isWorker ? .worker(agent) : named.viewer
+        if !isTrustedWorker, state.visibility(for: viewer).isRestricted {
+            guard isWorker, [.status, .clusterMembers].contains(method.number), let nobody = viewer.user else {
+                throw RPCFailure(.forbidden, message + remedy, isSafeToRetry: true)
+            }
+            return .user(cluster: named.cluster, user: nobody, right: .readOwn)
+        }
+        // The caller gets no more access than a standby has.
+        guard case .user(let cluster, let user, let right) = named else { return sender }
+        return .user(cluster: cluster, user: user, right: AccessRole(right.permissions.intersection(.read)))
     }
 
     /// Narrows the caller's role from `read` to `readOwn` if the request was signed with a `readOwn` key.

@@ -49,4 +49,7 @@ package protocol CallRouting: Sendable {
 
     /// Whether a node is a voter or a standby.
     func isFullReplica(_ node: NodeID) async -> Bool
+
+    /// What a worker sees with its own certificate.
+    func viewer(ofWorker node: NodeID) async -> Viewer
 }

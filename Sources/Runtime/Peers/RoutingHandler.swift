@@ -233,7 +233,7 @@ package struct RoutingHandler: RPCHandler {
         if case .node(_, _, let caller, _) = rpc.peer, call.method.permission != .node,
             await !routing.isFullReplica(caller)
         {
-            return try await routes.handle(rpc, for: .worker(caller))
+            return try await routes.handle(rpc, for: routing.viewer(ofWorker: caller))
         }
         guard call.method.effect == .read, rpc.peer.node == nil, let time = await routing.leaderlessTime() else {
             return try await routes.handle(rpc)

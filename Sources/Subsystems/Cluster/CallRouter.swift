@@ -58,6 +58,8 @@ package struct CallRouter: CallRouting {
         return await replica.isFullReplica(node)
     }
 
+    package func viewer(ofWorker node: NodeID) async -> Viewer { await replica.state.viewer(ofWorker: node) }
+
     package func holder(ofJob reference: String, for viewer: Viewer) async -> JobLocation {
         if await workerView() != nil {
             return await runsHere(reference, for: viewer) ? .onWorker(localNode.node) : .unknown

@@ -65,11 +65,15 @@ package final class ViewServer: Sendable {
         let owner = replies.call.peer.owner
         if owner != nil { try await delayReconnection(ofOwned: node) }
         let term = try await confirmLeadership()
-        if owner == nil { try await requireMember(node, member: request.member) }
+        var knownJobs = request.knownJobs.suffix(ViewCoding.knownJobLimit).map { JobID(rawValue: $0) }
+        if owner == nil {
+            try await requireMember(node, member: request.member)
+            knownJobs = await KeptJobs(replica: replica).allowed(among: knownJobs, on: node)
+        }
         let handle = try await streams.open(
             for: node,
             owned: scanJobs(for: node, of: owner),
-            keeping: request.knownJobs.suffix(ViewCoding.knownJobLimit).map { JobID(rawValue: $0) },
+            keeping: knownJobs,
             needsHeartbeat: request.viewVersion == 0,
             in: term
         )
@@ -153,10 +157,11 @@ package final class ViewServer: Sendable {
                     isSafeToRetry: true
                 )
             }
-            // A worker gets any job whose full ID it knows, because a record does not list the job's earlier nodes.
             if let owner = call.peer.owner {
                 guard await replica.state.isVisible(job, toOwned: node, isKnown: true) else { continue }
                 job = job.onNodes(of: owner)
+            } else if !job.involves(node) {
+                job = job.forOtherWorkers
             }
             reply.records.append(Data(try StateCoding.encode(job)))
         }

@@ -59,7 +59,8 @@ extension FileService {
     /// A call that the user may not see gives the same error as a call that does not exist.
     private func completedCall(_ reference: String, _ call: RPCCall) async throws -> JobRecord {
         var found = try await replica.job(JobID(rawValue: reference))
-        if found == nil { found = try? await replica.resolve(forOutput: reference) }
+        // A worker that is not the call's last node gets only a part of its record.
+        if found?.role.returnsResult != true { found = try? await replica.resolve(forOutput: reference) }
         let user = UserID(rawValue: call.peer.commonName)
         guard var job = found, job.isCall(visibleTo: user) || job.role.returnsResult && call.peer.right == .admin else {
             throw RPCFailure(

@@ -17,8 +17,6 @@ import Transport
 ///
 /// HTTP requests are not signed, so the full replica must trust the worker to name the client.
 struct ScrapeRelay: Sendable {
-    /// The label by which an administrator trusts a node with the metrics of all users' work.
-    private static let approvalLabel = Label(key: "cluster-metrics", value: "yes")
     private static let partSize = 512 << 10
     private static let timeout = Duration.seconds(30)
 
@@ -74,17 +72,12 @@ struct ScrapeRelay: Sendable {
         }
     }
 
-    /// With privacy, refuses a node that could not become a voter, unless an administrator has approved it.
     private static func requireTrust(in node: NodeID, _ state: ClusterState) throws {
-        guard state.access.isEnforced(.privacy) else { return }
-        if let record = state.node(node), record.state != .left {
-            if record.mayHoldLog, state.access.mayVote(node) { return }
-            if state.shares.labels(of: node).contains(approvalLabel) { return }
-        }
+        guard state.access.isEnforced(.privacy), !state.trustsReads(through: node) else { return }
         throw RPCFailure(
             .forbidden,
-            "node \(node) may not see the metrics of other nodes' jobs; scrape a voter, or run `godwit node label "
-                + "\(node) \(approvalLabel.key)=\(approvalLabel.value)`"
+            "node \(node) may not see the metrics of other nodes' jobs; scrape a voter, or run "
+                + "`\(ClusterState.commandToTrust(node))`"
         )
     }
 }

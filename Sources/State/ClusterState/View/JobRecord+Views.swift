@@ -1,4 +1,4 @@
-import JobModel
+package import JobModel
 
 // Which workers get a job, and what they get with it.
 extension JobRecord {
@@ -10,6 +10,9 @@ extension JobRecord {
         let workers = [node, assignedNode, lease?.node, migration?.source, migration?.destination].compactMap { $0 }
         return workers + catalog.flatMap { $0.holders + $0.wantedCopies }
     }
+
+    /// Whether a node works on the job, ran it last, or keeps its checkpoints.
+    package func involves(_ node: NodeID) -> Bool { viewHolders.contains(node) }
 
     /// The other records that the job's nodes need.
     ///
