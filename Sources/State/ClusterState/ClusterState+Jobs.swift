@@ -100,6 +100,9 @@ extension ClusterState {
     /// The number of ended jobs above the retention limit.
     package var surplusJobCount: Int { jobTable.surplusJobCount }
 
+    /// Sums over the active jobs.
+    package var activeTotals: ActiveTotals { jobTable.activeTotals }
+
     /// How many jobs have not ended.
     package var liveJobCount: Int { jobTable.liveJobCount }
 

@@ -14,10 +14,16 @@ package enum JobGroup: Sendable, Comparable {
     case activeQueued
     /// Active jobs with a migration in progress.
     case migrating
+    /// Active jobs whose last checkpoint has failed, or whose restore is blocked.
+    case withCheckpointProblems
+    /// Active jobs that are restricted to some sites.
+    case siteRestricted
     /// Jobs with an ``JobRecord/activeToken``.
     case withToken
     /// Jobs that await their first placement; there may be very many.
     case waiting
+    /// The waiting jobs of a user.
+    case waitingOwned(by: UserID)
     /// Waiting jobs that have a deadline to plan for, and that no scheduling gate, such as a dependency, blocks.
     case waitingDeadline
     /// Live jobs that declare a deadline but no work, so that the leader estimates their work.
@@ -151,7 +157,7 @@ extension JobRecord {
         if isArchivable { groups.append(role.isSummarizedByParent ? .archivableTasks : .archivable) }
         guard !state.isFinal else { return groups + [.ended] + endedCallGroups }
         groups += [.live, awaitsFirstPlacement ? .waiting : .active]
-        if !awaitsFirstPlacement { groups += activeGroups }
+        groups += awaitsFirstPlacement ? [.waitingOwned(by: submitter)] : activeGroups
         groups += flowGroups
         groups += volumeGroups
         groups += deadlineGroups
@@ -187,6 +193,8 @@ extension JobRecord {
             groups.append(.activeQueued)
         }
         if migration != nil { groups.append(.migrating) }
+        if failedCheckpoints != nil || restoreRetry != nil { groups.append(.withCheckpointProblems) }
+        if specification.allowedSites != nil { groups.append(.siteRestricted) }
         if activeToken != nil { groups.append(.withToken) }
         return groups
     }

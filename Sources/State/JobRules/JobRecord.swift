@@ -214,6 +214,19 @@ package struct JobRecord: Sendable, Codable, Equatable {
         token = submission.token
         stateSince = submission.time
     }
+
+    /// Saves memory by referring to the equal values of another record, as jobs submitted together have many.
+    mutating func shareStorage(with other: JobRecord) {
+        let wait = _reportedWait == other._reportedWait ? other._reportedWait : _reportedWait
+        if message == other.message { message = other.message }
+        _reportedWait = wait
+        if _admission == other._admission { _admission = other._admission }
+        if _account == other._account { _account = other._account }
+        // Equal strings may differ in their Unicode normalization, and then name different files.
+        if specification.command.elementsEqual(other.specification.command, by: { $0.utf8.elementsEqual($1.utf8) }) {
+            specification.command = other.specification.command
+        }
+    }
 }
 
 extension JobRecord {

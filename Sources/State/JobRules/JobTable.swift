@@ -117,6 +117,9 @@ extension JobTable {
     /// How many jobs are in a state, without the members of gangs.
     package func jobCount(in state: JobState) -> Int { records.stateCounts[state] ?? 0 }
 
+    /// Sums over the active jobs.
+    package var activeTotals: ActiveTotals { records.activeTotals }
+
     /// How many jobs have not ended.
     package var liveJobCount: Int { count(of: .live) }
 

@@ -9,13 +9,15 @@ struct RecordTable: Sendable, Equatable {
     fileprivate final class Box: Sendable {
         let record: JobRecord
         // These values are cached, since they are needed to update the indexes and totals when the record is replaced.
-        let indexEntries: [(group: JobGroup, sortKey: JobSortKey)]
+        let groups: [JobGroup]
         let textByteCount: Int
         let listByteCount: Int
 
-        init(_ record: JobRecord) {
+        /// `similar` is a stored record whose list of groups is reused if it is equal.
+        init(_ record: JobRecord, like similar: Box?) {
             self.record = record
-            indexEntries = record.indexEntries
+            let groups = record.groups
+            if let similar, similar.groups == groups { self.groups = similar.groups } else { self.groups = groups }
             textByteCount = record.textByteCount
             listByteCount = record.listByteCount
         }
@@ -51,6 +53,7 @@ struct RecordTable: Sendable, Equatable {
     private var submissions = SortedMap<String, JobID>()
     private var numbers = SortedMap<Int, JobID>()
     private(set) var stateCounts: [JobState: Int] = [:]
+    private(set) var activeTotals = ActiveTotals()
 
     /// See ``JobRecord/textByteCount``.
     private(set) var textByteCount = 0
@@ -62,10 +65,15 @@ struct RecordTable: Sendable, Equatable {
     subscript(id: JobID) -> JobRecord? {
         get { boxes[id.rawValue]?.record }
         set {
-            let box = newValue.map(Box.init)
+            let newest = groups[.all]?.lastValue
             var old: Box?
+            var box: Box?
             boxes.update(id.rawValue) { stored in
                 old = stored
+                if var record = newValue {
+                    if old == nil, let newest { record.shareStorage(with: newest.record) }
+                    box = Box(record, like: old ?? newest)
+                }
                 stored = box
             }
             regroup(from: old, to: box)
@@ -75,6 +83,8 @@ struct RecordTable: Sendable, Equatable {
             numbers.move(id, from: old?.record.indexedNumber, to: newValue?.indexedNumber)
             textByteCount += (box?.textByteCount ?? 0) - (old?.textByteCount ?? 0)
             listByteCount += (box?.listByteCount ?? 0) - (old?.listByteCount ?? 0)
+            if let old { activeTotals.add(old.record, times: -1) }
+            if let box { activeTotals.add(box.record, times: 1) }
             // The members of a multi-node job are not counted, because users see it as one job.
             if let old, old.record.role.countsAsJob { stateCounts[old.record.state, default: 0] -= 1 }
             if let newValue, newValue.role.countsAsJob { stateCounts[newValue.state, default: 0] += 1 }
@@ -82,17 +92,19 @@ struct RecordTable: Sendable, Equatable {
     }
 
     private mutating func regroup(from old: Box?, to new: Box?) {
-        let indexEntries = new?.indexEntries ?? []
-        for indexEntry in old?.indexEntries ?? [] where !indexEntries.contains(where: { $0 == indexEntry }) {
-            groups.update(indexEntry.group) { members in
-                members?[indexEntry.sortKey] = nil
+        for group in old?.groups ?? [] {
+            guard let sortKey = old?.record.sortKey(in: group) else { continue }
+            if let new, new.groups.contains(group), new.record.sortKey(in: group) == sortKey { continue }
+            groups.update(group) { members in
+                members?[sortKey] = nil
                 if members?.isEmpty == true { members = nil }
             }
         }
-        for indexEntry in indexEntries {
-            groups.update(indexEntry.group) { members in
+        guard let new else { return }
+        for group in new.groups {
+            groups.update(group) { members in
                 if members == nil { members = SortedMap() }
-                members?[indexEntry.sortKey] = new
+                members?[new.record.sortKey(in: group)] = new
             }
         }
     }
@@ -203,10 +215,11 @@ extension JobRecord {
     /// The owner and the idempotency key; this is unambiguous because a user's name has no space.
     fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
 
-    fileprivate var indexEntries: [(group: JobGroup, sortKey: JobSortKey)] {
-        groups.map { group in
-            let time = group == .archivable ? ended : group == .expiring ? latestStart : nil
-            return (group, JobSortKey(time: time ?? submitted, id: id))
+    fileprivate func sortKey(in group: JobGroup) -> JobSortKey {
+        switch group {
+        case .archivable: JobSortKey(time: ended ?? submitted, id: id)
+        case .expiring: JobSortKey(time: latestStart ?? submitted, id: id)
+        default: sortKey
         }
     }
 }

@@ -170,7 +170,7 @@ package actor CheckpointReplicator: CopySource, Service {
     func reconcile() async {
         let state = await replica.state
         var assignedCopies: [(job: JobRecord, entry: CatalogEntry)] = []
-        for job in state.hasActiveJobsAndCheckpoints ? state.activeJobs : [] where job.role.ownsCheckpointFiles {
+        for job in state.jobs(in: .checkpointOn(node)) where !job.state.isFinal {
             for entry in job.catalog where entry.state == .complete && entry.wantedCopies.contains(node) {
                 assignedCopies.append((job, entry))
             }

@@ -53,7 +53,10 @@ package struct AgentProblems: Sendable {
         {
             add(.noUserNamespaces, "\(missingCapability.cost) \(missingCapability.remedy)")
         }
-        let active = state.activeJobs { $0.restoreRetry != nil || atRisk.contains($0.id) }
+        let affected = atRisk.union(state.jobs(in: .withCheckpointProblems).map(\.id)).compactMap(state.job)
+        let active = affected.filter { !$0.state.isFinal && !$0.awaitsFirstPlacement }.sorted {
+            $0.sortKey < $1.sortKey
+        }
         for record in active + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
             // Report a blocked restore only after several attempts, because the first retries often succeed.
@@ -71,17 +74,5 @@ package struct AgentProblems: Sendable {
     /// The jobs whose deadlines this node expects to be missed.
     func jobsAtRisk() async -> Set<JobID> {
         Set(await controller.allRuntimeStatuses.filter { $0.value.condition == "atrisk" }.keys)
-    }
-}
-
-extension ClusterState {
-    /// The active jobs that meet a condition, without copying the others.
-    func activeJobs(where isIncluded: (JobRecord) -> Bool) -> [JobRecord] {
-        var found: [JobRecord] = []
-        visit(.active) { job in
-            if isIncluded(job) { found.append(job) }
-            return true
-        }
-        return found
     }
 }

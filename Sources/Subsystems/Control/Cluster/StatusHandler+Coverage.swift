@@ -51,9 +51,11 @@ extension StatusHandler {
     /// Warns if the caller's jobs are restricted to sites that have no voter to collect and keep their output.
     static func residencyWarnings(_ state: ClusterState, voters: [String], for viewer: Visibility) -> [String] {
         let voterSites = Set(voters.compactMap { state.node(NodeID(rawValue: $0))?.site })
-        let restrictions = state.activeJobs { $0.specification.allowedSites != nil && viewer.includes($0) }.compactMap(
-            \.specification.allowedSites
-        )
+        var restrictions: Set<[SiteID]> = []
+        state.visit(.siteRestricted) { job in
+            if let sites = job.specification.allowedSites, viewer.includes(job) { restrictions.insert(sites) }
+            return true
+        }
         let sitesWithoutVoter = Set(restrictions.filter { voterSites.isDisjoint(with: $0) }.joined()).sorted()
         guard !sitesWithoutVoter.isEmpty else { return [] }
         return [

@@ -93,7 +93,7 @@ extension StatusHandler {
     /// These are only warnings, because one user's program must not mark the cluster as degraded.
     static func checkpointWarnings(_ state: ClusterState) -> [String] {
         let viewer = state.visibility(for: .present)
-        let lines = state.activeJobs { $0.failedCheckpoints != nil }.compactMap { job -> String? in
+        let lines = state.jobs(in: .withCheckpointProblems).compactMap { job -> String? in
             guard let warning = job.checkpointWarning, viewer.includes(job) else { return nil }
             return "Job '\(job.specification.name)': \(warning) `godwit job explain \(job.id)` says why."
         }

@@ -88,7 +88,7 @@ struct StatusHandler: Sendable {
     /// Counts the active jobs, with the allocations and conditions that their nodes report now.
     private func measuredJobCounts(_ state: ClusterState, for call: RPCCall) async -> WireStatusReply {
         let jobs =
-            state.activeJobs(where: \.role.countsAsJob)
+            state.jobs(in: .active).filter(\.role.countsAsJob)
             + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
         let statuses = await summaries.statuses(of: jobs, for: call)
         let runningJobs = await liveness.confirmedRunning(jobs)
@@ -106,18 +106,13 @@ struct StatusHandler: Sendable {
         let overdue = await liveness.leader?.overdueNodes(in: state) ?? []
         let doubtfulJobs = overdue.union([node.node]).flatMap { state.activeJobs(on: $0) }
         let unknown = await liveness.unknownStateMessages(of: doubtfulJobs)
+        var confirmed = state.activeTotals
+        for job in unknown.keys.compactMap(state.job) { confirmed.add(job, times: -1) }
         var reply = WireStatusReply()
-        state.visit(.active) { job in
-            guard job.role.countsAsJob else { return true }
-            if job.state == .suspended { reply.jobsSuspended += 1 }
-            if unknown[job.id] != nil {
-                reply.jobsUnknown += 1
-            } else if job.state.mayHaveContainer {
-                reply.jobsRunning += 1
-                reply.allocatedVcpus += job.allocation.rawValue
-            }
-            return true
-        }
+        reply.jobsSuspended = UInt32(clamping: state.jobCount(in: .suspended))
+        reply.jobsUnknown = UInt32(clamping: state.activeTotals.runningCount - confirmed.runningCount)
+        reply.jobsRunning = UInt32(clamping: confirmed.runningCount)
+        reply.allocatedVcpus = confirmed.allocation.rawValue
         return reply
     }
 
@@ -142,12 +137,8 @@ struct StatusHandler: Sendable {
                 risks.joined(separator: " ") + " To prevent this, run \(command)\(when)."
             )
         }
-        if state.network.settings == nil {
-            state.visit(.active) { job in
-                guard job.specification.hasOnlyLoopback else { return true }
-                lines.append("Users' jobs have \(JobEvent.onlyLoopbackText).")
-                return false
-            }
+        if state.network.settings == nil, state.activeTotals.loopbackCount > 0 {
+            lines.append("Users' jobs have \(JobEvent.onlyLoopbackText).")
         }
         for voter in voters where !state.access.mayVote(NodeID(rawValue: voter)) {
             lines.append(

@@ -30,7 +30,7 @@ struct JobListHandler: Sendable {
 
     /// As many active and waiting jobs as fit into one reply.
     static func overview(of state: ClusterState, for viewer: Visibility) -> [JobRecord] {
-        let waiting = state.waitingJobs.lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
+        let waiting = state.jobs(in: viewer.waitingGroup).lazy.filter(viewer.includes).prefix(JobSummaries.unpagedLimit)
         var jobs: [JobRecord] = []
         state.visit(.active) { job in
             if viewer.includes(job), job.role.countsAsJob { jobs.append(job) }
@@ -91,7 +91,9 @@ struct JobListHandler: Sendable {
             }
         }
         add(array.map(JobGroup.children) ?? .active, limit: limit)
-        if array == nil, states.contains(.queued) { add(.waiting, limit: isPaged ? limit : JobSummaries.unpagedLimit) }
+        if array == nil, states.contains(.queued) {
+            add(viewer.waitingGroup, limit: isPaged ? limit : JobSummaries.unpagedLimit)
+        }
         if array == nil, !states.contains(.queued) { add(.startedParents, limit: limit) }
         if wantsEnded { add(.ended, limit: limit) }
         await summaries.addEstimates(to: &rows)
@@ -181,6 +183,14 @@ struct JobListHandler: Sendable {
             if id != nil, records.allSatisfy(\.state.isFinal) { return }
             try await Task.sleep(for: interval)
         }
+    }
+}
+
+extension Visibility {
+    /// The smallest group with all waiting jobs that the viewer may see.
+    fileprivate var waitingGroup: JobGroup {
+        guard isRestricted, sharedAccounts.isEmpty, let user else { return .waiting }
+        return .waitingOwned(by: user)
     }
 }
 
