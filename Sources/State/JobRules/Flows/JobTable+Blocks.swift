@@ -27,8 +27,9 @@ extension JobTable {
         let placedCount =
             self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waitingCount
         let share = (waitingCount + (array.tasks?.implicitCount ?? 0)) / max(2, placedCount)
-        // Half of the limit on live jobs is kept free for new submissions.
-        let freeRecords = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
+        // Half of the limit on live jobs is kept free for new submissions, but no more than before state format 11.
+        let recordLimit = max(limits.liveJobs / 2, limits.liveJobs - StateLimits.maximumJobsWithoutViews / 2)
+        let freeRecords = isFull ? 0 : recordLimit - liveJobCount
         let limit = max(0, min(count, TaskBlock.followerLimit, share, freeRecords))
         let followers = leasableTasks(of: array, after: first, limit: limit)
         var acceptance = Acceptance()
