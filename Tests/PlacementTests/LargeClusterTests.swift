@@ -65,6 +65,15 @@ struct LargeClusterTests {
         #expect(result.needsSchedulingPass)
     }
 
+    @Test mutating func `A wait reason is reused for longer with more nodes`() {
+        for number in Self.nodeCount + 1...600 { bench.node(number) }
+        bench.job(1) { $0.resources.memory = .gibibytes(99) }
+        _ = dryRun(memory: .gibibytes(9))
+        bench.node(1) { $0.memory = .gibibytes(16) }
+        let reused = dryRun(at: 2.1, memory: .gibibytes(9))
+        #expect(reused.start == nil)
+    }
+
     @Test mutating func `A wait reason is reused for one second, and only for similar jobs`() {
         bench.job(1) { $0.resources.memory = .gibibytes(99) }
         let first = dryRun(memory: .gibibytes(9))

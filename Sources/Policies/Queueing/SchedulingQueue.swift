@@ -87,11 +87,18 @@ package struct SchedulingQueue: Sendable {
     private var subqueueIndices: [Subqueue.Key: Int] = [:]
     private var sizeClassIndices: [SizeClass.Key: Int] = [:]
     private var serial = 0
+    /// The number of pools after the jobs were first loaded.
+    private var loadedPoolCount = 0
 
     package init() {}
 
     /// Whether so many unused subqueues, size classes and pools have accumulated that a new queue would be faster.
-    package var needsRebuild: Bool { subqueues.count + sizeClasses.count + pools.count > 1024 + 6 * waitingCount }
+    package var needsRebuild: Bool {
+        subqueues.count + sizeClasses.count + pools.count > 1024 + 6 * waitingCount + 2 * loadedPoolCount
+    }
+
+    /// Records that all pools are in use, so that running jobs with many different constraints cause no rebuild.
+    package mutating func finishLoading() { loadedPoolCount = pools.count }
 
     // MARK: Nodes and accounts
 

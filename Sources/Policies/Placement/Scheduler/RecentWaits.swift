@@ -1,7 +1,7 @@
 import JobModel
 import Queueing
 
-/// The dry runs of the last second in which a job had to wait, which a large cluster reuses for similar jobs.
+/// The recent dry runs in which a job had to wait, which a large cluster reuses for similar jobs.
 struct RecentWaits: Sendable {
     /// What the wait reason and the estimate of a job without a deadline depend on.
     struct Key: Hashable {
@@ -30,13 +30,16 @@ struct RecentWaits: Sendable {
         }
     }
 
-    private static let lifetime = Duration.seconds(1)
+    private static let minimumLifetime = Duration.seconds(1)
+    /// A dry run visits every node, so the share of time spent on dry runs stays the same as the cluster grows.
+    private static let lifetimePerNode = Duration.milliseconds(2)
 
     private var since = Timestamp.epoch
     var dryRuns: [Key: DryRun] = [:]
 
-    mutating func removeExpired(at now: Timestamp) {
-        guard now < since || now - since >= Self.lifetime else { return }
+    mutating func removeExpired(at now: Timestamp, nodeCount: Int) {
+        let lifetime = max(Self.minimumLifetime, Self.lifetimePerNode * nodeCount)
+        guard now < since || now - since >= lifetime else { return }
         since = now
         dryRuns = [:]
     }

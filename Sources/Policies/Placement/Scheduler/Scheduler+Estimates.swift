@@ -118,7 +118,7 @@ extension Scheduler {
         }
         let entry = makeEntry(for: record)
         let key = RecentWaits.Key(entry, of: user)
-        recentWaits.removeExpired(at: now)
+        recentWaits.removeExpired(at: now, nodeCount: nodeCache.activeViewIndices.count)
         if queue.waitingCount > 0, var recent = recentWaits.dryRuns[key] {
             recent.estimate?.position += 1
             recent.estimate?.isRough = true

@@ -118,6 +118,7 @@ package struct Scheduler: Sendable {
         // The order of admitted jobs depends on their insertion order, so reload them oldest first.
         for record in deadlineJobs.sorted(by: { $0.sortKey < $1.sortKey }) { reload(record.id, record) }
         updateHeldCPUs()
+        if needsRebuild { queue.finishLoading() }
         queue.halfLife = new.usage.halfLife.inSeconds
         if accountIndices.count > 1 { for (account, number) in accountIndices { readUsage(of: account, number) } }
     }
