@@ -12,7 +12,9 @@ struct PlacementController: LeaderController {
     /// The scheduler rereads each job for which it has proposed a command, so its view stays correct if the proposal
     /// fails.
     private final class SchedulerBox: Sendable {
-        let scheduler = Mutex(Scheduler())
+        let scheduler: Mutex<Scheduler>
+
+        init(_ scheduler: Scheduler) { self.scheduler = Mutex(scheduler) }
     }
 
     let name = "job.placement"
@@ -28,7 +30,7 @@ struct PlacementController: LeaderController {
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.jobCount(in: .queued) > 0 else { return [] }
-        let schedulerBox = schedulerBox ?? SchedulerBox()
+        let schedulerBox = schedulerBox ?? SchedulerBox(controller?.estimator.takePreloadedScheduler() ?? Scheduler())
         self.schedulerBox = schedulerBox
         return schedulerBox.scheduler.withLock {
             $0.sync(to: view.state, suspects: view.unresponsiveNodes, now: view.now)

@@ -5,11 +5,13 @@ package import Placement
 package import Queueing
 import Replication
 import ServiceLifecycle
+import Synchronization
 import Waiting
 
 /// Estimates when queued jobs will start, by simulating the queue.
 ///
-/// It has its own copy of the scheduler, so that a query never delays a placement.
+/// It has its own copy of the scheduler, so that a query never delays a placement. A follower keeps that copy up to
+/// date if there are many jobs, so that it can accept and place jobs as soon as it is elected.
 package actor StartEstimator: Service {
     /// The maximum age of an estimate.
     private static let ageLimit = Duration.seconds(10)
@@ -19,6 +21,11 @@ package actor StartEstimator: Service {
     private static let largeJobCount = 250_000
     /// In such a cluster, the least ratio of the time between forecasts to the time that one takes.
     private static let largeIntervalFactor = 20
+    /// From this many live jobs, followers keep their scheduler up to date.
+    private static let preloadedJobCount = 10_000
+    private static let preloadInterval = Duration.seconds(5)
+    /// How long such a follower postpones forecasts after its election, since workers need its CPU to reconnect.
+    private static let takeoverDuration = Duration.seconds(30)
 
     private nonisolated let executor = DedicatedExecutor(name: "godwit-estimates")
     /// Runs this actor outside the cooperative thread pool, because reading a long queue takes seconds.
@@ -28,6 +35,9 @@ package actor StartEstimator: Service {
     private let hub: ChangeHub
     private let now: @Sendable () -> Timestamp
     private var scheduler = Scheduler()
+    /// A follower's copy of `scheduler`, with which placement begins after an election.
+    private nonisolated let preloaded = Mutex<Scheduler?>(nil)
+    private var preloadTime: ContinuousClock.Instant?
     private var suspects: Set<NodeID> = []
     private var forecast = Forecast()
     private var forecastTime: ContinuousClock.Instant?
@@ -67,12 +77,36 @@ package actor StartEstimator: Service {
             forecast = Forecast()
             forecastTime = nil
             submissionEstimates = [:]
+            await preload()
             return false
         }
         await syncScheduler()
+        if let preloadTime, preloadTime.duration(to: .now) < Self.takeoverDuration { return true }
         await refresh(after: Self.ageLimit * 0.7)
         return scheduler.waitingCount > Self.shortQueueLimit
     }
+
+    private func preload() async {
+        if let preloadTime, preloadTime.duration(to: .now) < Self.preloadInterval { return }
+        guard !Task.isCancelled, await replica.leadingTerm == nil else { return }
+        let state = await replica.state
+        // Placement waits for this lock, which is quicker than loading all jobs itself.
+        preloaded.withLock { copy in
+            // Releasing the copy first lets the scheduler change in place.
+            copy = nil
+            guard state.liveJobCount >= Self.preloadedJobCount, !state.isView else {
+                if preloadTime != nil { scheduler = Scheduler() }
+                preloadTime = nil
+                return
+            }
+            scheduler.sync(to: state, now: now())
+            copy = scheduler
+            preloadTime = .now
+        }
+    }
+
+    /// The scheduler that this node has kept up to date as a follower, if any.
+    nonisolated func takePreloadedScheduler() -> Scheduler? { preloaded.withLock { exchange(&$0, with: nil) } }
 
     /// Simulates the submission of a job; `isThorough` allows as much work as a whole forecast.
     package func dryRun(
