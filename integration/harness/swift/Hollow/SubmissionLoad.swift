@@ -2,6 +2,7 @@ import ClusterModel
 import ControlAPI
 import LinuxSystem
 import TLS
+import Transport
 
 /// `integration submit`: submits jobs faster than one `godwit` process for each could.
 struct SubmissionLoad: Decodable {
@@ -16,6 +17,8 @@ struct SubmissionLoad: Decodable {
     var count: Int
 
     private static let timeout = Duration.seconds(60)
+    /// The retries of one job, a second apart, which outlast a change of the leader.
+    private static let retryLimit = 60
 
     /// Submits all jobs, and fails at the first one that is refused.
     func run() async throws {
@@ -29,16 +32,33 @@ struct SubmissionLoad: Decodable {
         }
     }
 
-    private func submit(_ numbers: StrideTo<Int>, with credentials: Credentials) async throws {
-        let client = try await ControlClient.connect(
+    private func connect(with credentials: Credentials) async throws -> ControlClient {
+        try await ControlClient.connect(
             credentials,
             software: "integration",
             connectTimeout: Self.timeout,
             group: AgentProcess.group
         )
+    }
+
+    private func submit(_ numbers: StrideTo<Int>, with credentials: Credentials) async throws {
+        var client = try await connect(with: credentials)
+        let parts = document.split(separator: "NUMBER")
         for number in numbers {
-            let text = document.split(separator: "NUMBER").joined(separator: "\(number)")
-            _ = try await client.submit(text, folder: "/", timeout: Self.timeout)
+            let text = parts.joined(separator: "\(number)")
+            let key = String(UInt64.random(in: .min ... .max), radix: 36)
+            for retry in 0...Self.retryLimit {
+                do {
+                    _ = try await client.submit(text, folder: "/", key: key, timeout: Self.timeout)
+                    break
+                } catch let failure as RPCFailure
+                    where retry < Self.retryLimit && [.unavailable, .deadlineExceeded].contains(failure.code)
+                {
+                    await client.close()
+                    try await Task.sleep(for: .seconds(1))
+                    client = try await connect(with: credentials)
+                }
+            }
         }
         await client.close()
     }

@@ -23,6 +23,7 @@ SAMPLING_SECONDS = max(5, NODES / 100)
 COMPARED_NODES = 24
 REST_SECONDS = 20
 LATENCY_ROUNDS = 100
+TASKS_AT_ONCE = 32
 
 
 def resting_cores(driver: Driver) -> float:
@@ -30,9 +31,9 @@ def resting_cores(driver: Driver) -> float:
     return cost.cpu_seconds / cost.seconds
 
 
-def time_jobs(driver: Driver, count: int, *, as_array: bool = False) -> None:
+def time_jobs(driver: Driver, count: int, *, as_array: bool = False, at_once: int = 0) -> None:
     rest = resting_cores(driver)
-    cost = driver.cost(lambda: driver.run_short_jobs(count, as_array=as_array))
+    cost = driver.cost(lambda: driver.run_short_jobs(count, as_array=as_array, at_once=at_once))
     gross, net = (1000 * (cost.cpu_seconds - cores * cost.seconds) / count for cores in (0, rest))
     note(
         f"{driver.fleet.size} nodes: {count / cost.seconds:.0f} {'tasks' if as_array else 'jobs'} a second; the leader "
@@ -114,6 +115,11 @@ def throughput(cluster: Cluster) -> None:
     driver.expect_uninvolved(lambda: (time_jobs(driver, JOBS), time_jobs(driver, 5 * JOBS, as_array=True)))
 
 
+def task_blocks(cluster: Cluster) -> None:
+    """1,500 tasks a second if only 32 run at once, so that each node gets enough of them to form blocks."""
+    time_jobs(grown(cluster), 10 * JOBS, as_array=True, at_once=TASKS_AT_ONCE)
+
+
 def joining(cluster: Cluster) -> None:
     """A worker joins with 100 kB."""
     note(f"{grown(cluster).join_bytes() / 1000:.0f} kB")
@@ -147,6 +153,6 @@ def once(cluster: Cluster) -> None:
     fleet.expect_no_overlap()
 
 
-CHECKS = [baseline, rest, throughput, joining, latency, leader_killed, voter_restarts, once]
+CHECKS = [baseline, rest, throughput, task_blocks, joining, latency, leader_killed, voter_restarts, once]
 if NODES == BASE_NODES:
     CHECKS.insert(0, hollow_and_real)

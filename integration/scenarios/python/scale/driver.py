@@ -112,9 +112,11 @@ class Driver:
             raise Late("the leader changed during a measurement")
         return cost
 
-    def run_short_jobs(self, count: int, *, as_array: bool = False) -> None:
+    def run_short_jobs(self, count: int, *, as_array: bool = False, at_once: int = 0) -> None:
         """Returns when each has run exactly once, and the cluster has recorded its end."""
         keys = SHORT | ({"array": {"indices": f"1-{count}", "reuse": True}} if as_array else {})
+        if at_once:
+            keys["array"]["atOnce"] = at_once
         # Their owner has no lasting jobs, so fair share puts them before those that wait.
         batch = self.submit(1 if as_array else count, 0, [USER] * len(USERS), **keys)
         self.await_count("ends", lambda: self.fleet.count("end", batch), count)
@@ -185,7 +187,10 @@ class Driver:
         leader.kill()
         eventually("a write", lambda: self.cluster.admin("node", "cordon", node) or True, 120, 0.02)
         seconds = time.monotonic() - began
-        time.sleep(max(0, LEASE_SECONDS + 2 - seconds))
+        batch = self.submit(1, 0, [USER], **SHORT)
+        self.await_count("ends", lambda: self.fleet.count("end", batch), 1)
+        note(f"a new job has run {time.monotonic() - began:.1f} s after the kill")
+        time.sleep(max(0, began + LEASE_SECONDS + 2 - time.monotonic()))
         frozen = freezes() - before
         self.start_voter(leader)
         eventually("the end of the cordon", lambda: self.cluster.admin("node", "undrain", node) or True)
