@@ -179,4 +179,17 @@ struct RestTests {
         cut.pass(.seconds(3))
         #expect(cut[4].leader == nil)
     }
+
+    @Test func `A closed connection shortens a timer that began with a longer timeout`() throws {
+        var group = try restingGroup(mayQuiesce: false)
+        let followers: [UInt64] = [2, 3]
+        for number in followers { group[number].extendTimeouts(ownTimeout: .seconds(2), commonTimeout: .zero) }
+        group.pass(.milliseconds(100))
+        group.isolated = [id(1)]
+        for number in followers {
+            group[number].extendTimeouts(ownTimeout: .zero, commonTimeout: .zero)
+            group[number].lostConnection(to: id(1), now: group.now)
+        }
+        #expect(failover(&group) <= .milliseconds(510))
+    }
 }

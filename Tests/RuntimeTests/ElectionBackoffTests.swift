@@ -30,4 +30,15 @@ struct ElectionBackoffTests {
             electionBackoff.recordLeaderDisconnect()
         }
     }
+
+    @Test func `A large cluster waits longer for a leader whose connection is open`() {
+        var limit = LeaderSilenceLimit()
+        let first = Term(rawValue: 1)
+        #expect(limit.timeout(nodeCount: 50, in: first, at: start) == .zero)
+        #expect(limit.timeout(nodeCount: 10_000, in: first, at: start) == .seconds(2))
+        limit.recordDisconnect(in: first, at: start)
+        #expect(limit.timeout(nodeCount: 100, in: first, at: start) == .zero)
+        #expect(limit.timeout(nodeCount: 100, in: first, at: start + .seconds(5)) == .seconds(1))
+        #expect(limit.timeout(nodeCount: 100, in: Term(rawValue: 2), at: start) == .seconds(1))
+    }
 }

@@ -131,14 +131,16 @@ extension RaftNode {
     }
 
     /// Restores the normal timeouts for a quiescent leader or a pausing learner whose connection has closed.
+    ///
+    /// An election timer that was started with a longer timeout than the present one is shortened too.
     package mutating func lostConnection(to member: RaftMemberID, now: Instant) {
         self.now = max(self.now, now)
         if isLeader, let position = asLeader.position(of: member) { endPause(at: position) }
         guard leader == member else { return }
         pauseEnd = pauseEnd.map { [now = self.now] in min($0, now) }
-        guard isLeaderQuiescent, let leaderContact else { return }
-        isLeaderQuiescent = false
         let timeout = configuration.electionTimeout
+        guard isLeaderQuiescent || electionDeadline > self.now + timeout * 2, let leaderContact else { return }
+        isLeaderQuiescent = false
         // All voters lose the connection at the same time, so add jitter to prevent a split vote.
         electionDeadline = min(electionDeadline, max(leaderContact + timeout, self.now) + timeout * generator.unit())
     }

@@ -110,11 +110,23 @@ extension Replica {
         let member = RaftMemberID(rawValue: record.member)
         if node.leader == member {
             electionBackoff.recordLeaderDisconnect()
+            leaderSilenceLimit.recordDisconnect(in: node.term, at: clock())
+            updateTimeouts()
             // The disconnect cancels any announced pause in lease renewals, so wake the loop that asks the leader.
             idleBackoff.noteChange(.jobs)
         }
         node.lostConnection(to: member, now: clock())
         rescheduleTimer()
+    }
+
+    /// Fits Raft's timeouts to the latency between sites, to recent elections and to the cluster's size.
+    func updateTimeouts() {
+        let clusterTimeout = state.sites.electionTimeout
+        var timeout = max(clusterTimeout.longer, backedOffElectionTimeout)
+        if node.leader != nil, state.has(.workerViews) {
+            timeout = max(timeout, leaderSilenceLimit.timeout(nodeCount: state.nodeCount, in: node.term, at: clock()))
+        }
+        node.extendTimeouts(ownTimeout: timeout, commonTimeout: clusterTimeout.shorter)
     }
 
     /// Begins a change of the group's members; it is carried out when the entry of the returned index is committed.

@@ -87,6 +87,7 @@ package actor Replica {
     /// The last member that was seen to lead.
     private(set) var lastLeader: RaftMemberID?
     var electionBackoff = ElectionBackoff()
+    var leaderSilenceLimit = LeaderSilenceLimit()
     /// When a quorum last confirmed this member as leader; its state was current until then.
     var lastQuorumConfirmation: ContinuousClock.Instant?
 
@@ -176,11 +177,7 @@ package actor Replica {
     /// Drains the Raft node's `Ready` values, and starts processing them.
     func drainReadies() {
         guard haltReason == nil, !isClosed, !isErasingLog else { return }
-        let clusterTimeout = state.sites.electionTimeout
-        node.extendTimeouts(
-            ownTimeout: max(clusterTimeout.longer, backedOffElectionTimeout),
-            commonTimeout: clusterTimeout.shorter
-        )
+        updateTimeouts()
         node.defersToOtherCandidates = state.sites.firstJoined != nil
         node.mayQuiesce = state.has(.quiescence)
         while let ready = node.ready() {
@@ -379,7 +376,7 @@ package actor Replica {
         ticker = nil
     }
 
-    private var backedOffElectionTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
+    var backedOffElectionTimeout: Duration { raft.electionTimeout * electionBackoff.factor(at: clock()) }
 
     func updateLeadership() {
         // Copied once, because each access to the stored property would copy the whole node.
