@@ -13,9 +13,9 @@ import WireFormat
 struct KeepaliveTests {
     /// An embedded loop keeps to one thread, so the test itself makes this.
     private struct Line {
-        private let channel = EmbeddedChannel()
+        let channel = EmbeddedChannel()
         let connection: RPCClientConnection
-        private let configuration = RPCClientConfiguration(software: "godwit test")
+        let configuration = RPCClientConfiguration(software: "godwit test")
 
         init() throws {
             let agent = try TestCluster().node.identity
@@ -68,5 +68,16 @@ struct KeepaliveTests {
         _ = try line.sentInInterval()
         let failure = ending.withLock { $0 }
         #expect(failure?.message.contains("has not answered for 10 s") == true)
+    }
+
+    @Test func `An agent that keeps sending is not pinged`() throws {
+        let line = try Line()
+        line.connection.receive([.call(stream: 1, method: 1, ByteBuffer(), timeoutMilliseconds: 0, .unary { _ in })])
+        let loop = line.channel.embeddedEventLoop
+        for _ in 0..<5 {
+            loop.advanceTime(by: line.configuration.keepaliveInterval - .seconds(1))
+            try line.answer(.pong, ByteBuffer(integer: UInt64(0)))
+        }
+        #expect(try line.sentInInterval() == [.hello, .request, .ping])
     }
 }

@@ -42,6 +42,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     private var agentStreamLimit = 128
     private var wakeUpAt: NIODeadline?
     private var hasReceivedSinceCheck = true
+    private var lastReadAt = NIODeadline.distantPast
     private var keepaliveTimer: Scheduled<Void>?
     private var hasGreeted = false
 
@@ -162,6 +163,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if case .ended = state { return }
         isReading = true
+        lastReadAt = context.eventLoop.now
         hasReceivedSinceCheck = true
         reader.append(unwrapInboundIn(data))
         do {
@@ -455,13 +457,17 @@ final class RPCClientConnection: ChannelInboundHandler {
     /// Pings a silent agent, and closes the connection if it stays silent.
     ///
     /// The timer runs only while calls are open, so an idle connection causes no wake-ups.
-    private func scheduleKeepalive() {
+    private func scheduleKeepalive(since start: NIODeadline? = nil) {
+        guard let loop = context?.eventLoop else { return }
         let interval = configuration.keepaliveInterval
-        keepaliveTimer = context?.eventLoop.assumeIsolated().scheduleTask(in: interval) { [weak self] () -> Void in
+        let start = start ?? loop.now
+        keepaliveTimer = loop.assumeIsolated().scheduleTask(deadline: start + interval) { [weak self] () -> Void in
             guard let self else { return }
             if self.calls.isEmpty {
                 self.keepaliveTimer = nil
                 self.hasReceivedSinceCheck = true
+            } else if self.lastReadAt > start {
+                self.scheduleKeepalive(since: self.lastReadAt)
             } else if self.hasReceivedSinceCheck {
                 self.hasReceivedSinceCheck = false
                 self.outbound.writeFrame(.ping, stream: 0, ByteBuffer(integer: UInt64(0)))
