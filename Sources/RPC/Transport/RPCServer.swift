@@ -184,6 +184,9 @@ package final class RPCServer: Sendable {
                     refusal =
                         "\(open) connections are open (limit \(limits.maximumConnections)), \(handshakes) of them in "
                         + "the handshake (limit \(limits.maximumHandshakes)); new ones are closed until some end"
+                    if open >= limits.maximumConnections {
+                        refusal? += ". To allow more, raise `limits.connections`, and LimitNOFILE of the service"
+                    }
                 }
                 return false
             }

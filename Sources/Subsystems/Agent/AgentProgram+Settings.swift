@@ -5,6 +5,7 @@ import JobModel
 import ClusterState
 import Control
 import Copies
+import Glibc
 import ImageStore
 import Jobs
 import LinuxSystem
@@ -191,7 +192,7 @@ extension AgentProgram {
         logger: Logger
     ) -> RPCServerConfiguration {
         var limits = RPCLimits.agent
-        limits.maximumConnections = configuration.limits.connections
+        limits.maximumConnections = min(configuration.limits.connections, descriptorsForConnections)
         return RPCServerConfiguration(
             software: "godwitd \(productVersion)",
             limits: limits,
@@ -207,6 +208,15 @@ extension AgentProgram {
             },
             isLongRunning: handler.isLongRunning
         )
+    }
+
+    /// Three quarters of the limit on open files, so that the database and the containers always get descriptors.
+    ///
+    /// The agent does not raise that limit, because containers inherit it.
+    private static var descriptorsForConnections: Int {
+        var limit = rlimit()
+        guard unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return .max }
+        return Int(clamping: limit.rlim_cur / 4 * 3)
     }
 
     static func log(_ event: PeerEvent, _ logger: Logger) {
