@@ -94,6 +94,8 @@ struct WorkerLifecycleTests {
     @Test func workersOfALargeClusterSearchMoreSlowlyButWithinTheirLease() {
         #expect(SearchPace(nodeCount: 10, partitionTimeout: .seconds(30)).longestRetryDelay == .milliseconds(500))
         #expect(SearchPace(nodeCount: 10_000, partitionTimeout: .seconds(30)).spread == .seconds(5))
+        #expect(SearchPace(nodeCount: 10, partitionTimeout: .seconds(30)).wideSearchDelay == .zero)
+        #expect(SearchPace(nodeCount: 10_000, partitionTimeout: .seconds(30)).wideSearchDelay == .seconds(9))
         #expect(SearchPace(nodeCount: 10_000, partitionTimeout: .seconds(6)).longestRetryDelay == .seconds(1))
     }
 

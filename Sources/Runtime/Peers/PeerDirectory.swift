@@ -30,6 +30,7 @@ package final class PeerDirectory: Sendable {
         var lineage: UInt64? = 0
         var ownAddress: PeerAddress?
         var isOnWorker = false
+        var seedDelay = Duration.zero
         /// The log index of the table's state.
         var index: LogIndex = 0
         var leader: RaftMemberID?
@@ -64,6 +65,12 @@ package final class PeerDirectory: Sendable {
     package var isOnWorker: Bool {
         get { state.withLock(\.isOnWorker) }
         set { state.withLock { $0.isOnWorker = newValue } }
+    }
+
+    /// How much longer this node waits for a leader before it dials its seeds, which all workers would do at once.
+    package var seedDelay: Duration {
+        get { state.withLock(\.seedDelay) }
+        set { state.withLock { $0.seedDelay = newValue } }
     }
 
     /// This agent's advertised address; nil until it listens.

@@ -242,7 +242,11 @@ package final class ClusterNode: Service {
     package func receiveMessages() async {
         await replica.setViewSource(viewFollower)
         await withDiscardingTaskGroup { group in
-            if localNode.owner == nil { group.addTask(name: "cluster.raft") { await self.receiveRaftMessages() } }
+            if localNode.owner == nil {
+                let voters = VoterConnections(site: localNode.site, replica: replica, fence: fence, peers: peers)
+                group.addTask(name: "cluster.voters") { await voters.run() }
+                group.addTask(name: "cluster.raft") { await self.receiveRaftMessages() }
+            }
             // A new node learns from its join whether it gets a view.
             while directory.lineage == nil, await !replica.isView, !Task.isCancelled {
                 try? await Task.sleep(for: .milliseconds(50))
@@ -335,6 +339,7 @@ package final class ClusterNode: Service {
     package func updateDirectory() async {
         let status = await replica.status
         directory.isOnWorker = status.isView && localNode.owner == nil
+        directory.seedDelay = directory.isOnWorker ? locator.pace.wideSearchDelay : .zero
         // A full replica keeps the lineage from its start or join, because its state has none until the first snapshot
         // is applied.
         if status.isView, let lineage = await replica.lineage { directory.lineage = lineage }

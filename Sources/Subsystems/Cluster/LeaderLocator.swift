@@ -116,7 +116,10 @@ final class LeaderLocator: Sendable {
                     + "cluster.join, and restart this agent"
             )
         }
-        guard let leader = await findWithoutVoters(standbys: nodes(of: group.learners), acceptsClaim: true) else {
+        let failingTime = known.failingSince?.duration(to: .now) ?? .zero
+        guard failingTime >= pace.wideSearchDelay,
+            let leader = await findWithoutVoters(standbys: nodes(of: group.learners), acceptsClaim: true)
+        else {
             throw RPCFailure(
                 .unavailable,
                 "no voter answers. If all have been replaced, name a present one in cluster.join, and restart this agent"

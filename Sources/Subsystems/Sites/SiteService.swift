@@ -63,7 +63,7 @@ package struct SiteService: Sendable {
                 }
             }
             roster.sites = state.sites
-            roster.isLeaderless = !status.hasLeaderContact(at: replica.clock())
+            roster.isLeaderless = !status.hasLeaderContact(at: replica.clock() - directory.seedDelay)
             let isBusy = await relay.updateRoster(roster)
             if isBusy {
                 // Connect to the other voters in advance, so that an election does not wait for streams to open.
