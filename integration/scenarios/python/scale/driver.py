@@ -187,9 +187,10 @@ class Driver:
         leader.kill()
         eventually("a write", lambda: self.cluster.admin("node", "cordon", node) or True, 120, 0.02)
         seconds = time.monotonic() - began
-        batch = self.submit(1, 0, [USER], **SHORT)
-        self.await_count("ends", lambda: self.fleet.count("end", batch), 1)
-        note(f"a new job has run {time.monotonic() - began:.1f} s after the kill")
+        if cut_off_batch is None:
+            batch = self.submit(1, 0, [USER], **SHORT)
+            self.await_count("ends", lambda: self.fleet.count("end", batch), 1)
+            note(f"a new job has run {time.monotonic() - began:.1f} s after the kill")
         time.sleep(max(0, began + LEASE_SECONDS + 2 - time.monotonic()))
         frozen = freezes() - before
         self.start_voter(leader)
