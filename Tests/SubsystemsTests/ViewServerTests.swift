@@ -104,4 +104,18 @@ struct ViewServerTests {
             #expect(ofCordon == .forbidden)
         }
     }
+
+    @Test func `Repeated broadcasts reach every node, one batch at a time`() {
+        var queue = BroadcastQueue()
+        let nodes = Set((0..<3 * BroadcastQueue.batchSize).map { NodeID(rawValue: "n\($0)") })
+        var woken: [NodeID] = []
+        for round in 1...3 {
+            woken += queue.admit(nodes)
+            woken += queue.takeBatch()
+            #expect(woken.count == round * BroadcastQueue.batchSize)
+        }
+        #expect(Set(woken) == nodes)
+        let few = queue.admit([woken[0]])
+        #expect(few == [woken[0]])
+    }
 }

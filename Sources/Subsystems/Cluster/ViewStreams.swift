@@ -25,6 +25,8 @@ actor ViewStreams {
     }
 
     /// How often leadership and membership are checked, because their changes are not published.
+    ///
+    /// It is also the interval between the batches of a broadcast.
     private static let checkInterval = Duration.milliseconds(250)
     private static let maximumPause = Duration.milliseconds(50)
     static let notLeaderFailure = RPCFailure(.unavailable, "this agent does not lead; try again", isSafeToRetry: true)
@@ -36,6 +38,7 @@ actor ViewStreams {
     private var status: ReplicaStatus?
     private var subscription: ChangeHub.Subscription?
     private var streams: [NodeID: Stream] = [:]
+    private var broadcasts = BroadcastQueue()
     private var lastNumber: UInt64 = 0
     /// The log indexes that nodes wait for, and that the dispatcher has not reached.
     private var awaitedIndexes: [NodeID: LogIndex] = [:]
@@ -56,6 +59,7 @@ actor ViewStreams {
         in term: Term
     ) async throws -> Handle {
         await refresh()
+        try Task.checkCancellation()
         guard status?.term == term else { throw Self.notLeaderFailure }
         // The dispatcher stops the view of a worker only at the moment of its departure.
         guard owned != nil || dispatcher.state.node(node)?.state ?? .left != .left else {
@@ -106,6 +110,7 @@ actor ViewStreams {
         let timer = Task(name: "view.check") {
             while (try? await Task.sleep(for: Self.checkInterval)) != nil {
                 subscription.wake()
+                for node in broadcasts.takeBatch() { streams[node]?.signal.yield() }
                 for node in heartbeatNodes { requireUpdate(for: node) }
             }
         }
@@ -140,8 +145,12 @@ actor ViewStreams {
         status = new
         let members = ViewUpdate(ViewChanges(), at: new.applied, of: new).fullReplicas
         let replicas = members.compactMap { state.node(withMember: $0)?.node }
-        for node in dispatcher.advance(to: state, replicas: replicas) { streams[node]?.signal.yield() }
-        if hasGroupChanged { for node in Array(streams.keys) { requireUpdate(for: node) } }
+        var affected = dispatcher.advance(to: state, replicas: replicas)
+        if hasGroupChanged {
+            affected.formUnion(streams.keys)
+            for node in affected { streams[node]?.isUpdateDue = true }
+        }
+        for node in broadcasts.admit(affected) { streams[node]?.signal.yield() }
         for (node, index) in exchange(&awaitedIndexes, with: [:]) { bring(node, to: index) }
         return began.duration(to: .now)
     }
@@ -161,6 +170,7 @@ actor ViewStreams {
     /// Ends all streams, and releases the state.
     private func reset() {
         dispatcher = ViewDispatcher()
+        broadcasts = BroadcastQueue()
         for node in Array(streams.keys) { remove(node) }
         status = nil
         subscription?.end()

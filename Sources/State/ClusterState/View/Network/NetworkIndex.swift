@@ -13,11 +13,13 @@ package struct NetworkIndex: Sendable {
         case service(JobID)
     }
 
-    /// Up to this many nodes, the arrival of a node is sent to all others at once.
+    /// Up to this many nodes, the address of a new node is sent to all others at once.
     ///
-    /// In a larger cluster, a node without isolated jobs gets the sites' sizes and the nodes' addresses with its next
-    /// update. Otherwise the traffic for starting a cluster would grow with the square of its size.
+    /// In a larger cluster, a node without isolated jobs gets it with its next update. Otherwise the traffic for
+    /// starting a cluster would grow with the square of its size.
     static let promptNodeLimit = 256
+    /// The same limit for the sites' sizes, which are only displayed.
+    private static let promptSizeLimit = 32
 
     private var state = ClusterState()
     private var facts = NetworkView()
@@ -41,9 +43,8 @@ package struct NetworkIndex: Sendable {
             let contacts = facts.facts(.contacts).compactMap { if case .contact(let node) = $0 { node } else { nil } }
             hasLinks = contacts.contains(where: \.isGateway) && Set(contacts.map(\.site)).count > 1
         }
-        if state.nodeCount <= Self.promptNodeLimit, !changed.isDisjoint(with: [.siteSizes, .nodeAddresses]) {
-            return Set(subscriptions.keys)
-        }
+        if state.nodeCount <= Self.promptNodeLimit, changed.contains(.nodeAddresses) { return Set(subscriptions.keys) }
+        if state.nodeCount <= Self.promptSizeLimit, changed.contains(.siteSizes) { return Set(subscriptions.keys) }
         return changed.reduce(into: []) { $0.formUnion(subscribers[$1] ?? []) }
     }
 
