@@ -45,7 +45,7 @@ package final class IdleBackoff: Sendable {
     ///
     /// A caller with work in progress passes nil as `scope`, and always keeps its period.
     package func wait(_ period: Duration, wakingOn scope: WakeScope?) async throws {
-        guard let scope, let (number, sleeper) = beginIdleSleep(wakingOn: scope) else {
+        guard period <= self.period, let scope, let (number, sleeper) = beginIdleSleep(wakingOn: scope) else {
             return try await Ticker.wait(period)
         }
         let result = await withTaskCancellationHandler {

@@ -1,3 +1,5 @@
+import Glibc
+
 /// Three voters, and real agents that have a view instead of the log.
 struct WorkerViews: PythonScenario {
     static let name = "WorkerViews"
@@ -49,7 +51,6 @@ struct HollowWorkers: PythonScenario {
     static let hasGateways = false
     static let timeLimit = WorkerViews.timeLimit
     static let needsWholeMachine = true
-    static let isLong = true
 }
 
 /// The same cluster, with as many hollow workers as `GODWIT_NODES` says.
@@ -65,4 +66,13 @@ struct ScaleBenchmark: PythonScenario {
     static let timeLimit = Duration.seconds(4 * 3600)
     static let needsWholeMachine = true
     static let isBenchmark = true
+
+    /// Raises the limit on open files, which the agents inherit.
+    func prepareAgents(_ sites: ThreeSites) async throws {
+        let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+        var limit = rlimit()
+        _ = unsafe getrlimit(resource, &limit)
+        limit.rlim_cur = limit.rlim_max
+        _ = unsafe setrlimit(resource, &limit)
+    }
 }

@@ -137,7 +137,8 @@ struct HollowWorker: Sendable {
 
     private func makeController() -> NodeController {
         var settings = NodeControllerSettings(capacity: VCPUCount(fleet.settings.vcpus), memory: Self.memory)
-        settings.period = .seconds(fleet.settings.samplingSeconds)
+        // Equal periods would make all workers of this process tick, and report to the leader, at the same moment.
+        settings.period = .seconds(fleet.settings.samplingSeconds * Double.random(in: 0.75...1.25))
         settings.controlPeriod = settings.period
         settings.leaseCheckPeriod = settings.period / 2
         // The store is in memory, and nothing thins its samples.
