@@ -4,7 +4,7 @@ import Testing
 @testable import Jobs
 
 struct LedgerScheduleTests {
-    @Test(arguments: [(0, 1, 5), (50, 1, 5), (200, 1, 20), (600, 3, 60), (10_000, 5, 300)])
+    @Test(arguments: [(0, 1, 5), (50, 1, 5), (200, 4, 20), (600, 5, 60), (10_000, 5, 300)])
     func `Periods grow with the cluster`(nodes: Int, lease: Int, ledger: Int) {
         let scale = ClusterScale(nodeCount: nodes)
         #expect(scale.leasePeriod(FencingConfiguration()) == .seconds(lease))

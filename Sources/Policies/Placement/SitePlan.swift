@@ -48,8 +48,11 @@ package struct SitePlan: Sendable {
         let first = members.first?.site
         guard !state.sites.records.isEmpty || members.contains(where: { $0.site != first }) else { return commands }
         let limit = Self.partitionThreshold(liveness.configuration)
-        let sites = Dictionary(grouping: members.filter { $0.state != .left }, by: \.site)
-        for (site, nodes) in sites.sorted(by: { $0.key < $1.key }) {
+        func isMember(_ record: NodeRecord) -> Bool { record.owner == nil && record.state != .left }
+        for site in state.nodeSites {
+            let isHeard = state.hasNode(in: site) { isMember($0) && liveness.silence(of: $0.node, at: moment) < limit }
+            if isHeard, state.sites[site].cutOffSince == nil { continue }
+            let nodes = state.nodes(in: site).filter(isMember)
             let timeSinceContact = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
             if let since = state.sites[site].cutOffSince {
                 guard timeSinceContact < limit, nodes.contains(where: { liveness.hasRequestedLease($0.node) }) else {
@@ -59,9 +62,7 @@ package struct SitePlan: Sendable {
                 let event = JobEvent.siteReconnected(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))
                 commands += Self.historyCommands(jobs.sorted().compactMap(state.job), now) { _ in event }
-            } else if nodes.allSatisfy({ liveness.silence(of: $0.node, at: moment) >= limit }),
-                nodes.contains(where: { $0.state != .joining })
-            {
+            } else if nodes.contains(where: { $0.state != .joining }) {
                 let jobs = Self.jobs(at: site, state)
                 let partition = PartitionedSite(site, since: now - timeSinceContact, state, liveness.configuration)
                 notifiedJobs[site] = Set(jobs.map(\.id))

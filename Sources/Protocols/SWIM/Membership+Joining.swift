@@ -11,10 +11,8 @@ extension Membership {
     package mutating func join(seeds: [MemberEndpoint], now: ContinuousClock.Instant) {
         advance(to: now)
         guard state == .idle || state == .running else { return }
-        let address = localMember.endpoint
-        self.seeds = seeds.reduce(into: []) { list, seed in
-            if seed != address, !list.contains(seed) { list.append(seed) }
-        }
+        var seen: Set = [localMember.endpoint]
+        self.seeds = seeds.filter { seen.insert($0).inserted }
         guard !self.seeds.isEmpty else {
             state = .running
             return report(.joinSucceeded(memberCount: members.liveCount))

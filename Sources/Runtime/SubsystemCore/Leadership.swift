@@ -44,7 +44,9 @@ package actor Leadership {
     private var membersBeingRevoked: [RaftMemberID: ContinuousClock.Instant] = [:]
     private var waitingRenewals: [Renewal] = []
     private var isGranting = false
-    /// The nodes whose lease requests were overdue at the last scan, and have not arrived since.
+    /// The nodes whose lease requests were overdue at the last scan.
+    ///
+    /// Only a scan changes it, because each change makes the scheduler visit all nodes.
     private var overdue: Set<NodeID> = []
     private var lastScan: ContinuousClock.Instant?
 
@@ -135,7 +137,6 @@ package actor Leadership {
             at: renewal.arrival
         )
         liveness?.recordHistory(of: renewal.node, through: renewal.request.historyIndex)
-        overdue.remove(renewal.node)
     }
 
     private var scale: ClusterScale { liveness?.scale ?? ClusterScale() }

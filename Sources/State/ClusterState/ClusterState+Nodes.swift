@@ -22,6 +22,11 @@ extension ClusterState {
     /// The ``nodes`` of one site, sorted by name.
     package func nodes(in site: SiteID) -> [NodeRecord] { nodeTable.nodes(in: site) }
 
+    /// Whether any of the ``nodes`` of a site satisfies a predicate.
+    package func hasNode(in site: SiteID, where isWanted: (NodeRecord) -> Bool) -> Bool {
+        nodeTable.hasNode(in: site, where: isWanted)
+    }
+
     /// The nodes whose records were added, changed or removed between two states, sorted.
     package func changedNodes(since older: ClusterState) -> [NodeID] { nodeTable.changed(since: older.nodeTable) }
 

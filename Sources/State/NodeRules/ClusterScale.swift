@@ -3,7 +3,7 @@ package struct ClusterScale: Sendable, Equatable {
     /// The largest cluster in which `godwit status` calls every agent.
     private static let directQueryLimit = 16
     /// The rate at which all nodes together renew their leases, until the period reaches its maximum.
-    private static let renewalsPerSecond = 200
+    private static let renewalsPerSecond = 50
     private static let longestLeasePeriod = Duration.seconds(5)
     /// The least number of renewals within one lease.
     private static let renewalsPerLease = 6
