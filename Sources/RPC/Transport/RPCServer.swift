@@ -86,6 +86,8 @@ package final class RPCServer: Sendable {
         var isStopping = false
         /// Whether the most recent connection was rejected because of a limit.
         var isFull = false
+        /// No connected peer's certificate expires before this time.
+        var earliestExpiry = Timestamp(rawValue: .max)
     }
     private let state = Mutex(State())
 
@@ -221,6 +223,7 @@ package final class RPCServer: Sendable {
             }
             connection.isHandshaking = false
             connection.certificate = certificate
+            if let certificate { state.earliestExpiry = min(state.earliestExpiry, certificate.notAfter) }
             state.connections[ObjectIdentifier(channel)] = connection
             state.statistics.handshakeCount -= 1
             return connection.queue
@@ -254,6 +257,16 @@ package final class RPCServer: Sendable {
     /// The certificates of the connected peers, one per connection.
     package var certificates: [CertificateSummary] {
         state.withLock { $0.connections.values.compactMap(\.certificate) }
+    }
+
+    /// Whether the certificate of a connected peer has expired, which normally takes constant time.
+    package func hasExpiredCertificate(at moment: Timestamp) -> Bool {
+        state.withLock { state in
+            guard state.earliestExpiry < moment else { return false }
+            let expiries = state.connections.values.compactMap { $0.certificate?.notAfter }
+            state.earliestExpiry = expiries.min() ?? Timestamp(rawValue: .max)
+            return state.earliestExpiry < moment
+        }
     }
 
     /// The failure for a peer whose certificate was valid when it connected, but is no longer trusted.

@@ -32,7 +32,7 @@ package final class LateBoundServer: Sendable {
     /// Connections from nodes get a retryable error, because the node has a new certificate by then, and the users
     /// whose calls it forwards are not at fault.
     func disconnect(expiredAt moment: Timestamp) {
-        guard let server = server.withLock({ $0 }) else { return }
+        guard let server = server.withLock({ $0 }), server.hasExpiredCertificate(at: moment) else { return }
         let outdated = RPCFailure(.unavailable, "a connection between agents was older than its certificate; try again")
         server.disconnect(because: outdated) { $0.notAfter < moment && $0.identity.node != nil }
         server.disconnect { $0.notAfter < moment && $0.identity.node == nil }

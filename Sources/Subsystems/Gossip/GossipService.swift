@@ -50,6 +50,8 @@ package final class GossipService: Service, GossipStreams {
 
     /// How long the list of suspects is reused, for each member; the leader asks for it in every placement pass.
     private static let suspectsLifetimePerMember = Duration.microseconds(50)
+    /// The interval between passes for each member, because a pass after a join visits all members.
+    private static let periodPerMember = Duration.microseconds(300)
 
     private let state = Mutex(State())
 
@@ -146,7 +148,8 @@ package final class GossipService: Service, GossipStreams {
                 // With several sites, keep polling even when idle, since only gossip shows that a gateway is missing.
                 let records = await self.contacts()
                 let isOneSite = singleSiteCache.value(of: records) { $0.allSatisfy { $0.site == self.nodeInfo.site } }
-                try? await self.replica.idleBackoff.wait(.milliseconds(500), wakingOn: isOneSite ? .jobs : nil)
+                let period = max(.milliseconds(500), Self.periodPerMember * records.count)
+                try? await self.replica.idleBackoff.wait(period, wakingOn: isOneSite ? .jobs : nil)
             }
         }
         await leave()

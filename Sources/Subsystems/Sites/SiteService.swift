@@ -21,6 +21,9 @@ package struct SiteService: Sendable {
     let directory: PeerDirectory
     let fencing: FencingConfiguration
 
+    /// How long the relay keeps a list of members, for each member, because a new list makes it visit all of them.
+    private static let listingPausePerMember = Duration.microseconds(300)
+
     package init(
         _ node: LocalNodeInfo,
         relay: Relay?,
@@ -50,11 +53,14 @@ package struct SiteService: Sendable {
         var roster = Roster()
         var contactCache = ContactCache()
         var listed: (contacts: [NodeContact], records: [NodeRecord]) = ([], [])
+        var nextListing = ContinuousClock.now
         while !Task.isCancelled {
             let status = await replica.status
             let state = await replica.state
-            let members = contactCache.contacts(in: state)
-            if (members, state.nodes) != listed {
+            if nextListing <= .now, case let members = contactCache.contacts(in: state),
+                (members, state.nodes) != listed
+            {
+                nextListing = .now + Self.listingPausePerMember * members.count
                 listed = (members, state.nodes)
                 roster.overlayNodes = members.map(OverlayNode.init)
                 roster.listings = members.filter { state.node($0.node)?.supports(.sites) ?? true }.compactMap {
