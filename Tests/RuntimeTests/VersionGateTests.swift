@@ -61,6 +61,11 @@ struct VersionGateTests {
                 #expect(isAlone == (names.count == 1))
             }
         }
+        try await ClusterBench.with(["a"]) { bench, agents in
+            _ = try await bench.worker("w", seeds: ["a"])
+            let isAlone = try await agents[0].store.load().isSingleNodeCluster()
+            #expect(!isAlone)
+        }
     }
 
     @Test func `An agent that could not read the log is not let in`() async throws {

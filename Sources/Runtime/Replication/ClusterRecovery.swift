@@ -89,7 +89,7 @@ package struct ClusterRecovery: Sendable {
         }
         guard membership.voters != [member] || membership.isJoint else {
             throw Refusal(
-                description: membership.members == [member]
+                description: membership.members == [member] && !state.hasWorkers(beside: member)
                     ? "This node is already a single-node cluster: nothing is lost. Start its agent."
                     : "This node is the only voter of its cluster, so no quorum can have been lost without "
                         + "it. Start its agent."

@@ -6,17 +6,7 @@ package import Raft
 // Raft status, membership changes and leadership transfer.
 extension Replica {
     /// Whether this is the cluster's only node, apart from owned nodes and those that a recovery has left behind.
-    package var isOnlyMember: Bool {
-        guard isWholeGroup else { return false }
-        guard state.has(.workerViews) else { return true }
-        let recovery = state.recovery
-        return !state.nodes.contains { record in
-            guard record.owner == nil, record.state != .left, record.member != member.rawValue else { return false }
-            guard let recovery else { return true }
-            return (record.state.isLive || record.since > recovery.time)
-                && !recovery.isFormerMember(record.member)
-        }
-    }
+    package var isOnlyMember: Bool { isWholeGroup && !state.hasWorkers(beside: member) }
 
     /// Whether the Raft group has no other member; there may still be nodes with a view.
     var isWholeGroup: Bool { !isView && node.membership.isSoleMember(member) }
@@ -44,12 +34,17 @@ extension Replica {
         return membership.voters.count == 1 && !membership.isJoint ? membership.voters.first : nil
     }
 
-    /// The end of the log, if this is the only voter and its last write has failed; else nil.
+    /// Whether this is the only voter, and its last write has failed.
     ///
     /// Such a voter keeps electing itself, and loses each new term because it cannot persist it.
-    package var lastIndexOfStalledSoleVoter: LogIndex? {
-        lastFailure != nil && soleVoter == member && haltReason == nil && !isClosed ? node.lastIndex : nil
+    package var isStalledSoleVoter: Bool {
+        lastFailure != nil && soleVoter == member && haltReason == nil && !isClosed
     }
+
+    /// The log index that a node must reach before its expired lease is valid again.
+    ///
+    /// A stalled sole voter leaves out its unwritten entries, which no node can reach and which declare no node lost.
+    package var leaseIndex: LogIndex { isStalledSoleVoter ? stalledLogEnd ?? node.lastIndex : node.lastIndex }
 
     /// The term that this member leads; nil when it does not lead.
     package var leadingTerm: Term? { node.isLeader && !isView ? node.term : nil }

@@ -40,6 +40,10 @@ extension Replica {
             return []
         }
         if term == nil, let source = followedSource { return try await propose(commands, through: source) }
+        // The leases that are granted meanwhile would not wait for this entry; see `leaseIndex`.
+        if stalledLogEnd != nil, commands.contains(where: \.isBoundToTerm) {
+            throw ReplicationError(isOutcomeUnknown: false, description: "The leader cannot write its log.")
+        }
         // An older member would halt at an entry that it cannot read, so such commands are refused.
         let refusals = commands.map(state.versionRefusal(to:))
         let admitted = zip(commands, refusals).filter { $0.1 == nil }.map(\.0)

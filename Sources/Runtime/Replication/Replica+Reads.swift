@@ -21,6 +21,14 @@ extension Replica {
         }
     }
 
+    /// Whether nodes with a view may act on this member's state.
+    ///
+    /// A stalled sole voter can confirm no read, but its disk has every acknowledged write.
+    package func mayServeViews() async -> Bool {
+        if isStalledSoleVoter, !isView, let stalledLogEnd { return applied >= stalledLogEnd }
+        return await isUpToDate()
+    }
+
     /// Waits until this member knows a leader and has applied all committed entries, at least up to `index`.
     ///
     /// It also waits for every entry that was in the log when the agent started, because an older state would not list

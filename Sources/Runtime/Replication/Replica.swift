@@ -78,6 +78,8 @@ package actor Replica {
     private var ticker: (task: Task<Void, Never>, at: ContinuousClock.Instant)?
     /// The error of the last log write; nil if it succeeded.
     package internal(set) var lastFailure: (any Error)?
+    /// The last entry on disk after a failed write of the log; nil once a write has succeeded.
+    private(set) var stalledLogEnd: LogIndex?
     /// Set when an entry cannot be decoded: the member then halts rather than diverge from the others.
     package private(set) var haltReason: String?
     var isClosed = false
@@ -234,6 +236,7 @@ package actor Replica {
                     continue
                 }
                 lastFailure = nil
+                stalledLogEnd = nil
             }
             for ready in readyValues { await finish(ready) }
             drainReadies()
@@ -354,6 +357,7 @@ package actor Replica {
                 now: clock()
             )
             node.erasedLogEnd = viewDisk.header.erasedLogEnd
+            stalledLogEnd = persisted.entries.last?.index ?? persisted.snapshot.metadata.index
             // Drops the old node's pending work, including any added during the reload: none of it is on disk.
             pendingReadies = []
         } catch {
@@ -422,7 +426,8 @@ package actor Replica {
     func rescheduleTimer() {
         let node = node
         if node.isLeader { lastQuorumConfirmation = node.lastLeaderContact }
-        var next = node.isLeader && node.membership.isSoleMember(member) ? nil : node.deadline
+        // A removed member stays a peer, and gets entries, until a heartbeat finds it informed or silent.
+        var next = node.isLeader && node.membership.isSoleMember(member) && node.peers.isEmpty ? nil : node.deadline
         if isView, node.lastIndex == 0 { next = nil }
         if !proposals.isEmpty {
             let sweep = clock() + .seconds(1)

@@ -103,12 +103,12 @@ package actor Leadership {
     private func answer(_ renewals: [Renewal]) async {
         // A sole voter that cannot write may still renew leases. No other member can declare a node lost, and a new
         // term restarts the node's timeout.
-        let stalledEnd = await replica.lastIndexOfStalledSoleVoter
+        let isStalled = await replica.isStalledSoleVoter
         var term: Term?
-        if stalledEnd == nil, await replica.isUpToDate(waitsForHeartbeat: true) { term = await replica.leadingTerm }
+        if !isStalled, await replica.isUpToDate(waitsForHeartbeat: true) { term = await replica.leadingTerm }
         let awaitsOldLeases = await replica.state.awaitsOldLeases
         if let term { beginLeadership(term) }
-        let mayGrant = !awaitsOldLeases && (stalledEnd != nil || term != nil && liveness?.term == term)
+        let mayGrant = !awaitsOldLeases && (isStalled || term != nil && liveness?.term == term)
         // No suspension between the checks and the renewal: a node cannot be declared lost until its new lease
         // expires, and every earlier decision about it is already in the log.
         var granted: [Renewal] = []
@@ -122,7 +122,7 @@ package actor Leadership {
         }
         // The first grants of a term must carry the cluster's size too.
         if lastScan == nil, term != nil { scanNodes(of: await replica.state, at: monotonicNow()) }
-        let end = if let stalledEnd { stalledEnd } else { await replica.lastIndex }
+        let end = await replica.leaseIndex
         for renewal in granted {
             let revision = renewal.request.report.map { reports.record($0, of: renewal.node) } ?? 0
             renewal.continuation.resume(returning: LeaseGrant(index: end, scale: scale, problemsRevision: revision))

@@ -79,7 +79,7 @@ final class LeaseRenewer: Sendable {
             return .normal
         }
         let status = await replica.status
-        // A sole voter with a full disk grants leases but sends no views.
+        // A sole voter that has restarted with a full disk grants leases, but may send no views.
         let lacksStream = status.isView && status.leader == nil && status.membership.voters.count > 1
         guard streamWatch.withLock({ $0.mayRenew(lacksStream: lacksStream, fencing: fence.configuration) }) else {
             await replica.recordLeaseFailure()

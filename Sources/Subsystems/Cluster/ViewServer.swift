@@ -45,7 +45,7 @@ package final class ViewServer: Sendable {
     /// Returns the term that this agent leads; throws unless its state has every acknowledged change.
     @discardableResult
     private func confirmLeadership() async throws -> Term {
-        guard let term = await replica.leadingTerm, await replica.isUpToDate() else {
+        guard let term = await replica.leadingTerm, await replica.mayServeViews() else {
             throw ViewStreams.notLeaderFailure
         }
         return term

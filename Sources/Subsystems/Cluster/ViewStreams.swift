@@ -135,10 +135,10 @@ actor ViewStreams {
         }
         if let status, status.term < new.term { reset() }
         let hasGroupChanged = status?.membership != new.membership
-        // Concurrent calls may resume out of order.
+        // Concurrent calls may resume out of order. A failed write shortens the log, so `applied` decides first.
         if let status {
-            guard new.term == status.term, new.applied >= status.applied, new.lastIndex >= status.lastIndex,
-                new.applied > status.applied || hasGroupChanged
+            guard new.term == status.term, new.applied >= status.applied,
+                new.applied > status.applied || hasGroupChanged && new.lastIndex >= status.lastIndex
             else { return .zero }
         }
         let began = ContinuousClock.now

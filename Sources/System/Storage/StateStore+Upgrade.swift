@@ -10,13 +10,13 @@ extension StateStore {
     /// - Returns: the backup's folder, if this call made one.
     /// - Throws: `StorageError`, in which case the version is not recorded and the next call tries again.
     @concurrent
-    package func upgrade(to version: Int, keepsCopy: Bool) async throws -> String? {
+    package func upgrade(to version: Int, keepsCopy: @autoclosure @Sendable () throws -> Bool) async throws -> String? {
         do {
             // Use a header field that older releases ignore; a migration for a new table would make them refuse the
             // file.
             let storedVersion = try await pool.read { try $0.integer("PRAGMA user_version") } ?? 0
             guard storedVersion < version else { return nil }
-            let backupFolder = keepsCopy ? try await makeBackup(suffix: ".before-version-\(version)") : nil
+            let backupFolder = try await keepsCopy() ? makeBackup(suffix: ".before-version-\(version)") : nil
             try await pool.write { try $0.run(script: "PRAGMA user_version = \(version)") }
             return backupFolder
         } catch {
