@@ -33,6 +33,7 @@ extension NodeController {
         var statuses: [JobID: StatusWithoutLease] = [:]
         for record in records where record.node == node && record.state.mayHaveContainer {
             if record.specification.execution.isExternallyManaged { continue }
+            if runners[record.id]?.isAdoptionPostponed == true { continue }
             guard let status = runners[record.id]?.container else {
                 statuses[record.id] = .stopped
                 continue

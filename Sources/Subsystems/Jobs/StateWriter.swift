@@ -34,6 +34,8 @@ import Replication
     private var reports: [(job: JobID, continuation: CheckedContinuation<[Command], Never>)] = []
     /// Why the last write failed on this node's disk; nil if the last write succeeded.
     private(set) var problem: String?
+    /// Whether the last write failed, for any reason.
+    private(set) var isFailing = false
 
     nonisolated init(
         replica: Replica,
@@ -109,7 +111,7 @@ import Replication
     private func write(_ entries: [Entry], _ points: [JobSample]) async {
         do {
             try await replica.propose(Self.commands(entries), samples: points)
-            problem = nil
+            recordSuccess()
         } catch {
             // Refused entries are dropped, because they would be refused again and block the backlog.
             if !(error is Refusal) { backlog = entries + backlog }
@@ -160,14 +162,20 @@ import Replication
             let wait = backoff.next()
             do {
                 let outcomes = try await batcher.propose(earlier + commands)
-                problem = nil
+                recordSuccess()
                 return Array(outcomes.dropFirst(earlier.count))
             } catch { recordFailure(error, ["retry": "\(wait.text)"]) }
             do { try await Task.sleep(for: wait) } catch { return [] }
         }
     }
 
+    private func recordSuccess() {
+        problem = nil
+        isFailing = false
+    }
+
     private func recordFailure(_ error: any Error, _ metadata: Logger.Metadata = [:]) {
+        isFailing = true
         // Replication errors such as a lost quorum are not disk problems, and are reported elsewhere.
         problem = error is ReplicationError ? nil : "State cannot be written: \(error)"
         logger.error("state.write.failed", metadata: metadata.merging(["error": "\(error)"]) { $1 })

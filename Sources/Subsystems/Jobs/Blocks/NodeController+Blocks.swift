@@ -56,7 +56,9 @@ extension NodeController {
     }
 
     /// After an agent restart, reports the starts that were not recorded yet, and requeues the other leased tasks.
-    func adoptBlocks(among found: [FoundContainer]) async {
+    ///
+    /// - Returns: nil once that is durable. On a node that is cut off, the pending write and the tasks of all blocks.
+    func adoptBlocks(among found: [FoundContainer]) async -> (write: TaskReporter.Write, tasks: [JobID])? {
         let state = await newestState
         var started: Set<JobID> = []
         var pendingReport: TaskReporter.Write?
@@ -73,10 +75,8 @@ extension NodeController {
         pendingReport =
             returnTasks(state.jobs(in: .leased(to: node)).filter { !started.contains($0.id) }) ?? pendingReport
         taskReporter.flushSoon()
-        guard let pendingReport else { return }
-        _ = await withTaskCancellationHandler(
-            operation: { await pendingReport.value },
-            onCancel: { pendingReport.cancel() }
-        )
+        guard let pendingReport, await !waitUnlessCutOff(for: pendingReport) else { return nil }
+        let holders = state.activeJobs(on: node).filter { $0.heldBlock != nil }
+        return (pendingReport, holders.map(\.id) + state.jobs(in: .leased(to: node)).map(\.id))
     }
 }

@@ -2,16 +2,17 @@ import Checkpointing
 import JobModel
 import ClusterState
 import LinuxSystem
-import Replication
 
 // Taking over one job from the previous agent.
 extension JobRunner {
-    /// Runs the last step of an adoption, which reports to the leader.
+    /// Runs the steps of an adoption that report to the leader.
     ///
-    /// On a node that is cut off it becomes the job's operation, so that the agent starts without waiting for a leader.
+    /// On a node that is cut off they become the job's operation, so that the agent starts without a leader.
     private func finishAdoption(_ body: @escaping @NodeActor () async -> Void) async {
-        guard await controller.replica.leader == nil, !fence.mayRun, operation == nil else { return await body() }
-        runOperation(.report, body)
+        guard !isAdoptionPostponed else { return await body() }
+        let task = Task(name: "job.adopt") { await body() }
+        guard await !controller.waitUnlessCutOff(for: task), operation == nil else { return }
+        runOperation(.report) { await task.value }
     }
 
     /// Watches a container that runs, or reports the exit of one that ended meanwhile.
@@ -20,35 +21,47 @@ extension JobRunner {
         switch found.state {
         case .ended(let exit):
             container = ContainerStatus(key: key, allocation: record.allocation)
-            await recordCompletedCheckpoint(record, stored: stored)
-            await failInterruptedCheckpoint(record)
             // Use the time at which the container really ended, not the time of the adoption, to judge the job's
             // deadline.
             let moment = found.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
-            guard record.specification.files.hasOutput else {
-                return await finishAdoption { [self] in await handleExit(key, exit, at: moment) }
+            let reportExit: @NodeActor () async -> Void = { [self] in
+                await closeCheckpoint(of: record, stored: stored)
+                await handleExit(key, exit, at: moment)
+            }
+            guard record.specification.files.hasOutput, !isAdoptionPostponed else {
+                return await finishAdoption(reportExit)
             }
             // Storing output may take hours, and the agent serves no requests until the adoption has returned.
-            runOperation(.report) { [self] in await handleExit(key, exit, at: moment) }
+            runOperation(.report, reportExit)
         case .running:
             // Pass no memory limit, so that it is written again: the previous agent's write may have been refused.
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)
             container?.isPaused = host.isPaused(key)
             container?.isAlarmUnknown = true
-            await recordCompletedCheckpoint(record, stored: stored)
-            await failInterruptedCheckpoint(record)
-            // If the completed checkpoint was meant to stop the job, the container must not run again.
-            guard await newestState.job(key.job)?.state.mayHaveContainer == true else { return }
-            // The previous agent's operation is over, so only a paused container stays frozen.
-            if !host.isPaused(key) {
-                await bestEffort("thaw a container", of: key) { try await host.checkpoints?.thaw(key) }
-            }
-            bestEffort("set the CPU limit", of: key) { try host.setCPULimit(record.cpuLimit, of: key) }
-            for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: hookContext) }
-            await finishAdoption { [self] in
-                await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
-            }
+            hasUnrecordedCheckpoint = completedCheckpoint(of: record, among: stored) != nil
+            await finishAdoption { [self] in await resumeAdopted(key, record, stored: stored) }
         }
+    }
+
+    private func resumeAdopted(_ key: ContainerKey, _ record: JobRecord, stored: [CheckpointRecord]) async {
+        await recordCompletedCheckpoint(record, stored: stored)
+        let mayContinue = await newestState.job(key.job)?.state.mayHaveContainer == true
+        hasUnrecordedCheckpoint = false
+        // If the completed checkpoint was meant to stop the job, the container must not run again.
+        guard mayContinue else { return }
+        // The previous agent's operation is over, so only a paused container stays frozen.
+        if !host.isPaused(key) {
+            await bestEffort("thaw a container", of: key) { try await host.checkpoints?.thaw(key) }
+        }
+        bestEffort("set the CPU limit", of: key) { try host.setCPULimit(record.cpuLimit, of: key) }
+        for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: hookContext) }
+        await failInterruptedCheckpoint(record)
+        await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
+    }
+
+    private func closeCheckpoint(of record: JobRecord, stored: [CheckpointRecord]) async {
+        await recordCompletedCheckpoint(record, stored: stored)
+        await failInterruptedCheckpoint(record)
     }
 
     /// Reports a container as lost if the job record expects it but it does not exist on the host.
@@ -56,9 +69,8 @@ extension JobRunner {
         guard !record.specification.execution.isExternallyManaged else { return }
         switch record.state {
         case .running, .checkpointing, .stopping:
-            await recordCompletedCheckpoint(record, stored: stored)
-            await failInterruptedCheckpoint(record)
             await finishAdoption { [self] in
+                await closeCheckpoint(of: record, stored: stored)
                 await report([
                     .job(
                         .exited(

@@ -185,13 +185,15 @@ extension JobRunner {
 
     /// Records a checkpoint that the previous agent completed but did not report.
     func recordCompletedCheckpoint(_ record: JobRecord, stored: [CheckpointRecord]) async {
-        guard record.state == .checkpointing, let open = record.openCheckpoint,
-            let complete = stored.first(where: {
-                $0.job == record.id && $0.generation == open.generation && $0.state == .complete
-            })
-        else { return }
+        guard let complete = completedCheckpoint(of: record, among: stored) else { return }
         let entry = catalogEntry(complete, completedIterations: record.completedIterations)
         await report([.checkpoint(.checkpointRecorded(job: record.id, entry: entry, time: now()))])
+    }
+
+    /// The job's open checkpoint, if its files are complete.
+    func completedCheckpoint(of record: JobRecord, among stored: [CheckpointRecord]) -> CheckpointRecord? {
+        guard record.state == .checkpointing, let open = record.openCheckpoint else { return nil }
+        return stored.first { $0.job == record.id && $0.generation == open.generation && $0.state == .complete }
     }
 
     /// Fails an incomplete checkpoint; a user's request for it is tried again.

@@ -77,6 +77,10 @@ import Waiting
     var hasDamagedCopy = false
     /// Whether the job's CPU time was reported when it reached the amount in its objective.
     var isObjectiveReported = false
+    /// Whether the previous agent's containers are left alone until the state is current.
+    var isAdoptionPostponed = false
+    /// Whether the previous agent completed a checkpoint that is not recorded yet, and that may stop the job.
+    var hasUnrecordedCheckpoint = false
 
     init(job: JobID, controller: NodeController) {
         self.job = job
