@@ -233,6 +233,9 @@ package final class PeerConnections: PeerLink {
         }
     }
 
+    /// Connects outside the pool, where the leader would keep a connection to every worker.
+    package func checkReachability(of node: NodeID) async throws { try await context.connect(to: node).close() }
+
     // MARK: Calls
 
     package func call(

@@ -67,6 +67,9 @@ package protocol PeerLink: Sendable {
         answering sink: any RPCSink
     ) async throws
 
+    /// Throws unless a new connection reaches the node at its advertised address.
+    func checkReachability(of node: NodeID) async throws
+
     /// Shortens the reconnect backoff for a node that has called us.
     func noteContact(from node: NodeID)
 
@@ -75,6 +78,9 @@ package protocol PeerLink: Sendable {
 }
 
 extension PeerLink {
+    /// Pings the node, on a link that has no connections.
+    package func checkReachability(of node: NodeID) async throws { _ = try await ping(node, timeout: .seconds(5)) }
+
     /// Calls a unary method, by default with the timeout that the method declares.
     package func call<Request, Reply>(
         _ method: Method<Request, Reply>,

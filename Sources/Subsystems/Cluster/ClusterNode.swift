@@ -37,7 +37,7 @@ package final class ClusterNode: Service {
     let replicaPlan: ReplicaPlan
     private let renewer: LeaseRenewer
     private let voterVerifier: VoterVerifier
-    private let logger: Logger
+    let logger: Logger
     let now: @Sendable () -> Timestamp
 
     private let inbox: AsyncStream<[Raft.Message]>

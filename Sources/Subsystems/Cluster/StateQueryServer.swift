@@ -3,7 +3,7 @@ import ControlMessages
 import FoundationEssentials
 import JobModel
 import Methods
-import Peers
+package import Peers
 package import Replication
 import Storage
 package import SubsystemCore
@@ -17,12 +17,13 @@ private struct StateQueryServer: Sendable {
     private static let chunkSize = 512 << 10
 
     let replica: Replica
+    let link: any PeerLink
     let queries: [any StateQuery.Type]
 
     func handle(_ request: WireStateQueryRequest, _ replies: Replies<WireStateQueryReply>) async throws {
         let node = try replies.call.request.callingNode()
         // Workers delete data on these answers, so they must not come from an outdated state.
-        guard await replica.isUpToDate() else { throw ViewStreams.notLeaderFailure }
+        guard await replica.mayServeViews() else { throw ViewStreams.notLeaderFailure }
         guard let record = await replica.state.node(node), record.owner == nil, record.state != .left else {
             throw RPCFailure(.forbidden, "node \(node) is not a member of the cluster; join with --join")
         }
@@ -33,6 +34,7 @@ private struct StateQueryServer: Sendable {
     }
 
     private func answer(_ request: WireStateQueryRequest, for node: NodeID) async throws -> [UInt8] {
+        if request.name == ReachabilityCheck.queryName { return await ReachabilityCheck.answer(for: node, over: link) }
         if request.name == JobFate.queryName {
             let jobs = try decode([JobID].self, from: request)
             guard jobs.count <= JobFate.queryLimit else {
@@ -67,8 +69,12 @@ private struct StateQueryServer: Sendable {
 
 extension Subsystem {
     /// Answers these queries for workers that have a view.
-    package static func stateQueries(_ queries: [any StateQuery.Type], replica: Replica) -> Subsystem {
-        let server = StateQueryServer(replica: replica, queries: queries)
+    package static func stateQueries(
+        _ queries: [any StateQuery.Type],
+        replica: Replica,
+        link: any PeerLink
+    ) -> Subsystem {
+        let server = StateQueryServer(replica: replica, link: link, queries: queries)
         return Subsystem("queries", routes: [Route(streaming: .stateQuery, server.handle)])
     }
 }

@@ -13,15 +13,16 @@ extension Subsystem {
         keys: NodeKeyring,
         refusals: PeerRefusals
     ) -> Subsystem {
-        Subsystem(
+        let reachability = ReachabilityCheck(node)
+        return Subsystem(
             "cluster",
             routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.noteContact(from: $0) }.routes,
             controllers: [
                 AnnouncementController(), NodeLossController(),
                 VoterController(cluster: node.localNode.cluster, plan: voters, keys: keys, raft: node.replica.raft),
             ],
-            services: [node, departure],
-            problems: { await refusals.problems + [node.addressProblem()].compactMap(\.self) }
+            services: [node, departure, reachability],
+            problems: { await refusals.problems + [node.addressProblem(), reachability.problem].compactMap(\.self) }
         )
     }
 }

@@ -115,7 +115,7 @@ struct Assembly: Sendable {
             unlessUserOwned(.functions(functions)),
             .triggers(triggers),
             .copies(replicator: replicator, sender: parts.copySender()),
-            .workerQueries(replica: base.replica),
+            .workerQueries(replica: base.replica, link: dependencies.link),
             .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
             unlessUserOwned(.gossip(gossip)),

@@ -1,0 +1,87 @@
+import ClusterModel
+import ClusterState
+import Logging
+import Peers
+import Raft
+import Replication
+import ServiceLifecycle
+import SubsystemCore
+import Synchronization
+import Transport
+import Waiting
+
+/// Has the leader connect to this worker once for each address, and reports a problem while that fails.
+///
+/// A worker joins and gets its jobs over connections that it opens itself, so a wrong address would go unnoticed.
+final class ReachabilityCheck: Service {
+    /// The name of the query; its answer is the text of the failure, or empty.
+    static let queryName = "reachability"
+    private static let period = Duration.seconds(5)
+    private static let connectTimeout = Duration.seconds(5)
+    /// One failure is not reported, because links between sites take a moment to come up.
+    private static let failureLimit = 2
+    /// After this many failures, the check is repeated only at the long period.
+    private static let quickRetryLimit = 6
+    private static let longPeriod = Duration.seconds(30)
+
+    private struct State {
+        var confirmedAddress: String?
+        var failureCount = 0
+        var message: String?
+    }
+
+    private let cluster: ClusterNode
+    private let state = Mutex(State())
+
+    init(_ cluster: ClusterNode) { self.cluster = cluster }
+
+    /// Runs on the leader, and answers a worker's query.
+    static func answer(for node: NodeID, over link: any PeerLink) async -> [UInt8] {
+        let silence = RPCFailure(.unavailable, "no answer within \(connectTimeout.text)")
+        do {
+            try await withTimeout(connectTimeout, throwing: silence) { try await link.checkReachability(of: node) }
+            return []
+        } catch {
+            return Array(((error as? RPCFailure)?.message ?? "\(error)").utf8)
+        }
+    }
+
+    var problem: Problem? {
+        state.withLock(\.message).map { Problem(Reason(.networkProblem, node: cluster.localNode.node), message: $0) }
+    }
+
+    func run() async throws {
+        await cancelWhenGracefulShutdown { [self] in
+            while !Task.isCancelled {
+                await check()
+                let (isConfirmed, failureCount) = state.withLock { ($0.confirmedAddress != nil, $0.failureCount) }
+                let isUrgent = await cluster.replica.isView && !isConfirmed && failureCount < Self.quickRetryLimit
+                try? await Task.sleep(for: isUrgent ? Self.period : Self.longPeriod)
+            }
+        }
+    }
+
+    func check() async {
+        let node = cluster.localNode.node
+        guard cluster.localNode.owner == nil, await cluster.replica.isView else {
+            return state.withLock { $0 = State() }
+        }
+        guard let address = await cluster.replica.state.node(node)?.address,
+            address != state.withLock(\.confirmedAddress),
+            let leader = await cluster.replica.leader.flatMap(cluster.directory.node(of:)),
+            let failure = try? await cluster.peers.answer([], named: Self.queryName, on: leader)
+        else { return }
+        guard !failure.isEmpty else { return state.withLock { $0 = State(confirmedAddress: address) } }
+        let message =
+            "The leader cannot reach node \(node) at \(address) (\(String(decoding: failure, as: UTF8.self))). Its jobs' "
+            + "logs, files and checkpoints are unavailable to other nodes. Open that port, or correct "
+            + "`cluster.advertise` on \(node) and restart its agent."
+        let isNew = state.withLock { state in
+            state.confirmedAddress = nil
+            state.failureCount += 1
+            if state.failureCount >= Self.failureLimit { state.message = message }
+            return state.failureCount == Self.failureLimit
+        }
+        if isNew { cluster.logger.warning("cluster.address.unreachable", metadata: ["reason": "\(message)"]) }
+    }
+}
