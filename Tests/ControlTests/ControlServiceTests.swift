@@ -159,6 +159,7 @@ struct ControlServiceTests {
             let plan = try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
             #expect(plan.admission.verdict == .infeasible)
             #expect(plan.node == "knot")
+            #expect(plan.admission.reason.hasSuffix("at the earliest."), "a refused job gets no second verdict")
             #expect(await control.bench.replica.state.jobCount == 1, "a plan submits nothing")
             let reply = try await control.ask { try await $0.call(.jobSubmit, .document(text, allowInfeasible: true)) }
             #expect(reply.admission.verdict == .infeasible)

@@ -53,6 +53,12 @@ struct AdmissionTests {
         #expect(admission.reason.hasPrefix("The deadline can be kept, but not with 50 % more work than declared: "))
     }
 
+    @Test("A tiny need is not shown as zero")
+    func tiny() {
+        let admission = controller.admit(job("a", amount: 10, within: 86_400), among: [], capacity: 2, now: now)
+        #expect(admission.reason.contains("the job needs less than 0.01 vCPUs on average"))
+    }
+
     @Test("A job that cannot make it even alone is told its earliest end")
     func impossible() {
         let admission = controller.admit(job("a", amount: 300, within: 100, cpus: 1), among: [], capacity: 2, now: now)

@@ -81,7 +81,10 @@ extension QoSController {
         _ headroom: Headroom,
         isFeasible: Bool
     ) -> String {
-        let needs = "the job needs \(VCPUCount(demand.work / demand.deadline)) vCPUs on average"
+        let average = VCPUCount(demand.work / demand.deadline)
+        let smallestShown = VCPUCount(0.01)
+        let amount = average < smallestShown ? "less than \(smallestShown)" : "\(average)"
+        let needs = "the job needs \(amount) vCPUs on average"
         if isFeasible {
             let more =
                 job.estimate.map { "the estimate's upper bound of \($0.cpuTime.high.text)" }

@@ -308,7 +308,8 @@ extension Presentation {
             }
         }
         if admission.requiredVcpus > 0 {
-            let needed = vcpus(admission.requiredVcpus)
+            // A tiny need is rounded up, so that it does not read as none.
+            let needed = vcpus(max(0.01, admission.requiredVcpus))
             let free = vcpus(admission.availableVcpus)
             fields.add("vCPUs", "\(needed) needed, \(free) available")
         }

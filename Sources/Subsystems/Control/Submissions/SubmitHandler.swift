@@ -157,8 +157,11 @@ struct SubmitHandler: Sendable {
         let remark = try await checks.dryRun([trial], mayBeSubmitted: maySubmit)
         let forecast = await forecaster.forecast(for: specification, by: call.user, at: moment, isThorough: true)
         var admission = forecast.admission
-        if admission.verdict == .infeasible { admission.reason = forecast.refusalMessage }
-        if let start = forecast.dryRun.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
+        if admission.verdict == .infeasible {
+            admission.reason = forecast.refusalMessage
+        } else if let start = forecast.dryRun.start, !start.reason.isEmpty {
+            admission.reason += " " + start.reason
+        }
         if let problem = await controller.reasonItCannotRun(specification) {
             admission.verdict = .infeasible
             admission.reason = "It can never run here: \(problem)."

@@ -179,7 +179,7 @@ extension CRIULog {
         Cause(
             patterns: ["Can't get rlimit"],
             reason: "the program does not run as root, and this node lacks the capability CAP_SYS_RESOURCE.",
-            remedy: "Give the agent that capability, or let the job run as root."
+            remedy: "Ask an administrator to give the agent that capability."
         ),
         Cause(
             patterns: ["found while seizing"],
