@@ -59,8 +59,6 @@ extension NodeController {
                 let reason = onDisk == nil ? "its files are gone from the store." : onDisk?.damage
                 guard let reason else { continue }
                 if await copies.reportDamagedCopy(record.id, entry.generation, reason: reason) { continue }
-                // That report also fails without a leader, which must not condemn the copies on other nodes.
-                guard entry.holders == [node] else { continue }
                 await writer.report([
                     .checkpoint(
                         .checkpointDamaged(job: record.id, generation: entry.generation, reason: reason, time: now())
