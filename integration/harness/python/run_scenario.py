@@ -20,6 +20,8 @@ def main(module: str, programs: str, folder: str, *agents: str) -> int:
     nodes = [Node(Path(folder, name), address, int(process)) for name, address, process in words]
     cluster = Cluster(Path(programs), Path(folder), nodes)
     scenario = importlib.import_module(module)
+    if os.environ.get("GODWIT_VIEWS") == "all":
+        importlib.import_module("scale.workers").demote_all(cluster)
     if getattr(scenario, "NETWORK", True):
         cluster.admin("network", "enable")
     checks = scenario.CHECKS

@@ -8,6 +8,7 @@ import time
 from cluster import USER, Cluster, Node, processes_of
 from expectations import eventually, expect, expect_equal
 from isolation.tenants import Job
+from records.audit_and_usage import stored
 from scale import workers
 from scale.driver import LEASE_SECONDS
 from services.private_routes import WebClient, web_server
@@ -152,6 +153,7 @@ def promotion(cluster: Cluster) -> None:
     token = job.answer()["token"]
     workers.restart(node, "cluster.voter=auto")
     eventually("its log", lambda: node.name in workers.replicas(cluster) and workers.has_log(node), 120, 1)
+    eventually("the earlier audit records", lambda: stored(node, "audit") == stored(cluster.leader(), "audit") != [])
     voters = [*workers.VOTERS[:2], node.name]
     cluster.admin("access", "voters", *voters)
     workers.await_voters(cluster, voters)

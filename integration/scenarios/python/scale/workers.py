@@ -51,7 +51,8 @@ def add_worker(cluster: Cluster, name: str, **overrides: str) -> Node:
         "cluster.voter": "never",
         "cluster.voterAfter": "5s",
     }
-    addresses = [word for seed in VOTERS for word in ("--address", f"{cluster.nodes[seed].address}:7420")]
+    seeds = [node for node in cluster.nodes.values() if node.name in VOTERS]
+    addresses = [word for seed in seeds for word in ("--address", f"{seed.address}:7420")]
     token = next(word for word in cluster.admin("node", "invite", *addresses).split() if word.startswith("godwit1-"))
     godwitd = [*within(name), Path(f"/proc/{cluster.ingress.process}/exe").readlink()]
     environment = {"PATH": os.environ["PATH"], "HOME": str(folder / "home")}
@@ -73,6 +74,17 @@ def restart(node: Node, *settings: str, seconds: float = 120) -> None:
     starts = count_logged(node, "agent.ready")
     node.start(*settings)
     eventually(f"the start of {node.name}", lambda: count_logged(node, "agent.ready") > starts, seconds)
+
+
+def demote_all(cluster: Cluster) -> None:
+    """Gives every node a view, under a new sole voter that takes no jobs and that checks do not connect to."""
+    voter = add_worker(cluster, "voter", **{"cluster.voter": "auto", "limits.schedulesJobs": "false"})
+    cluster.admin("access", "voters", voter.name)
+    await_voters(cluster, [voter.name])
+    del cluster.nodes[voter.name]
+    for node in cluster.nodes.values():
+        restart(node, "cluster.voter=never")
+    eventually("the views", lambda: not any(map(has_log, cluster.nodes.values())), 120, 0.5)
 
 
 def replicas(cluster: Cluster) -> list[str]:
