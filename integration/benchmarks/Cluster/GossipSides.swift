@@ -20,8 +20,7 @@ protocol GossipSide {
     func remove()
 }
 
-/// Whole agents as they are shipped: each a member of the Raft group too, and looking after containers that it does not
-/// have.
+/// Whole agents as they are shipped, each with the Raft log or a view, and without containers.
 struct GodwitSide: GossipSide {
     private let agents: BenchmarkAgents
 

@@ -1,14 +1,23 @@
 """The checks of ViewsAcrossUpgrade, whose agents begin as the last release."""
 
 import concurrent.futures
+import functools
 import itertools
 import json
+import subprocess
 import threading
+from pathlib import Path
 
 from cluster import USER, Cluster
 from expectations import eventually, expect, expect_equal, note
 from isolation.tenants import Job, document
 from scale import workers
+
+
+@functools.cache
+def released_programs(cluster: Cluster) -> Path:
+    """The folder from which the first agent ran at the first call."""
+    return Path(f"/proc/{cluster.ingress.process}/exe").readlink().parent
 
 
 def submit_until(cluster: Cluster, is_over: threading.Event) -> list[str]:
@@ -22,8 +31,25 @@ def submit_until(cluster: Cluster, is_over: threading.Event) -> list[str]:
     return jobs
 
 
+def owned_node_first(cluster: Cluster) -> None:
+    """An owned node that is upgraded before all members keeps its job, and runs a new one."""
+    workers.await_voters(cluster)
+    cluster.admin("access", "owners", "add", USER)
+    node = workers.add_worker(cluster, "desk", owner=USER)
+    # Other users cannot connect to it.
+    del cluster.nodes[node.name]
+    there = {"labels": {"godwit-owner": USER}}
+    lasting = Job(cluster, USER, "at-desk", constraints=there)
+    token = lasting.answer()["token"]
+    node.use(cluster.programs)
+    workers.restart(node)
+    Job(cluster, USER, "later-at-desk", "/tenant", "print", 1, constraints=there).command("wait")
+    expect_equal("the memory of the lasting job", lasting.answer()["token"], token)
+
+
 def upgrade(cluster: Cluster) -> None:
     """A worker keeps its log until the last voter is upgraded, and then erases it; every job runs once."""
+    note(f"upgrading from {released_programs(cluster)}")
     workers.await_voters(cluster)
     node = workers.add_worker(cluster, "w1")
     began_with_log = workers.has_log(node)
@@ -59,4 +85,47 @@ def upgrade(cluster: Cluster) -> None:
     eventually("the erasure", lambda: expect_equal("files", workers.files_with(node, "foreign-label"), []) or True)
 
 
-CHECKS = [upgrade]
+def released_client(cluster: Cluster) -> None:
+    """The last release's `godwit` works through a worker; one that is not allowed to vote names the label it needs."""
+    node = cluster.nodes["w1"]
+    expect(not workers.has_log(node), "the worker has a Raft log")
+
+    def attempt(line: str, text: str = "") -> subprocess.CompletedProcess[str]:
+        command = [released_programs(cluster) / "godwit", *line.split()]
+        variables = cluster.environment() | {"GODWIT_AGENT": node.address}
+        return subprocess.run(
+            command, input=text, env=variables, capture_output=True, text=True, timeout=90, check=False
+        )
+
+    def through(line: str, text: str = "") -> str:
+        done = attempt(line, text)
+        expect(done.returncode == 0, f"`{line}` exited with {done.returncode}: {done.stderr}")
+        expect("hidden-job" not in done.stdout, f"`{line}` names another user's job: {done.stdout}")
+        return done.stdout
+
+    def expect_answers(answers: dict[str, str]) -> None:
+        for line, wanted in answers.items():
+            answer = through(line)
+            expect(wanted in answer, f"`{line}` does not say {wanted}: {answer}")
+
+    Job(cluster, "ada", "hidden-job", constraints={"node": "north2"})
+    cluster.jobs.append("distant")
+    through("job submit -", document(cluster, "distant", constraints={"node": "north3"}))
+    eventually("its log", lambda: "starts" in through("job logs distant"))
+    eventually("its checkpoint", lambda: through("job checkpoint distant"))
+    always = {"status": "north3", "cluster members": "w1", "job list": "distant", "job show distant": "north3"}
+    unsigned = {"cluster events": "distant", "network show": "north3", "checkpoint verify distant": "north3"}
+    expect_answers(always | unsigned)
+
+    cluster.admin("access", "voters", *workers.VOTERS)
+    expect_answers(always)
+    remedy = "node label w1 reads-all-jobs=yes"
+    if "0.5." in through("--version"):
+        for line in unsigned:
+            refusal = " ".join(attempt(line).stderr.split())
+            expect(remedy in refusal, f"`{line}` is not refused with the remedy: {refusal}")
+    cluster.admin(*remedy.split())
+    expect_answers(unsigned)
+
+
+CHECKS = [owned_node_first, upgrade, released_client]

@@ -34,8 +34,8 @@ def set_plugged(machine: str, *, is_plugged: bool) -> None:
     subprocess.run([*within("north"), "bridge", "link", "set", "dev", machine, "state", state], check=True)
 
 
-def add_worker(cluster: Cluster, name: str, **overrides: str) -> Node:
-    """Invites and starts a worker with the first node's release, and waits until it answers."""
+def add_worker(cluster: Cluster, name: str, owner: str = "", **overrides: str) -> Node:
+    """Invites and starts a worker, or an owned node, with the first node's release, and waits until it answers."""
     address, folder = add_machine(name), cluster.folder / name
     folder.mkdir(mode=0o700)
     group = f"/{os.environ['GODWIT_SITES']}-{name}"
@@ -53,7 +53,9 @@ def add_worker(cluster: Cluster, name: str, **overrides: str) -> Node:
     }
     seeds = [node for node in cluster.nodes.values() if node.name in VOTERS]
     addresses = [word for seed in seeds for word in ("--address", f"{seed.address}:7420")]
-    token = next(word for word in cluster.admin("node", "invite", *addresses).split() if word.startswith("godwit1-"))
+    kind = ["--owned"] if owner else []
+    invitation = cluster.godwit("node", "invite", *addresses, *kind, user=owner or ADMINISTRATOR)
+    token = next(word for word in invitation.split() if word.startswith("godwit1-"))
     godwitd = [*within(name), Path(f"/proc/{cluster.ingress.process}/exe").readlink()]
     environment = {"PATH": os.environ["PATH"], "HOME": str(folder / "home")}
     options = [word for key, value in (settings | overrides).items() for word in ("--set", f"{key}={value}")]
