@@ -492,7 +492,7 @@ for target in package.targets where target.type != .system {
     }
     // Measured together with the removal of GRDB: 79 MB of programs instead of 131. No symbols are exported, and equal
     // functions are folded. `-znostart-stop-gc` is required: Swift's runtime finds its sections by their bounds.
-    if shipped.contains(target.name) {
+    if shipped.contains(target.name) || target.name == "integration" {
         let loader = target.name == "godwit-init" ? ["--no-dynamic-linker"] : []
         let options = (["--no-export-dynamic", "--icf=safe", "-znostart-stop-gc"] + loader).flatMap {
             ["-Xlinker", $0]
