@@ -34,6 +34,7 @@ extension Replica {
     func storeView(_ next: ClusterState, after update: ViewUpdate) async {
         let group = viewDisk.header.membership
         viewDisk.header.advance(to: update)
+        guard storesView else { return }
         guard update.changes.isDurable && next != state || viewDisk.header.membership != group else { return }
         do { try await commitView { try $0.write(of: update, leadingTo: next) } } catch {
             viewDisk.isBehind = true

@@ -33,6 +33,8 @@ package actor Replica {
     var followedGroup: FollowedGroup?
     var viewSource: (any ViewSource)?
     var viewDisk: ViewDisk
+    /// False for a node that never restarts, such as a hollow worker.
+    let storesView: Bool
     let viewLock = AsyncMutex()
     var viewUpkeep: Task<Void, Never>?
     /// Whether Raft is paused, because a view is replacing the log.
@@ -116,6 +118,7 @@ package actor Replica {
         store: any StateStoring,
         link: any RaftLink = NoLink(),
         bootstraps: Bool = true,
+        storesView: Bool = true,
         raft: RaftConfiguration = RaftConfiguration(),
         metrics: AgentMetrics,
         logger: Logger,
@@ -150,6 +153,7 @@ package actor Replica {
         uncommittedTrustChanges = UncommittedTrustChange.all(in: opened.persisted)
         proposals = PendingProposals(seed: seed)
         self.store = store
+        self.storesView = storesView
         history = ReplicaHistory(store: store, logger: logger, summary: summary)
         self.link = link
         self.raft = raft

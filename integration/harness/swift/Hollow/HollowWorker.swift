@@ -54,6 +54,7 @@ struct HollowWorker: Sendable {
         replica = try await Replica(
             store: InMemoryStateStore(),
             bootstraps: false,
+            storesView: false,
             metrics: fleet.metrics,
             logger: logger
         )
@@ -66,8 +67,9 @@ struct HollowWorker: Sendable {
         Task(name: "hollow.view") { await cluster.receiveMessages() }
         try await cluster.joinAndCatchUp(within: fencing.partitionTimeout)
         try await controller.adoptContainers()
-        Task(name: "hollow.lease") { try await cluster.run() }
-        Task(name: "hollow.jobs") { await controller.run() }
+        // On real machines, no lease waits for the jobs of other nodes.
+        Task(name: "hollow.lease", priority: .high) { try await cluster.run() }
+        Task(name: "hollow.jobs", priority: .low) { await controller.run() }
     }
 
     private func makeConnections() throws -> PeerConnections {

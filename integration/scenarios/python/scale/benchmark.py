@@ -1,7 +1,8 @@
 """ScaleBenchmark: each check measures some of the goals for a large cluster.
 
-GODWIT_NODES is the number of hollow workers (100). Each runs ten jobs, and GODWIT_WAITING more jobs wait (100 for each
-node). GODWIT_JOBS short jobs (2000) and five times as many tasks are timed.
+GODWIT_NODES is the number of hollow workers (100). Each runs GODWIT_RUNNING jobs (10, or fewer), and
+GODWIT_WAITING more jobs wait (100 for each node).
+GODWIT_JOBS short jobs (2000) and five times as many tasks are timed.
 """
 
 import functools
@@ -76,7 +77,7 @@ def hollow_and_real(cluster: Cluster) -> None:
 
 
 def baseline(cluster: Cluster) -> None:
-    """The leader's CPU time for a job with 100 nodes, 1,000 running jobs and none waiting."""
+    """The leader's CPU time for a job with 100 full nodes and no waiting job."""
     driver = driver_of(cluster)
     note(f"a worker in the empty cluster: {resident_megabytes([driver.idle.process]):.0f} MB")
     driver.fleet.grow(min(NODES, BASE_NODES), SAMPLING_SECONDS)

@@ -20,8 +20,10 @@ CONNECTIONS_PER_USER = 4
 LEASE_SECONDS = 30
 DAY = 86400
 # A hollow worker has 64 GiB, so memory decides how many lasting jobs run, and short jobs still fit.
-LASTING = {"resources": {"cpus": 1, "memory": "6GiB"}, "timeLimit": "48h"}
-LASTING_PER_NODE = 10
+LASTING_PER_NODE = min(10, int(os.environ.get("GODWIT_RUNNING", "10")))
+LASTING = {"resources": {"cpus": 1, "memory": f"{60 * 1024 // LASTING_PER_NODE}MiB"}, "timeLimit": "48h"}
+# All hollow workers start their jobs on this one machine, so they get only so many at a time.
+STARTS_AT_ONCE = 2000
 SHORT = {"resources": {"cpus": 1, "memory": "32MiB"}, "timeLimit": "10min"}
 # Every job has this word in its command.
 MARK = "only-for-its-node"
@@ -90,10 +92,12 @@ class Driver:
 
     def fill(self, running: int, waiting: int = 0) -> None:
         """Submits lasting jobs until there are so many; jobs wait only if `running` fills the nodes."""
-        if (missing := running + waiting - self.lasting) > 0:
-            self.submit(missing, DAY, **LASTING)
-            self.lasting += missing
-        self.await_count("running jobs", lambda: self.fleet.count("start") - self.fleet.count("end"), running)
+        while (missing := running + waiting - self.lasting) > 0:
+            count = min(missing, STARTS_AT_ONCE) if self.lasting < running else missing
+            self.submit(count, DAY, **LASTING)
+            self.lasting += count
+            wanted = min(running, self.lasting)
+            self.await_count("running jobs", lambda: self.fleet.count("start") - self.fleet.count("end"), wanted)
         eventually("their records", lambda: expect_equal("jobs", self.job_counts(), (running, waiting)) or True, 120, 1)
 
     def await_short_jobs(self) -> None:
