@@ -235,7 +235,12 @@ extension Replica {
         return min(began + proposalTimeout, max(began, shutdownStart) + shutdownTimeout)
     }
 
-    func waitForLeader(until deadline: ContinuousClock.Instant, else reason: String) async throws {
+    /// Waits for news from a leader, or for a pause that grows with the time since `began`.
+    func waitForLeader(
+        until deadline: ContinuousClock.Instant,
+        since began: ContinuousClock.Instant? = nil,
+        else reason: String
+    ) async throws {
         let now = clock()
         guard now < deadline else {
             throw ReplicationError(
@@ -246,7 +251,8 @@ extension Replica {
         }
         nextLeaderWaiter += 1
         let number = nextLeaderWaiter
-        let pause = min(now.duration(to: deadline), .milliseconds(100))
+        let waited = began?.duration(to: now) ?? .zero
+        let pause = min(now.duration(to: deadline), max(.milliseconds(100), waited / 2), .seconds(1))
         await withCheckedContinuation { continuation in
             leaderWaiters[number] = continuation
             Task(name: "replica.wait") {

@@ -132,14 +132,16 @@ extension Replica {
     }
 
     private func waitUntilApplied(_ index: LogIndex, proposedAt began: ContinuousClock.Instant) async throws {
+        var interval = Duration.seconds(1)
         var lastRequest = clock()
         while applied < index {
             guard !isClosed else { throw ForwardingError.unknown("this agent is stopping") }
-            try await waitForLeader(until: deadline(of: began), else: "")
+            try await waitForLeader(until: deadline(of: began), since: began, else: "")
             // A leader that took over meanwhile does not know that this index is awaited.
-            guard lastRequest + .seconds(1) < clock() else { continue }
+            guard lastRequest + interval < clock() else { continue }
             await catchUpView(through: index)
             lastRequest = clock()
+            interval *= 4
         }
     }
 
@@ -159,7 +161,7 @@ extension Replica {
                 try await waitUntilApplied(index, proposedAt: began)
                 return outcomes
             } catch ForwardingError.notAppended(let reason) {
-                try await waitForLeader(until: deadline(of: began), else: reason)
+                try await waitForLeader(until: deadline(of: began), since: began, else: reason)
             } catch {
                 let why =
                     if case ForwardingError.unknown(let why) = error { why } else { "the leader stopped responding" }

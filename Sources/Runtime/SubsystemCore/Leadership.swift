@@ -22,6 +22,8 @@ package actor Leadership {
     private static let renewalLimit = 65_536
     /// The size from which a cluster's nodes are checked once per tick, and not for every pass of the controllers.
     private static let cachedScanNodeCount = 200
+    /// The pause between the quorum checks of such a cluster, so that more requests share one.
+    private static let grantPause = Duration.milliseconds(50)
 
     /// The problems and usage that nodes send with their lease requests.
     package nonisolated let reports = NodeReports()
@@ -94,7 +96,10 @@ package actor Leadership {
             guard !isGranting else { return }
             isGranting = true
             Task(name: "lease.grant") {
-                while !waitingRenewals.isEmpty { await answer(exchange(&waitingRenewals, with: [])) }
+                while !waitingRenewals.isEmpty {
+                    await answer(exchange(&waitingRenewals, with: []))
+                    if scale.nodeCount >= Self.cachedScanNodeCount { try? await Task.sleep(for: Self.grantPause) }
+                }
                 isGranting = false
             }
         }

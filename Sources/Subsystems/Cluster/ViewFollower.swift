@@ -180,11 +180,13 @@ final class ViewFollower: ViewSource {
     ) async throws(ForwardingError) -> (outcomes: [Outcome], index: LogIndex) {
         let reply: WireViewProposeReply
         do {
+            // Without a leader this is retried often, so nothing is encoded before one is known.
+            let receiver = try leader()
             let request = try WireViewProposeRequest.with {
                 $0.member = link.member.rawValue
                 $0.commands = try commands.map { Data(try StateCoding.encode($0)) }
             }
-            reply = try await link.call(.viewPropose, request, on: leader(), timeout: timeout)
+            reply = try await link.call(.viewPropose, request, on: receiver, timeout: timeout)
         } catch {
             throw (error as? RPCFailure)?.isSafeToRetry == true ? .notAppended("\(error)") : .unknown("\(error)")
         }

@@ -3,6 +3,7 @@ import JobModel
 import Raft
 import Replication
 import Transport
+import Waiting
 
 /// The leader's open view streams, and the one task that feeds changes of the state to their dispatcher.
 ///
@@ -30,6 +31,10 @@ actor ViewStreams {
     private static let checkInterval = Duration.milliseconds(250)
     private static let maximumPause = Duration.milliseconds(50)
     static let notLeaderFailure = RPCFailure(.unavailable, "this agent does not lead; try again", isSafeToRetry: true)
+
+    private nonisolated let executor = DedicatedExecutor(name: "godwit-views")
+    /// Runs this actor outside the cooperative thread pool, because a new leader encodes views for seconds.
+    nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
 
     private let replica: Replica
     private let hub: ChangeHub
