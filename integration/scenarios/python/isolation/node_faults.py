@@ -148,7 +148,8 @@ def hung_copy(cluster: Cluster) -> None:
     # The check before the copy does not look below the destination.
     with hanging(user_folder(results / "out")):
         output = {"to": str(results), "paths": ["/tmp/out"]}
-        job = Job(cluster, "copying", "mkdir /tmp/out; echo 42 >/tmp/out/answer; echo done", output=output, constraints=THERE)
+        script = "mkdir -p /tmp/out; echo 42 >/tmp/out/answer; echo done"
+        job = Job(cluster, "copying", script, output=output, constraints=THERE)
         eventually("its last line", lambda: "done" in job.command("logs"))
         time.sleep(5)
         job.command("cancel")

@@ -169,7 +169,7 @@ def workers_follow(cluster: Cluster) -> None:
     worker.kill()
     since = len(log_of(worker))
     worker.start("cluster.voter=never")
-    cluster.godwit("access", "voters", second.name)
+    cluster.admin("access", "voters", second.name)
     await_logged("replica.log.erased", since)
     eventually("a single voter", lambda: cluster.ask("status")["voters"] == [second.name], seconds=90)
 
@@ -180,7 +180,7 @@ def workers_follow(cluster: Cluster) -> None:
     await_logged("view.following", since)
 
     # Two nodes that may vote have one voter, so the first stays a standby.
-    eventually("a second allowed voter", lambda: cluster.godwit("access", "voters", first.name, second.name))
+    eventually("a second allowed voter", lambda: cluster.admin("access", "voters", first.name, second.name))
     worker.kill()
     refusal = recover(worker).stderr
     expect("voter or standby" in refusal, f"the refusal names no remedy: {refusal}")
