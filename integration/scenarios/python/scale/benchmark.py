@@ -79,7 +79,7 @@ def hollow_and_real(cluster: Cluster) -> None:
 def baseline(cluster: Cluster) -> None:
     """The leader's CPU time for a job with 100 full nodes and no waiting job."""
     driver = driver_of(cluster)
-    note(f"a worker in the empty cluster: {resident_megabytes([driver.idle.process]):.0f} MB")
+    note(f"a worker in the empty cluster: {driver.worker_memory()}")
     driver.fleet.grow(min(NODES, BASE_NODES), SAMPLING_SECONDS)
     driver.fill(driver.fleet.size * LASTING_PER_NODE)
     time_jobs(driver, JOBS)

@@ -1,13 +1,16 @@
 """Measures a cluster of three real voters, two real workers and any number of hollow workers."""
 
 import functools
+import io
 import itertools
 import json
 import math
 import os
 import subprocess
+import sys
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from cluster import ADMINISTRATOR, NOBODY, USER, Cluster, Node, resident_megabytes
@@ -38,9 +41,22 @@ class Cost(NamedTuple):
     bytes: int
 
 
+class CopiedOutput(io.TextIOBase):
+    """Copies standard output to a file, because the runner prints nothing until all checks have ended."""
+
+    def __init__(self, path: Path) -> None:
+        self._files = [sys.stdout, path.open("w")]
+
+    def write(self, text: str) -> int:
+        for file in self._files:
+            print(text, end="", file=file, flush=True)
+        return len(text)
+
+
 class Driver:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.fleet = cluster, Fleet(cluster)
+        sys.stdout = CopiedOutput(cluster.folder / "progress.log")
         self.lasting = 0
         self._batches = (f"batch{number}" for number in itertools.count())
         subprocess.run(["cc", "-static", "-xc", "-o", cluster.root / "sleep", "-"], input=SLEEP, text=True, check=True)
@@ -59,6 +75,11 @@ class Driver:
     def document(self, name: str, seconds: int, **keys: Any) -> str:
         image = {"rootfs": str(self.cluster.root)}
         return json.dumps({"name": name, "image": image, "command": ["/sleep", MARK, str(seconds)]} | keys)
+
+    def worker_memory(self) -> str:
+        """The idle worker's resident memory, of which much is mapped code."""
+        anonymous = int(Path(f"/proc/{self.idle.process}/status").read_text().partition("RssAnon:")[2].split()[0])
+        return f"{resident_megabytes([self.idle.process]):.0f} MB ({anonymous * 1024 / 1e6:.0f} MB anonymous)"
 
     def real_job(self) -> dict[str, Any]:
         return self.cluster.ask("job", "show", "real")["job"]
@@ -135,7 +156,7 @@ class Driver:
         if workers.count_logged(self.idle, "view.following") != leaders:
             raise Late("the leader changed during a measurement")
         rate = (workers.traffic(self.idle)[0] - received) / (time.monotonic() - began)
-        note(f"uninvolved worker: {resident_megabytes([self.idle.process]):.0f} MB, receives {rate:.0f} bytes/s")
+        note(f"uninvolved worker: {self.worker_memory()}, receives {rate:.0f} bytes/s")
         expect_equal("its changed files", workers.file_versions(self.idle) - files, set())
         expect_equal("its files with a foreign job", workers.files_with(self.idle, MARK), [])
         expect(not workers.has_log(self.idle), "it has a Raft log")
