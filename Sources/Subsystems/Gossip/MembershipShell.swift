@@ -16,10 +16,14 @@ enum MembershipShellError: Error, Equatable, CustomStringConvertible {
     /// This node is not in the pool that a request is for.
     case otherPool
 
+    private static let listedSeedLimit = 8
+
     var description: String {
         switch self {
         case .joinFailed(let seeds, let attempts):
-            "none of \(seeds.map(\.description).joined(separator: ", ")) answered in \(attempts) attempts: check that agents of this"
+            "none of \(seeds.prefix(Self.listedSeedLimit).map(\.description).joined(separator: ", "))"
+                + (seeds.count > Self.listedSeedLimit ? " and others" : "")
+                + " answered in \(attempts) attempts: check that agents of this"
                 + " cluster run there, and that TCP and UDP reach their port"
         case .otherPool: "this node is not in that pool: the two agents' lists of nodes differ for a moment; try again"
         case .ended: "this node has left the pool: restart the agent to come back"
