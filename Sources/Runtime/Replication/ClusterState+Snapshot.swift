@@ -6,7 +6,7 @@ import Waiting
 // A snapshot is one JSON document. A large state is instead split into compressed parts: first everything except the
 // jobs, then the jobs in batches.
 extension ClusterState {
-    private static let jobsPerPart = 256
+    fileprivate static let jobsPerPart = 256
 
     /// Whether the state has so many jobs that its snapshot is written in parts.
     var isLarge: Bool { has(.snapshotParts) && jobCount > Self.jobsPerPart }
@@ -25,18 +25,26 @@ extension ClusterState {
         await DedicatedExecutor(name: "godwit-snapshot").run { Result { try ClusterState(snapshot: bytes) } }
     }
 
-    /// Encodes a snapshot off the caller's actor, and yields between its parts.
-    @concurrent
-    package func snapshot() async throws -> [UInt8] {
-        guard isLarge else { return try StateCoding.encode(self) }
+    /// Encodes a snapshot off the caller's actor.
+    package func snapshot() async throws -> [UInt8] { try await SnapshotEncoder().encode(self) }
+}
+
+/// Encodes outside the cooperative thread pool, because heartbeats wait for the few threads of that pool.
+private actor SnapshotEncoder {
+    private nonisolated let executor = DedicatedExecutor(name: "godwit-snapshot")
+    nonisolated var unownedExecutor: UnownedSerialExecutor { unsafe executor.asUnownedSerialExecutor() }
+
+    func encode(_ state: ClusterState) throws -> [UInt8] {
+        guard state.isLarge else { return try StateCoding.encode(state) }
         var parts = PackedParts()
-        try parts.append(replacingJobs(by: []))
+        try parts.append(state.replacingJobs(by: []))
         var sortKey: JobSortKey?
-        while case let part = Array(jobs(in: .all, after: sortKey).prefix(Self.jobsPerPart)), let last = part.last {
+        while case let part = Array(state.jobs(in: .all, after: sortKey).prefix(ClusterState.jobsPerPart)),
+            let last = part.last
+        {
             try Task.checkCancellation()
             try parts.append(part)
             sortKey = last.sortKey
-            await Task.yield()
         }
         return parts.bytes
     }
