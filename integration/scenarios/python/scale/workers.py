@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cluster import ADMINISTRATOR, Cluster, Node
 from expectations import eventually, expect_equal
+from services.autoscaling import route_to_machines
 
 VOTERS = ["north1", "north2", "north3"]
 MACHINE_NUMBERS = itertools.count(10)
@@ -80,9 +81,11 @@ def restart(node: Node, *settings: str, seconds: float = 120) -> None:
 
 def demote_all(cluster: Cluster) -> None:
     """Gives every node a view, under a new sole voter that takes no jobs and that checks do not connect to."""
-    voter = add_worker(cluster, "voter", **{"cluster.voter": "auto", "limits.schedulesJobs": "false"})
+    restart(cluster.ingress, "cluster.voterAfter=5s")
+    voter = add_worker(cluster, "north9", **{"cluster.voter": "auto", "limits.schedulesJobs": "false"})
     cluster.admin("access", "voters", voter.name)
     await_voters(cluster, [voter.name])
+    route_to_machines(cluster)
     del cluster.nodes[voter.name]
     for node in cluster.nodes.values():
         restart(node, "cluster.voter=never")
