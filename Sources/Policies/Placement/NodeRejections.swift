@@ -12,6 +12,9 @@ package struct NodeRejections: Sendable {
     private var unknownNode: (node: NodeID, closest: String?)?
     /// The shortage on the node that comes closest, if all nodes that lack capacity lack the same resource.
     private(set) var shortage: Shortage?
+    // These are stored, because many submissions share one value, and computing them visits every node.
+    private(set) var reason = Reason(.noEligibleNode)
+    private(set) var explanation = ""
 
     init(to job: PlacementCandidate, among nodes: [NodeView]) {
         hasNodes = !nodes.isEmpty
@@ -23,11 +26,16 @@ package struct NodeRejections: Sendable {
         let known = nodes.map(\.record.node.rawValue)
         unknownNode = job.specification.constraints.nodes.first { !known.contains($0.rawValue) }
             .map { ($0, closestText(to: $0.rawValue, among: known)) }
+        shortage = closestShortage()
+        reason = makeReason()
+        explanation = makeExplanation()
+    }
+
+    private func closestShortage() -> Shortage? {
         let all = shortages
-        guard all.allSatisfy({ $0.resource == all[0].resource }) else { return }
+        guard all.allSatisfy({ $0.resource == all[0].resource }) else { return nil }
         // Ties are broken by node name.
-        shortage =
-            all.filter(\.isTransient).min { (-$0.free, $0.node) < (-$1.free, $1.node) }
+        return all.filter(\.isTransient).min { (-$0.free, $0.node) < (-$1.free, $1.node) }
             ?? all.min { (-$0.total, $0.node) < (-$1.total, $1.node) }
     }
 
@@ -38,7 +46,7 @@ package struct NodeRejections: Sendable {
         rejections.filter { shortage == nil || Shortage($0.blocker, on: $0.node) == nil }.map(\.blocker)
     }
 
-    var reason: Reason {
+    private func makeReason() -> Reason {
         var lists = ["obstacles": Set(otherBlockers.map(\.code)).sorted()]
         guard let shortage else {
             lists["unknownNode"] = unknownNode.map { [$0.node.rawValue] }
@@ -53,9 +61,9 @@ package struct NodeRejections: Sendable {
         )
     }
 
-    var explanation: String {
+    private func makeExplanation() -> String {
         guard hasNodes else { return "the cluster has none yet." }
-        if let shortage { return explanation(of: shortage) }
+        if let shortage { return makeExplanation(of: shortage) }
         let hint = unknownNode.map { node, closest in
             " There is no node '\(node)'" + (closest.map { "; did you mean '\($0)'?" } ?? ".")
         }
@@ -78,7 +86,7 @@ package struct NodeRejections: Sendable {
         return "\(breakdown).\(remedy)\(hint ?? "")"
     }
 
-    private func explanation(of best: Shortage) -> String {
+    private func makeExplanation(of best: Shortage) -> String {
         let others = otherBlockers
         let text = best.resource.text
         let requirement = "it needs \(text(best.needed)); "
