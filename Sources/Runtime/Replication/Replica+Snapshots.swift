@@ -67,6 +67,8 @@ extension Replica {
     }
 
     func takeSnapshotIfDue() {
+        // A large snapshot would take CPU time from the replay of the log, which the agent's start waits for.
+        if state.isLarge, applied < lastIndexAtStartup, !wantsSnapshot { return }
         let jobCount = state.isLarge ? state.jobCount : 0
         if wantsSnapshot || snapshotSchedule.isDue(at: applied, compressedJobCount: jobCount, member: member.rawValue) {
             takeSnapshot()
