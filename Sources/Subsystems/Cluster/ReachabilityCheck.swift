@@ -72,8 +72,9 @@ final class ReachabilityCheck: Service {
             let failure = try? await cluster.peers.answer([], named: Self.queryName, on: leader)
         else { return }
         guard !failure.isEmpty else { return state.withLock { $0 = State(confirmedAddress: address) } }
+        let reason = String(decoding: failure, as: UTF8.self)
         let message =
-            "The leader cannot reach node \(node) at \(address) (\(String(decoding: failure, as: UTF8.self))). Its jobs' "
+            "The leader cannot reach node \(node) at \(address) (\(reason)). Its jobs' "
             + "logs, files and checkpoints are unavailable to other nodes. Open that port, or correct "
             + "`cluster.advertise` on \(node) and restart its agent."
         let isNew = state.withLock { state in
