@@ -50,7 +50,7 @@ def million(cluster: Cluster) -> None:
         ada.await_state(ada.submit(f"step-{step}", "chain", f"echo {step} >/result", output=output), "completed")
     ada.run("dataset lineage chain")
     node.kill()
-    file = next(node.folder.rglob("records.sqlite"))
+    file = next(node.folder.glob("state/state/records.sqlite"))
     with contextlib.closing(sqlite3.connect(file, timeout=60)) as database:
         database.executescript(FILL)
     with file.open("rb") as written:

@@ -21,7 +21,7 @@ def entries(cluster: Cluster, *words: object, user: str = ADMINISTRATOR) -> list
 
 
 def stored(node: Node, table: str) -> list[tuple[Any, ...]]:
-    file = next(node.folder.rglob("records.sqlite"), None)
+    file = next(node.folder.glob("state/state/records.sqlite"), None)
     expect(file, f"{node.name} has no records")
     try:
         with contextlib.closing(sqlite3.connect(f"file:{file}?mode=ro", uri=True)) as database:
@@ -75,7 +75,7 @@ def loss(cluster: Cluster) -> None:
     before = (entries(cluster, "--kind", "accountChanged"), rows(cluster))
     other = next(node for node in cluster.nodes.values() if node is not leader)
     other.kill()
-    for file in other.folder.rglob("records.sqlite*"):
+    for file in other.folder.glob("state/state/records.sqlite*"):
         file.unlink()
     other.start()
     for table in ("audit", "usage"):

@@ -61,7 +61,7 @@ def year(cluster: Cluster) -> None:
     node = cluster.ingress
     cluster.admin("audit", "search")
     node.kill()
-    file = next(node.folder.rglob("records.sqlite"))
+    file = next(node.folder.glob("state/state/records.sqlite"))
     fill(file)
     note(f"the file has {file.stat().st_size / 1e6:.0f} MB")
     node.start()
