@@ -1,5 +1,6 @@
 import ClusterState
 import Raft
+import Storage
 
 /// The results of applying committed entries, which the replica then publishes.
 struct AppliedEntries: Sendable {
@@ -13,8 +14,12 @@ struct AppliedEntries: Sendable {
 
     /// Up to these sizes, entries are applied much faster than the interval between heartbeats.
     private static let quickLimits = (records: 1000, bytes: 16 << 10)
+    /// About this many bytes of entries are decoded by one thread at a time.
+    private static let decodingBatchBytes = 32 << 10
 
     private(set) var applied: [AppliedEntry] = []
+    /// The history to store; it is built here, because encoding archived jobs would delay heartbeats.
+    private(set) var history = StateBatch()
     /// Why the entry after `applied` cannot be read.
     private(set) var failure: String?
 
@@ -25,19 +30,36 @@ struct AppliedEntries: Sendable {
     }
 
     /// Applies the entries, up to the first that cannot be read.
-    init(_ entries: [Entry], to state: inout ClusterState) {
-        for entry in entries {
-            var commands: [LoggedCommand] = []
-            if case .proposal(let bytes) = entry.payload {
-                do { commands = try SharedEntry.commands(in: bytes) } catch {
-                    failure = "Entry \(entry.index) of the replicated log cannot be read: \(error)"
-                    return
-                }
-            }
-            let lastAudit = state.lastAudit
-            let outcomes = commands.map { (logged: $0, outcome: state.apply($0.command)) }
-            let audit = state.lastAudit > lastAudit ? state.audit(after: lastAudit) : []
-            applied.append(AppliedEntry(entry: entry, commands: outcomes, audit: audit))
+    init(_ entries: [Entry], to state: inout ClusterState, historyBuilder: HistoryBuilder) {
+        let byteCount = entries.reduce(0) { $0 + $1.byteCount }
+        do {
+            try entries.decodeInParallel(
+                batchSize: entries.count * Self.decodingBatchBytes / max(1, byteCount),
+                with: { (entry: $0, commands: try Self.commands(in: $0)) },
+                then: { apply($0.commands, of: $0.entry, to: &state, historyBuilder: historyBuilder) }
+            )
+        } catch {
+            failure = "Entry \(entries[applied.count].index) of the replicated log cannot be read: \(error)"
         }
+    }
+
+    private static func commands(in entry: Entry) throws -> [LoggedCommand] {
+        guard case .proposal(let bytes) = entry.payload else { return [] }
+        return try SharedEntry.commands(in: bytes)
+    }
+
+    private mutating func apply(
+        _ commands: [LoggedCommand],
+        of entry: Entry,
+        to state: inout ClusterState,
+        historyBuilder: HistoryBuilder
+    ) {
+        let lastAudit = state.lastAudit
+        let outcomes = commands.map { (logged: $0, outcome: state.apply($0.command)) }
+        for acceptance in outcomes.compactMap(\.outcome.acceptance) {
+            history.add(historyBuilder.history(of: acceptance, at: entry.index))
+        }
+        let audit = state.lastAudit > lastAudit ? state.audit(after: lastAudit) : []
+        applied.append(AppliedEntry(entry: entry, commands: outcomes, audit: audit))
     }
 }

@@ -17,7 +17,9 @@ extension ClusterState {
             return
         }
         self = rest
-        while let part = try parts.next([JobRecord].self) { loadJobs(part) }
+        var jobParts: [PackedParts.Part] = []
+        while let part = try parts.nextPart() { jobParts.append(part) }
+        try jobParts.decodeInParallel(batchSize: 1, with: { try $0.decode([JobRecord].self) }, then: { loadJobs($0) })
     }
 
     /// Decodes a snapshot off the caller's actor.

@@ -83,14 +83,19 @@ extension Replica {
         guard !isView, snapshotTask == nil, applied > snapshotSchedule.index || eraseIndex != nil,
             let metadata = node.snapshotMetadata(at: applied)
         else { return }
+        let logBytes = snapshotSchedule.byteCount.since
         snapshotTask = Task(name: "replica.snapshot") {
-            await save(state, as: metadata, erasingThrough: eraseIndex)
+            await save(state, as: metadata, replacing: logBytes, erasingThrough: eraseIndex)
             snapshotTask = nil
         }
     }
 
-    private func save(_ state: ClusterState, as metadata: SnapshotMetadata, erasingThrough eraseIndex: LogIndex?) async
-    {
+    private func save(
+        _ state: ClusterState,
+        as metadata: SnapshotMetadata,
+        replacing logBytes: Int,
+        erasingThrough eraseIndex: LogIndex?
+    ) async {
         let keepsNothing = isWholeGroup || eraseIndex != nil
         do {
             let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())
@@ -102,7 +107,7 @@ extension Replica {
             if state.has(.workerViews) { stored.partByteLimit = ReplicaDisk.snapshotPartBytes }
             try await store.save(stored, keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
             _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
-            snapshotSchedule.noteSaved(snapshot)
+            snapshotSchedule.noteSaved(snapshot, replacing: logBytes)
             snapshotJobCount = state.jobCount
             if let problem = snapshotProblem {
                 logger.error("state.snapshot.oversized", metadata: ["reason": "\(problem)"])

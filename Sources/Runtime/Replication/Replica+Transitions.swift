@@ -34,7 +34,6 @@ extension Replica {
     func storeView(_ next: ClusterState, after update: ViewUpdate) async {
         let group = viewDisk.header.membership
         viewDisk.header.advance(to: update)
-        guard storesView else { return }
         guard update.changes.isDurable && next != state || viewDisk.header.membership != group else { return }
         do { try await commitView { try $0.write(of: update, leadingTo: next) } } catch {
             viewDisk.isBehind = true
@@ -125,7 +124,8 @@ extension Replica {
         for entry in ready.committed {
             if case .proposal(let bytes) = entry.payload {
                 for logged in try SharedEntry.commands(in: bytes) {
-                    if let acceptance = log.state.apply(logged.command).acceptance { history.add(acceptance) }
+                    guard let acceptance = log.state.apply(logged.command).acceptance else { continue }
+                    history.add(historyBuilder.history(of: acceptance, at: entry.index))
                 }
             }
             log.applied = entry.index

@@ -33,8 +33,6 @@ package actor Replica {
     var followedGroup: FollowedGroup?
     var viewSource: (any ViewSource)?
     var viewDisk: ViewDisk
-    /// False for a node that never restarts, such as a hollow worker.
-    let storesView: Bool
     let viewLock = AsyncMutex()
     var viewUpkeep: Task<Void, Never>?
     /// Whether Raft is paused, because a view is replacing the log.
@@ -57,6 +55,7 @@ package actor Replica {
     private var applyTask: Task<Void, Never>?
     nonisolated let applyExecutor = DedicatedExecutor(name: "godwit-apply")
     let history: ReplicaHistory
+    let historyBuilder: HistoryBuilder
     var historyTimer: Task<Void, Never>?
     var records = ReplicaRecords()
     var applied: LogIndex
@@ -118,7 +117,6 @@ package actor Replica {
         store: any StateStoring,
         link: any RaftLink = NoLink(),
         bootstraps: Bool = true,
-        storesView: Bool = true,
         raft: RaftConfiguration = RaftConfiguration(),
         metrics: AgentMetrics,
         logger: Logger,
@@ -129,6 +127,8 @@ package actor Replica {
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
     ) async throws {
         let opened = try await ReplicaDisk.open(store, bootstraps: bootstraps)
+        let logEnd = opened.persisted.entries.last?.index ?? 0
+        historyBuilder = await HistoryBuilder(store: store, replayingThrough: logEnd, summary: summary)
         member = opened.member
         let snapshotIndex = opened.persisted.snapshot.metadata.index
         let view = try ViewDisk.load(opened.viewParts)
@@ -153,8 +153,7 @@ package actor Replica {
         uncommittedTrustChanges = UncommittedTrustChange.all(in: opened.persisted)
         proposals = PendingProposals(seed: seed)
         self.store = store
-        self.storesView = storesView
-        history = ReplicaHistory(store: store, logger: logger, summary: summary)
+        history = ReplicaHistory(store: store, logger: logger)
         self.link = link
         self.raft = raft
         self.metrics = metrics
@@ -289,13 +288,13 @@ package actor Replica {
     private func apply(_ entries: [Entry]) {
         guard !entries.isEmpty, haltReason == nil else { return }
         guard AppliedEntries.mayTakeLong(entries, in: state) else {
-            return publish(AppliedEntries(entries, to: &state))
+            return publish(AppliedEntries(entries, to: &state, historyBuilder: historyBuilder))
         }
         // Raft hands out no further entries until these are applied, so only one such task runs.
         applyTask = Task(name: "replica.apply") {
-            let (next, results) = await applyExecutor.run { [state] in
+            let (next, results) = await applyExecutor.run { [state, historyBuilder] in
                 var next = state
-                let results = AppliedEntries(entries, to: &next)
+                let results = AppliedEntries(entries, to: &next, historyBuilder: historyBuilder)
                 return (next, results)
             }
             applyTask = nil
@@ -309,6 +308,7 @@ package actor Replica {
     }
 
     private func publish(_ results: AppliedEntries) {
+        history.add(results.history)
         for result in results.applied {
             for (logged, outcome) in result.commands { publish(outcome, of: logged) }
             if result.commands.isEmpty {
@@ -327,7 +327,6 @@ package actor Replica {
 
     private func publish(_ outcome: Outcome, of logged: LoggedCommand) {
         if let acceptance = outcome.acceptance {
-            history.add(acceptance)
             idleBackoff.noteChange(logged.command.changesOnlyJobs ? .jobs : .cluster)
             listener?(acceptance.changed + acceptance.pruned)
         }

@@ -1,5 +1,4 @@
 import JobModel
-import ClusterState
 import Logging
 import Storage
 
@@ -9,40 +8,52 @@ import Storage
 /// by replaying the log, so they must be written before a snapshot replaces that log. Only the owning replica's actor
 /// calls this class.
 final class ReplicaHistory {
+    /// The most rows of each kind in one transaction, because a leader steps down if a write of its log takes long.
+    private static let rowLimit = 1000
+
     private let store: any StateStoring
     private let logger: Logger
     private var batch = StateBatch()
-    private let summary: @Sendable (JobRecord) -> [UInt8]
     /// Archived jobs that are not on the disk yet.
     private(set) var unwrittenJobCount = 0
     private var writesInFlight = 0
     private var waiters: [CheckedContinuation<Void, Never>] = []
 
-    init(store: any StateStoring, logger: Logger, summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] }) {
-        self.summary = summary
+    init(store: any StateStoring, logger: Logger) {
         self.store = store
         self.logger = logger
     }
 
     var isEmpty: Bool { batch.isEmpty }
 
-    /// Buffers an accepted command's decisions, and the jobs that it archived or pruned.
-    func add(_ acceptance: Acceptance) {
-        batch.decisions += acceptance.decisions
-        batch.purgedJobs += acceptance.pruned
-        let archived = acceptance.archived.compactMap { ArchivedJob($0, summary: summary) }
-        batch.archived += archived
-        unwrittenJobCount += archived.count
+    /// Buffers the history of applied entries.
+    func add(_ history: StateBatch) {
+        batch.add(history)
+        unwrittenJobCount += history.archived.count
     }
 
     /// Adds samples of this node.
     func add(_ samples: [JobSample]) { batch.samples += samples }
 
-    /// Takes the pending batch for a log write; the caller must then report whether it was written.
+    /// Takes the oldest pending history for a write; the caller must then report whether it was written.
     func takeBatch() -> StateBatch {
-        defer { batch = StateBatch() }
-        if !batch.isEmpty { writesInFlight += 1 }
-        return batch
+        guard !batch.isEmpty else { return StateBatch() }
+        writesInFlight += 1
+        var taken = StateBatch()
+        taken.decisions = Self.takeRows(of: &batch.decisions)
+        taken.samples = Self.takeRows(of: &batch.samples)
+        taken.archived = Self.takeRows(of: &batch.archived)
+        // A job is purged only after its rows, which would otherwise stay for ever.
+        if batch.decisions.isEmpty, batch.samples.isEmpty, batch.archived.isEmpty {
+            taken.purgedJobs = Self.takeRows(of: &batch.purgedJobs)
+        }
+        return taken
+    }
+
+    private static func takeRows<Row>(of rows: inout [Row]) -> [Row] {
+        guard rows.count > rowLimit else { return exchange(&rows, with: []) }
+        defer { rows.removeFirst(rowLimit) }
+        return Array(rows.prefix(rowLimit))
     }
 
     /// Finishes the write of a batch that was taken; an unwritten batch is requeued ahead of newer history.
@@ -56,19 +67,24 @@ final class ReplicaHistory {
         for waiter in waiting { waiter.resume() }
     }
 
-    /// Writes the pending batch in its own transaction.
+    /// Writes all pending history, in transactions of its own.
     ///
     /// - Throws: the store's error, after logging it and requeueing the batch.
     func write() async throws {
-        let taken = takeBatch()
-        guard !taken.isEmpty else { return }
-        do {
-            try await store.commit(taken)
-            finishWrite(taken, isWritten: true)
-        } catch {
-            finishWrite(taken, isWritten: false)
-            logger.error("state.history.failed", metadata: ["error": "\(error)"])
-            throw error
+        while !batch.isEmpty {
+            let taken = takeBatch()
+            let isLast = batch.isEmpty
+            do {
+                try await store.commit(taken)
+                finishWrite(taken, isWritten: true)
+            } catch {
+                finishWrite(taken, isWritten: false)
+                logger.error("state.history.failed", metadata: ["error": "\(error)"])
+                throw error
+            }
+            if isLast { return }
+            // A write of the log may have taken the next rows.
+            await waitForWrites()
         }
     }
 

@@ -39,8 +39,8 @@ struct SnapshotSchedule {
     ///
     /// Members are staggered, because a quorum that writes snapshots at the same time cannot answer the leader.
     func isDue(at applied: LogIndex, compressedJobCount: Int = 0, member: UInt64 = 0) -> Bool {
-        // Each job counts as 256 to 506 bytes of log, depending on the member ID.
-        let jobCountThreshold = compressedJobCount * (256 + Int(member % 251))
+        // Each job counts as 192 to 318 bytes of log, depending on the member ID.
+        let jobCountThreshold = compressedJobCount * (192 + Int(member % 127))
         // Entries with many commands or tasks take long to replay, so fewer of them suffice.
         let entries = byteCount.since >= Self.largeLogBytes ? max(interval / 32, min(interval, 32)) : interval
         return applied >= max(index + entries, retryIndex)
@@ -50,10 +50,12 @@ struct SnapshotSchedule {
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }
 
     /// Records a snapshot that was saved, or came from the leader.
-    mutating func noteSaved(_ snapshot: Raft.Snapshot) {
+    ///
+    /// `logBytes` is `byteCount.since` as of the snapshot's index, if entries may have been applied since.
+    mutating func noteSaved(_ snapshot: Raft.Snapshot, replacing logBytes: Int = .max) {
         index = snapshot.metadata.index
         savedIndex = index
-        byteCount = (snapshot.data.count, 0)
+        byteCount = (snapshot.data.count, max(0, byteCount.since - logBytes))
     }
 
     /// Schedules a retry after half the interval.

@@ -5,6 +5,21 @@ import CLZ4
 /// The encoding starts with the byte 1, which distinguishes it from JSON. Each part then has its uncompressed length,
 /// its compressed length (both 4 bytes, big-endian) and an LZ4 block.
 package struct PackedParts {
+    /// One compressed value, which can be decoded independently of the others.
+    package struct Part: Sendable {
+        fileprivate let block: ArraySlice<UInt8>
+        fileprivate let length: Int32
+
+        /// Decompresses and decodes the value.
+        package func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
+            var uncompressed = [UInt8](repeating: 0, count: Int(length))
+            guard unsafe LZ4_decompress_safe(Array(block), &uncompressed, Int32(block.count), length) == length else {
+                throw PackedParts.corruptionError(near: block.endIndex)
+            }
+            return try StateCoding.decode(type, from: uncompressed)
+        }
+    }
+
     /// The encoding of all parts appended so far.
     package private(set) var bytes: [UInt8] = [1]
     private var offset = 1
@@ -34,26 +49,27 @@ package struct PackedParts {
     }
 
     /// Reads the next value; nil after the last.
-    package mutating func next<Value: Decodable>(_ type: Value.Type) throws -> Value? {
+    package mutating func next<Value: Decodable>(_ type: Value.Type) throws -> Value? { try nextPart()?.decode(type) }
+
+    /// Reads the next value without decoding it; nil after the last.
+    package mutating func nextPart() throws -> Part? {
         guard offset < bytes.count else { return nil }
         let length = try number()
         let compressedLength = try number()
-        let block = Array(try take(Int(compressedLength)))
+        let block = try take(Int(compressedLength))
         // Reject an impossible length before allocating it: the compression ratio of LZ4 is at most 255.
-        guard (0...255 * block.count).contains(Int(length)) else { throw corruptionError }
-        var uncompressed = [UInt8](repeating: 0, count: Int(length))
-        guard unsafe LZ4_decompress_safe(block, &uncompressed, compressedLength, length) == length else {
-            throw corruptionError
-        }
-        return try StateCoding.decode(type, from: uncompressed)
+        guard (0...255 * block.count).contains(Int(length)) else { throw Self.corruptionError(near: offset) }
+        return Part(block: block, length: length)
     }
 
-    private var corruptionError: StorageError { StorageError(.damaged, "The snapshot is damaged near byte \(offset).") }
+    private static func corruptionError(near offset: Int) -> StorageError {
+        StorageError(.damaged, "The snapshot is damaged near byte \(offset).")
+    }
 
     private mutating func number() throws -> Int32 { try take(4).reduce(0) { $0 << 8 | Int32($1) } }
 
     private mutating func take(_ count: Int) throws -> ArraySlice<UInt8> {
-        guard (0...bytes.count - offset).contains(count) else { throw corruptionError }
+        guard (0...bytes.count - offset).contains(count) else { throw Self.corruptionError(near: offset) }
         offset += count
         return bytes[offset - count..<offset]
     }

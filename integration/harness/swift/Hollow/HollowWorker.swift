@@ -52,9 +52,8 @@ struct HollowWorker: Sendable {
         fence = LeaderFence(fencing, lease: nil, isAlone: false, logger: logger)
         host = TimerHost(node: info.node)
         replica = try await Replica(
-            store: InMemoryStateStore(),
+            store: DiscardingStateStore(),
             bootstraps: false,
-            storesView: false,
             metrics: fleet.metrics,
             logger: logger
         )
@@ -143,7 +142,7 @@ struct HollowWorker: Sendable {
         settings.period = .seconds(fleet.settings.samplingSeconds * Double.random(in: 0.75...1.25))
         settings.controlPeriod = settings.period
         settings.leaseCheckPeriod = settings.period / 2
-        // The store is in memory, and nothing thins its samples.
+        // The store would discard the samples.
         settings.recordPeriod = .seconds(3600)
         return NodeController(
             node: info.node,
