@@ -1,8 +1,10 @@
 import JobModel
 import ClusterState
+import Dispatch
 import Storage
 import Synchronization
 import Testing
+import Waiting
 
 @testable import AgentTestSupport
 @testable import Peers
@@ -23,6 +25,16 @@ struct ReplicaGroupTests {
         }
         private let lines = Mutex<[RaftMemberID: Line]>([:])
         private let cut = Mutex<Set<RaftMemberID>>([])
+        private let heartbeatReplies = Mutex<[RaftMemberID: Int]>([:])
+
+        /// Waits until each of these members has answered three more heartbeats.
+        func waitForHeartbeats(to followers: some Sequence<Replica>) async throws {
+            let before = heartbeatReplies.withLock { $0 }
+            for member in followers.map(\.member) {
+                let wanted = before[member, default: 0] + 3
+                try await ReplicaGroupTests.until { heartbeatReplies.withLock { $0[member, default: 0] } >= wanted }
+            }
+        }
 
         func connect(_ replica: Replica) {
             let (stream, entry) = AsyncStream<[Raft.Message]>.makeStream()
@@ -41,6 +53,9 @@ struct ReplicaGroupTests {
 
         func send(_ messages: [Raft.Message]) {
             for message in messages where replica(message.to, from: message.from) != nil {
+                if case .heartbeatResponse = message.body {
+                    heartbeatReplies.withLock { $0[message.from, default: 0] += 1 }
+                }
                 _ = lines.withLock { $0[message.to]?.entry.yield([message]) }
             }
         }
@@ -145,6 +160,47 @@ struct ReplicaGroupTests {
                 )
             )
         )
+    }
+
+    @Test func `Heartbeats go on while all members apply a large entry`() async throws {
+        let network = Network()
+        let replicas = try await Self.group(of: 3, voters: 3, on: network)
+        let before = await replicas[0].status
+        let gate = DispatchSemaphore(value: 0)
+        for replica in replicas {
+            await withCheckedContinuation { (blocked: CheckedContinuation<Void, Never>) in
+                Task {
+                    await replica.applyExecutor.run {
+                        blocked.resume()
+                        gate.wait()
+                    }
+                }
+            }
+        }
+        let large = Task { try await replicas[0].propose((1...200).map(Self.submission)) }
+        for replica in replicas { try await Self.until { await replica.status.committed > before.committed } }
+        try await network.waitForHeartbeats(to: replicas[1...])
+        #expect(await replicas[0].state.jobCount == 0)
+        #expect(await replicas[0].leadingTerm == before.term)
+        for _ in replicas { gate.signal() }
+        #expect(try await large.value.count == 200)
+        await network.close()
+    }
+
+    @Test func `Heartbeats and commits go on while the leader writes a snapshot`() async throws {
+        let network = Network()
+        let gate = Gate()
+        let store = HeldStateStore(InMemoryStateStore(), snapshotGate: gate)
+        let replicas = try await Self.group(of: 3, voters: 3, on: network, founderStore: store)
+        let term = await replicas[0].leadingTerm
+        let snapshot = Task { await replicas[0].saveSnapshot() }
+        await gate.reached()
+        try await network.waitForHeartbeats(to: replicas[1...])
+        #expect(try await replicas[0].propose(Self.submission(1)).refusal == nil)
+        #expect(await replicas[0].leadingTerm == term)
+        gate.open()
+        await snapshot.value
+        await network.close()
     }
 
     /// A member whose write failed begins again with what is on its disk.
