@@ -6,7 +6,7 @@ import TLS
 import WireFormat
 
 /// The state of one connection to an agent, confined to its event loop.
-final class RPCClientConnection: ChannelInboundHandler {
+final class RPCClientConnection: ChannelInboundHandler, KeepaliveConnection {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
@@ -40,10 +40,8 @@ final class RPCClientConnection: ChannelInboundHandler {
     private var context: ChannelHandlerContext?
     private var agentFrameLimit = 1 << 20
     private var agentStreamLimit = 128
-    private var wakeUpAt: NIODeadline?
-    private var hasReceivedSinceCheck = true
-    private var lastReadAt = NIODeadline.distantPast
-    private var keepaliveTimer: Scheduled<Void>?
+    private var deadlineTimer: DeadlineTimer?
+    private var keepalive: Keepalive?
     private var hasGreeted = false
 
     init(
@@ -60,7 +58,11 @@ final class RPCClientConnection: ChannelInboundHandler {
 
     // MARK: Lifecycle
 
-    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        deadlineTimer = DeadlineTimer(on: context.eventLoop) { [weak self] now in self?.expireCalls(now) }
+        keepalive = Keepalive(self, on: context.eventLoop, interval: configuration.keepaliveInterval)
+    }
 
     func handlerRemoved(context: ChannelHandlerContext) {
         end(RPCFailure(.unavailable, "the connection to \(peerName) was closed"))
@@ -163,8 +165,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if case .ended = state { return }
         isReading = true
-        lastReadAt = context.eventLoop.now
-        hasReceivedSinceCheck = true
+        keepalive?.noteRead()
         reader.append(unwrapInboundIn(data))
         do {
             while let (header, payload) = try reader.next() {
@@ -363,7 +364,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             return
         }
         calls[stream] = call
-        if keepaliveTimer == nil { scheduleKeepalive() }
+        keepalive?.start()
         outbound.writeRequest(
             stream: stream,
             flags: receiver.outbox == nil ? 0 : FrameHeader.bidirectionalFlag,
@@ -371,7 +372,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             timeoutMilliseconds: timeoutMilliseconds,
             payload
         )
-        if let deadline { armDeadlineTimer(at: deadline) }
+        if let deadline { deadlineTimer?.arm(at: deadline) }
         if outbound.readableBytes > flushThreshold { flushFrames() }
     }
 
@@ -425,17 +426,7 @@ final class RPCClientConnection: ChannelInboundHandler {
 
     // MARK: Deadlines and keepalive
 
-    private func armDeadlineTimer(at deadline: NIODeadline) {
-        if let wakeUpAt, wakeUpAt <= deadline { return }
-        wakeUpAt = deadline
-        context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in
-            guard let self, self.wakeUpAt == deadline else { return }
-            self.wakeUpAt = nil
-            self.expireCalls(.now())
-        }
-    }
-
-    private func expireCalls(_ now: NIODeadline) {
+    private func expireCalls(_ now: NIODeadline) -> NIODeadline? {
         for stream in calls.filter({ $0.value.deadline.map { $0 <= now } ?? false }).keys.sorted() {
             guard let call = calls.removeValue(forKey: stream) else { continue }
             completeCall(
@@ -451,39 +442,24 @@ final class RPCClientConnection: ChannelInboundHandler {
             outbound.writeFrame(.cancel, stream: stream)
         }
         flushFrames()
-        if let next = calls.values.compactMap(\.deadline).min() { armDeadlineTimer(at: next) }
+        return calls.values.compactMap(\.deadline).min()
     }
 
-    /// Pings a silent agent, and closes the connection if it stays silent.
-    ///
-    /// The timer runs only while calls are open, so an idle connection causes no wake-ups.
-    private func scheduleKeepalive(since start: NIODeadline? = nil) {
-        guard let loop = context?.eventLoop else { return }
-        let interval = configuration.keepaliveInterval
-        let start = start ?? loop.now
-        keepaliveTimer = loop.assumeIsolated().scheduleTask(deadline: start + interval) { [weak self] () -> Void in
-            guard let self else { return }
-            if self.calls.isEmpty {
-                self.keepaliveTimer = nil
-                self.hasReceivedSinceCheck = true
-            } else if self.lastReadAt > start {
-                self.scheduleKeepalive(since: self.lastReadAt)
-            } else if self.hasReceivedSinceCheck {
-                self.hasReceivedSinceCheck = false
-                self.outbound.writeFrame(.ping, stream: 0, ByteBuffer(integer: UInt64(0)))
-                self.flushFrames()
-                self.scheduleKeepalive()
-            } else {
-                self.abandon(
-                    RPCFailure(
-                        .unavailable,
-                        "the agent at \(self.peerName) has not answered for \(interval.seconds) s: "
-                            + "its machine or the network is"
-                            + " down; ask another agent"
-                    )
-                )
-            }
-        }
+    var hasOpenCalls: Bool { !calls.isEmpty }
+
+    func ping() {
+        outbound.writeFrame(.ping, stream: 0, ByteBuffer(integer: UInt64(0)))
+        flushFrames()
+    }
+
+    func abandonSilentAgent() {
+        abandon(
+            RPCFailure(
+                .unavailable,
+                "the agent at \(peerName) has not answered for \(configuration.keepaliveInterval.seconds) s: "
+                    + "its machine or the network is down; ask another agent"
+            )
+        )
     }
 
     // MARK: Closing
@@ -503,8 +479,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         if case .ended = state { return }
         if case .awaitingHello(_, let timeout) = state { timeout.cancel() }
         state = .ended(failure)
-        keepaliveTimer?.cancel()
-        keepaliveTimer = nil
+        keepalive?.stop()
         reader = FrameReader(payloadLimit: 0)
         completeGreeting(.failure(failure))
         let open = calls

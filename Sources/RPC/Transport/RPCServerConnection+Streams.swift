@@ -106,7 +106,7 @@ extension RPCServerConnection {
         if timeoutMilliseconds > 0 {
             let deadline = NIODeadline.now() + .milliseconds(Int64(timeoutMilliseconds))
             opened.deadline = deadline
-            armDeadlineTimer(at: deadline)
+            deadlineTimer?.arm(at: deadline)
         }
         opened.task = Self.start(server.handler, call, stream, queue)
         streams[stream] = opened
@@ -275,18 +275,8 @@ extension RPCServerConnection {
 
     // MARK: Time
 
-    /// Arms the timer that all calls share, unless it is already set for an earlier deadline.
-    private func armDeadlineTimer(at deadline: NIODeadline) {
-        if let wakeUpAt, wakeUpAt <= deadline { return }
-        wakeUpAt = deadline
-        context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] in
-            guard let self, self.wakeUpAt == deadline else { return }
-            self.wakeUpAt = nil
-            self.expireCalls(.now())
-        }
-    }
-
-    private func expireCalls(_ now: NIODeadline) {
+    /// Aborts the calls that are past their deadline, and returns the next deadline.
+    func expireCalls(_ now: NIODeadline) -> NIODeadline? {
         for stream in streams.filter({ $0.value.deadline.map { $0 <= now } ?? false }).keys.sorted() {
             abortStream(
                 stream,
@@ -297,7 +287,7 @@ extension RPCServerConnection {
             )
         }
         flushFrames()
-        if let next = streams.values.compactMap(\.deadline).min() { armDeadlineTimer(at: next) }
+        return streams.values.compactMap(\.deadline).min()
     }
 }
 

@@ -44,7 +44,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
     var queuedByteCount = 0
     var requestByteCount = 0
     private var lastFrameAt = NIODeadline.now()
-    var wakeUpAt: NIODeadline?
+    var deadlineTimer: DeadlineTimer?
     private var slowReaderCheck: Scheduled<Void>?
     private var idleCheck: Scheduled<Void>?
     private var isReadPaused = false
@@ -58,6 +58,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
+        deadlineTimer = DeadlineTimer(on: context.eventLoop) { [weak self] now in self?.expireCalls(now) }
         let queue = LoopQueue<ServerEvent>(context.eventLoop) { [weak self] events in
             guard let self else {
                 Self.failPendingSends(events)
