@@ -25,11 +25,11 @@ package final class ViewServer: Sendable {
     /// The shortest interval between two streams of an owned node, whose first update may need a scan of all jobs.
     private static let ownedReconnectInterval = Duration.seconds(1)
     /// How many proposals of workers are in progress at once, which bounds the work ahead of leases and heartbeats.
-    private static let proposalSlotCount: UInt64 = 128
+    static let proposalSlotCount: UInt64 = 128
 
     private let replica: Replica
     private let streams: ViewStreams
-    private let proposalSlots = KeyedLock<UInt64>(limit: 1000)
+    let proposalSlots = KeyedLock<UInt64>(limit: 1000)
     private let proposalCount = Atomic<UInt64>(0)
     private let now: @Sendable () -> Timestamp
     /// The earliest start of each owned node's next stream.
@@ -174,8 +174,7 @@ package final class ViewServer: Sendable {
 
     // MARK: Commands
 
-    private func proposeInTurn(_ request: WireViewProposeRequest, _ call: RPCCall) async throws -> WireViewProposeReply
-    {
+    func proposeInTurn(_ request: WireViewProposeRequest, _ call: RPCCall) async throws -> WireViewProposeReply {
         // Owned nodes have a rate limit instead, and a request without commands may be restoring a lease.
         guard call.peer.owner == nil, !request.commands.isEmpty else { return try await propose(request, call) }
         let slot = proposalCount.wrappingAdd(1, ordering: .relaxed).newValue % Self.proposalSlotCount

@@ -24,9 +24,13 @@ struct VoterConnections: Sendable {
         while true {
             let interval = max(Self.shortestInterval, Self.intervalPerNode * fence.scale.nodeCount)
             do { try await Task.sleep(for: interval * Double.random(in: 0.5...1.5)) } catch { return }
-            guard fence.scale.nodeCount >= Self.smallestNodeCount else { continue }
-            for voter in await followers() { _ = try? await peers.ping(voter, timeout: Self.timeout) }
+            await pingFollowers()
         }
+    }
+
+    func pingFollowers() async {
+        guard fence.scale.nodeCount >= Self.smallestNodeCount else { return }
+        for voter in await followers() { _ = try? await peers.ping(voter, timeout: Self.timeout) }
     }
 
     /// The other voters than the leader, except those behind gateways, which relay a limited number of connections.
