@@ -162,6 +162,9 @@ final class ClusterBench: Sendable {
         }
     }
 
+    /// The file from which an agent reads the crashes of earlier ones.
+    func crashLogPath(of node: NodeID) -> String { "\(folder)/\(node)/crashes" }
+
     /// Who leads now, among agents that run.
     func leader(among agents: [ClusterAgent]) async throws -> ClusterAgent {
         while true {
@@ -306,6 +309,7 @@ final class ClusterAgent: Sendable {
         settings.controller.period = .milliseconds(100)
         settings.controller.writeRetry = Backoff(first: .milliseconds(10), maximum: .milliseconds(100))
         settings.controller.diskProblem = { disk.problem }
+        settings.controller.crashes = CrashLog(path: bench.crashLogPath(of: node))
         settings.copies.sweepPeriod = .seconds(1)
         settings.copies.retryDelay = .milliseconds(100)
         settings.copies.retryTimeout = .milliseconds(500)

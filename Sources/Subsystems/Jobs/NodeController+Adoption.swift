@@ -26,11 +26,14 @@ extension NodeController {
         var postponed = Set(blocks?.tasks ?? [])
         if await isCutOff { postponed.formUnion(jobs(among: found, newerThan: await newestState)) }
         postponed.subtract(found.filter { $0.interruptedMigration != nil }.map(\.key.job))
+        postponed.subtract(pendingQuarantines)
         let state = await newestState
         postponeAdoption(of: postponed, among: found, after: blocks?.write, stored: stored, state)
         try await adopt(
             found.filter { !postponed.contains($0.key.job) },
-            expecting: state.activeJobs(on: node).filter { !postponed.contains($0.id) },
+            expecting: state.activeJobs(on: node).filter {
+                !postponed.contains($0.id) && !isQuarantined($0, in: state)
+            },
             stored: stored,
             state
         )

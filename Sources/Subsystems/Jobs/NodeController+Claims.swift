@@ -59,7 +59,7 @@ extension NodeController {
     /// Begins the assigned jobs that were waiting for resources.
     func beginAssigned(_ state: ClusterState) {
         guard state.jobCount(in: .queued) > 0 || state.count(of: .startingGangs) > 0 else { return }
-        for record in state.jobs(in: .on(node)) where record.state == .queued {
+        for record in state.jobs(in: .on(node)) where record.state == .queued && !isQuarantined(record, in: state) {
             let runner = runners[record.id]
             if runner?.operation == nil, runner?.container == nil { beginIfFits(record, state) }
         }

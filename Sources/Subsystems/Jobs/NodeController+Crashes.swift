@@ -10,10 +10,13 @@ extension NodeController {
     static let crashSearchTime = Duration.seconds(600)
 
     /// Kills and holds the jobs on which earlier agents crashed repeatedly; returns the other containers.
+    ///
+    /// A node that is cut off leaves these jobs alone until a leader has recorded the quarantine.
     func quarantineCrashingJobs(among found: [FoundContainer]) async throws -> [FoundContainer] {
         guard let crashes = settings.crashes, !crashes.isEmpty else { return found }
         crashSearchEnd = monotonicNow() + Self.crashSearchTime
         var others = found
+        var commands: [Command] = []
         for job in crashes.repeatedJobs {
             logger.error("agent.crashed", metadata: ["job": "\(job)"])
             let state = await newestState
@@ -24,11 +27,29 @@ extension NodeController {
             // Kill the containers first, because the quarantine releases the job's volumes and address.
             for container in found where container.key.job == job { await removeOrphan(container, state.job(job)) }
             others.removeAll { $0.key.job == job }
-            await writer.report([command])
+            pendingQuarantines.formUnion([job, state.job(job)?.parent].compactMap(\.self))
+            commands.append(command)
         }
+        guard !crashes.repeatedJobs.isEmpty else { return others }
+        let report = Task(name: "node.quarantine") { [commands] in
+            // Without outcomes the agent is stopping, and the next one needs the crash log.
+            if !commands.isEmpty, await writer.report(commands).isEmpty { return }
+            // Keeps a pass from seeing an older state, in which the jobs are not held.
+            _ = await newestState
+            pendingQuarantines = []
+            _ = bestEffort("clear the crash log") { try crashes.clear() }
+        }
+        _ = await waitUnlessCutOff(for: report)
         try Task.checkCancellation()
-        if !crashes.repeatedJobs.isEmpty { try crashes.clear() }
         return others
+    }
+
+    /// Whether this node must skip a job, because it or its parent job is held for crashing an agent, or will be.
+    func isQuarantined(_ record: JobRecord, in state: ClusterState) -> Bool {
+        if pendingQuarantines.contains(record.id) { return true }
+        guard record.state == .queued else { return false }
+        if let parent = record.parent, pendingQuarantines.contains(parent) { return true }
+        return record.hold != nil && (record.isQuarantined || record.parent.flatMap(state.job)?.isQuarantined == true)
     }
 
     /// After a crash, runs the CPU policy for each job separately, so that the next crash can be attributed to one job.
@@ -44,12 +65,6 @@ extension NodeController {
 }
 
 extension ClusterState {
-    /// Whether nodes must skip a queued job, because it or its parent job is held for crashing an agent.
-    func isQuarantined(_ record: JobRecord) -> Bool {
-        record.hold != nil && record.state == .queued
-            && (record.isQuarantined || record.parent.flatMap(job)?.isQuarantined == true)
-    }
-
     /// Names the jobs that are held because an agent crashed on them.
     package var crashProblems: [Problem] {
         jobs(in: .quarantined).prefix(20).map { job in

@@ -157,9 +157,9 @@ extension NodeController {
 
     /// The jobs that each tick examines: this node's, and the first unassigned ones.
     func relevantJobs(_ state: ClusterState) -> [JobRecord] {
-        let own = state.activeJobs(on: node).filter { !state.isQuarantined($0) }
+        let own = state.activeJobs(on: node).filter { !isQuarantined($0, in: state) }
         let others = Self.unplacedGroups.flatMap { state.jobs(in: $0).prefix(Self.waitingLimit) }.filter {
-            !state.isQuarantined($0)
+            !isQuarantined($0, in: state)
         }
         // Each group is already sorted, and sorting large records is expensive.
         guard !others.isEmpty else { return own }

@@ -68,6 +68,8 @@ package import Waiting
     var nextMountCheck: ContinuousClock.Instant?
     /// When the search for the job that crashed the agent ends.
     var crashSearchEnd: ContinuousClock.Instant?
+    /// The jobs whose quarantine no leader has recorded yet, and their parents.
+    var pendingQuarantines: Set<JobID> = []
     var lastHistoryWrite: ContinuousClock.Instant?
     var ledgerSchedule = LedgerSchedule()
     /// When the CPU policy's state was last saved.
@@ -246,7 +248,7 @@ package import Waiting
         guard !isStopping else { return }
         var hasFreedResources = false
         for job in jobs {
-            if runners[job] == nil, state.job(job).map(state.isQuarantined) == true { continue }
+            if runners[job] == nil, let record = state.job(job), isQuarantined(record, in: state) { continue }
             let runner = runner(for: job)
             let hadClaim = runner.claim != nil
             CurrentJob.$id.withValue(job) { runner.reconcile(state) }
