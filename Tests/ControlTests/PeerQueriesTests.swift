@@ -32,8 +32,16 @@ struct PeerQueriesTests {
         throw CancellationError()
     }
 
-    private static func output(of job: JobID, from agent: ClusterAgent, tail: UInt32 = 0) async throws -> [String] {
-        let request = WireJobLogsRequest.with { ($0.job, $0.tailLines) = (name(job), tail) }
+    private static func output(
+        of job: JobID,
+        from agent: ClusterAgent,
+        tail: UInt32 = 0,
+        follows: Bool = false
+    ) async throws -> [String] {
+        var request = WireJobLogsRequest()
+        request.job = name(job)
+        request.tailLines = tail
+        request.follow = follows
         return try await agent.listen(.jobLogs, request).flatMap(\.lines).map {
             String(decoding: $0.text, as: UTF8.self)
         }
@@ -62,6 +70,32 @@ struct PeerQueriesTests {
                 let history = try await agent.ask(.jobExplain, request)
                 #expect(history.silentNodes.isEmpty)
                 #expect(history.samples.last?.timeUnixSeconds == ended.seconds, "the lines reach to the end of the job")
+            }
+        }
+    }
+
+    @Test func `A followed tail has lines of an earlier node only if the last node has too few`() async throws {
+        try await ClusterBench.with(["a", "b", "c"]) { _, agents in
+            let leader = agents[0]
+            let (job, first, _) = try await Self.elsewhere(agents)
+            first.output.write("old")
+            var drain = WireNodeDrainRequest()
+            drain.node = first.node.rawValue
+            drain.now = true
+            _ = try await leader.ask(.nodeDrain, drain)
+            try await ClusterBench.until {
+                await leader.replica.state.job(job).map { $0.state == .running && $0.node != first.node } == true
+            }
+            let record = try #require(await leader.replica.state.job(job))
+            let last = try #require(agents.first { $0.node == record.node })
+            last.output.write("new")
+            last.host.end(ContainerKey(job: job, incarnation: record.incarnation), .exited(code: 0))
+            for agent in agents {
+                try await ClusterBench.until { await agent.replica.state.job(job)?.state == .completed }
+            }
+            for follows in [false, true] {
+                #expect(try await Self.output(of: job, from: leader, tail: 1, follows: follows) == ["new"])
+                #expect(try await Self.output(of: job, from: leader, tail: 2, follows: follows) == ["old", "new"])
             }
         }
     }

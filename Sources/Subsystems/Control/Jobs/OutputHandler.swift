@@ -135,25 +135,25 @@ struct OutputHandler: Sendable {
         nodeRequest.job.nameOrID = record.id.rawValue
         nodeRequest.follow = false
         if request.tailLines > 0 {
-            var lines: [WireLogLine] = []
+            // Order the lines by period, as in the whole log. A node that was lost may have written until later.
+            var tail: [(period: Int, line: WireLogLine)] = []
             for place in nodeHistory.nodes {
                 let buffer = BufferingSink()
                 try await read(place, nodeRequest, buffer)
-                // With `follow`, omit the lines since the job last arrived on its node; they are streamed below.
-                let earlier = buffer.all.filter { line in
-                    !request.follow || place != last.node || !NodePeriodSink.contains(last, line)
+                let unsent = sent.unsent(buffer.all, from: place)
+                for (index, stay) in nodeHistory.periods.enumerated() where stay.node == place {
+                    let lines = unsent.filter { NodePeriodSink.contains(stay, $0) }
+                    let position = tail.firstIndex { $0.period > index } ?? tail.endIndex
+                    tail.insert(contentsOf: lines.map { (period: index, line: $0) }, at: position)
                 }
-                lines += sent.unsent(earlier, from: place)
-                // Lines with the same time keep their order.
-                let byTime = lines.enumerated().sorted {
-                    ($0.element.timeUnixSeconds, $0.offset) < ($1.element.timeUnixSeconds, $1.offset)
-                }
-                lines = Array(
-                    byTime.map(\.element).suffix(wholeLines: Int(request.tailLines), isPartial: \.isPartial)
-                )
+                tail = Array(tail.suffix(wholeLines: Int(request.tailLines)) { $0.line.isPartial })
             }
+            // With `follow`, the lines of the last period count towards the tail, but are streamed below.
+            let lines = tail.filter { !request.follow || $0.period < nodeHistory.periods.count - 1 }.map(\.line)
             if !lines.isEmpty { try await call.send(.with { $0.lines = lines } as WireJobLogsReply) }
             if request.follow {
+                // The tail began before that period, so none of its lines may be skipped.
+                if !lines.isEmpty, !missing.contains(where: { $0.node == last.node }) { nodeRequest.tailLines = 0 }
                 missing.removeAll { $0.node == last.node }
                 nodeRequest.follow = true
                 try await read(last.node, nodeRequest, NodePeriodSink(period: last, sent: sent, sink: call.sink))
