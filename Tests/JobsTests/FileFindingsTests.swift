@@ -2,6 +2,7 @@ import ClusterState
 import JobModel
 import Testing
 
+@testable import JobRules
 @testable import Jobs
 
 @Suite struct FileFindingsTests {
@@ -23,6 +24,23 @@ import Testing
     @Test func requestedRestoreKeepsTheCheckpoints() {
         #expect(conflict.action(nil, for: .newest) == .wait)
         #expect(conflict.action(.wait, for: .named) == .continue)
+    }
+
+    @Test(arguments: [(100.5, 100.0), (160.0, 158.0)])
+    func filesFromBeforeTheSubmissionAreNotInDoubt(started: Double, earliestWrite: Double) throws {
+        var specification = JobSpecification(name: "job", kind: .batch, image: .rootFolder(path: "/r"))
+        specification.command = ["work"]
+        let submission = Submission(
+            id: JobID(rawValue: "j"),
+            specification: specification,
+            submitter: UserID(rawValue: "ada"),
+            time: Timestamp(seconds: 100)
+        )
+        var state = ClusterState()
+        _ = state.apply(.job(.submit(submission)))
+        var record = try #require(state.jobs.first)
+        record.firstStarted = Timestamp(seconds: started)
+        #expect(record.earliestWrite == Timestamp(seconds: earliestWrite))
     }
 
     @Test func longListNamesTheFolderOfTheRest() {

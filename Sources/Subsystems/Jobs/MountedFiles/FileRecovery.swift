@@ -77,8 +77,7 @@ import Replication
         let rollbacks = try await compare(
             host.writableMounts(of: plan, images: nil),
             with: .beginning(attempt: attempt, wasInterrupted: owner.wasInterrupted),
-            // Go back two seconds, because the start time is recorded slightly after the program begins to run.
-            at: (owner.firstStarted ?? owner.submitted) - Duration.seconds(2)
+            at: owner.earliestWrite
         )
         var findings = Self.findings(of: rollbacks)
         try await rollBack(rollbacks, to: "its start", &findings)

@@ -13,6 +13,12 @@ extension JobRecord {
         firstStarted != nil && (retriesUsed + completedIterations == 0 || lastExit.map(ExitDiagnosis.isLoss) == true)
     }
 
+    /// The time before which the job cannot have written a file.
+    ///
+    /// The start is recorded slightly after the program begins to run. Files from before the submission, such as a
+    /// script that was saved just then, are never the job's.
+    var earliestWrite: Timestamp { max(submitted, (firstStarted ?? submitted) - Duration.seconds(2)) }
+
     /// Whether two jobs could write the same files.
     ///
     /// A job that runs on the node's root file system can write all folders of its user.
