@@ -76,8 +76,9 @@ extension ClusterState {
         }
         var registration = try validatedRegistration(registration)
         registration.network = registration.network ?? network.offer(of: node)
-        let wasLost = nodeTable[node]?.state == .lost
-        let haveGPUsChanged = nodeTable[node]?.gpuDevices != registration.gpuDevices
+        let old = nodeTable[node]
+        let wasLost = old?.state == .lost
+        let haveGPUsChanged = old?.gpuDevices != registration.gpuDevices
         let isNewSite =
             !nodes.isEmpty && registration.owner == nil && !nodeTable.hasNode(in: registration.site) { $0.owner == nil }
         let isNewNodeWithoutPrivacy =
@@ -89,7 +90,7 @@ extension ClusterState {
         _ = syncLabelsAndQueues(node)
         if isNewSite, has(.sites) { sites.recordAdditionalSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)
-        raiseVersion()
+        raiseVersion(after: old, at: registration.time, into: &acceptance)
         if haveGPUsChanged { jobTable.gpusChanged(on: node, at: registration.time, in: context, into: &acceptance) }
         if wasLost { jobTable.nodeReturned(node, at: registration.time, in: context, into: &acceptance) }
         return acceptance
@@ -124,7 +125,7 @@ extension ClusterState {
         if network.settings != nil { network.forget(node, in: networkContext) }
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLeft(node, at: departure.time, in: context, into: &acceptance)
-        raiseVersion()
+        raiseVersion(after: record, at: departure.time, into: &acceptance)
         return acceptance
     }
 
@@ -132,7 +133,7 @@ extension ClusterState {
         let cause = try nodeTable.declareLost(node, reason: reason, at: time, audit: &auditLog)
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLost(node, cause: cause, at: time, in: context, into: &acceptance)
-        raiseVersion()
+        raiseVersion(after: nodeTable[node], at: time, into: &acceptance)
         return acceptance
     }
 

@@ -59,9 +59,14 @@ extension ClusterState {
         )
     }
 
-    /// Raises the version to the lowest one among the live nodes.
-    mutating func raiseVersion() {
+    /// Raises the version to the lowest one among the live nodes, after a change of the record `old`.
+    mutating func raiseVersion(after old: NodeRecord?, at time: Timestamp, into acceptance: inout Acceptance) {
+        let hadViews = has(.workerViews)
         version = max(version, nodeTable.commonVersion ?? version)
+        guard !hadViews, has(.workerViews), let old else { return }
+        // A new cluster raises its version too when its second node joins, but has only ever run one release.
+        let isUpgrade = members.contains { $0.state.isLive && $0.version != old.version }
+        if isUpgrade { keepReadsOfMembers(at: time, into: &acceptance) }
     }
 
     /// Whether all nodes support keeping a job queued while an external problem blocks its restore.

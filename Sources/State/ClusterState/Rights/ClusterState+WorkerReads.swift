@@ -27,6 +27,42 @@ extension ClusterState {
         return hasReaderLabel(worker) || node(worker)?.mayHoldLog == true ? .agent : .worker(worker)
     }
 
-    /// Only an administrator's labels count, and not those that the node reports.
-    private func hasReaderLabel(_ worker: NodeID) -> Bool { shares.labels(of: worker).contains(Self.readerLabel) }
+    /// Gives the label to the members that would lose a right by becoming workers, so that older clients keep working.
+    ///
+    /// They have stored the whole state until now. A node that already has a label with this key keeps its value.
+    mutating func keepReadsOfMembers(at time: Timestamp, into acceptance: inout Acceptance) {
+        var labelled: [NodeID] = []
+        // One entry is written for all nodes, which could otherwise displace the rest of the audit log.
+        var discardedEntries = AuditLog()
+        for record in members where record.state != .left && !viewer(ofWorker: record.node).seesAll {
+            let given = shares.labels(of: record.node)
+            guard !given.contains(where: { $0.key == Self.readerLabel.key }) else { continue }
+            let labels = (given + [Self.readerLabel]).sorted { $0.key < $1.key }
+            let command = ShareCommand.labelNode(
+                record.node,
+                labels: labels,
+                by: UserID(rawValue: "leader"),
+                time: time
+            )
+            guard (try? shares.apply(command, usage: &jobTable.usage, audit: &discardedEntries)) != nil else {
+                continue
+            }
+            _ = syncLabelsAndQueues(record.node)
+            labelled.append(record.node)
+        }
+        guard !labelled.isEmpty else { return }
+        acceptance.changedNodes = Set(acceptance.changedNodes + labelled).sorted()
+        let rest = labelled.count > 20 ? " and \(labelled.count - 20) more" : ""
+        auditLog.add(
+            "After the upgrade, these nodes can still read all jobs, with the label \(Self.readerLabel.key)="
+                + "\(Self.readerLabel.value): \(labelled.prefix(20).map(\.rawValue).joined(separator: ", "))\(rest).",
+            by: "leader",
+            at: time
+        )
+    }
+
+    /// The labels of the node and of its machine class count, but not those that the node reports.
+    private func hasReaderLabel(_ worker: NodeID) -> Bool {
+        (shares.labels(of: worker) + (machines.settings(of: worker)?.labels ?? [])).contains(Self.readerLabel)
+    }
 }

@@ -35,7 +35,7 @@ def owned_node_first(cluster: Cluster) -> None:
     """An owned node that is upgraded before all members keeps its job, and runs a new one."""
     workers.await_voters(cluster)
     cluster.admin("access", "owners", "add", USER)
-    node = workers.add_worker(cluster, "desk", owner=USER)
+    node = workers.add_worker(cluster, "own1", owner=USER)
     # Other users cannot connect to it.
     del cluster.nodes[node.name]
     there = {"labels": {"godwit-owner": USER}}
@@ -86,7 +86,7 @@ def upgrade(cluster: Cluster) -> None:
 
 
 def released_client(cluster: Cluster) -> None:
-    """The last release's `godwit` works through a worker; one that is not allowed to vote names the label it needs."""
+    """The last release's `godwit` works through a worker; the upgrade has given it the label that it may need."""
     node = cluster.nodes["w1"]
     expect(not workers.has_log(node), "the worker has a Raft log")
 
@@ -121,6 +121,8 @@ def released_client(cluster: Cluster) -> None:
     expect_answers(always)
     remedy = "node label w1 reads-all-jobs=yes"
     if "0.5." in through("--version"):
+        expect_answers(unsigned)
+        cluster.admin("node", "label", "w1", "reads-all-jobs-")
         for line in unsigned:
             refusal = " ".join(attempt(line).stderr.split())
             expect(remedy in refusal, f"`{line}` is not refused with the remedy: {refusal}")
