@@ -44,7 +44,7 @@ package final class AgentReadiness: Sendable {
         guard !isStarting else {
             throw RPCFailure(
                 .unavailable,
-                (["this agent is starting and has not found its cluster yet; try again, or ask another agent"]
+                (["this agent is starting and has not found its cluster yet; try again"]
                     + problems())
                     .joined(separator: ". "),
                 isSafeToRetry: true

@@ -64,6 +64,8 @@ package final class ClusterNode: Service {
 
     /// The limit on queued Raft deliveries; Raft retransmits what is dropped.
     private static let inboxLimit = 4096
+    /// How long a starting worker waits for a voter to answer; links between sites take a moment to come up.
+    private static let cutOffDelay = Duration.seconds(3)
 
     package init(
         localNode: LocalNodeInfo,
@@ -130,15 +132,17 @@ package final class ClusterNode: Service {
 
     /// Joins or rejoins the cluster, and catches up with its log.
     ///
-    /// A member stops waiting after `limit`, because its containers need supervision in any case. A new node never
-    /// stops waiting, because it does not yet know which certificates are revoked.
+    /// A member stops waiting after `limit`, because its containers need supervision in any case. A worker that reaches
+    /// no voter stops sooner. A new node never stops waiting, because it does not yet know which certificates are
+    /// revoked.
     package func joinAndCatchUp(within limit: Duration) async throws {
         let isNewcomer = await replica.state.node(localNode.node)?.member != replica.member.rawValue
         try await join()
         let reason = await addressProblem()?.message ?? Self.notCaughtUpMessage
         cache.withLock { $0.joinProblem = reason }
         defer { cache.withLock { $0.joinProblem = nil } }
-        var deadline = replica.clock() + limit
+        let start = replica.clock()
+        var deadline = start + limit
         var end: LogIndex?
         while isNewcomer || replica.clock() < deadline {
             if await replica.waitUntilReady(for: .milliseconds(500)) {
@@ -154,6 +158,9 @@ package final class ClusterNode: Service {
             }
             await updateDirectory()
             await cacheStatus(replica.status)
+            if !isNewcomer, locator.areVotersSilent, replica.clock() >= start + Self.cutOffDelay, await replica.isView {
+                break
+            }
             if isNewcomer, replica.clock() >= deadline {
                 logger.warning(
                     "cluster.catchup.waiting",
@@ -166,7 +173,8 @@ package final class ClusterNode: Service {
         logger.warning(
             "cluster.leader.missing",
             metadata: [
-                "waited": "\(limit.text)", "remedy": "look at `godwit status`: a quorum of the voters must answer",
+                "waited": "\(start.duration(to: replica.clock()).text)",
+                "remedy": "look at `godwit status`: a quorum of the voters must answer",
             ]
         )
     }

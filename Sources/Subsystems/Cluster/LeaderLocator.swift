@@ -33,6 +33,7 @@ final class LeaderLocator: Sendable {
         var nextWideSearch = ContinuousClock.now
         /// When the searches began to fail; nil after a success.
         var failingSince: ContinuousClock.Instant?
+        var areVotersSilent = false
     }
 
     private static let uplinkTimeout = Duration.seconds(5)
@@ -68,6 +69,9 @@ final class LeaderLocator: Sendable {
         SearchPace(nodeCount: fence.scale.nodeCount, partitionTimeout: fence.configuration.partitionTimeout)
     }
 
+    /// Whether no voter answered the latest search, and no leader has been found otherwise.
+    var areVotersSilent: Bool { state.withLock(\.areVotersSilent) }
+
     func recordJoin(_ answer: JoinReply) {
         state.withLock { state in
             state.informant = answer.leader
@@ -83,7 +87,10 @@ final class LeaderLocator: Sendable {
         if let uplink { return try await find(through: uplink()) }
         do {
             let leader = try await search()
-            state.withLock { $0.failingSince = nil }
+            state.withLock { state in
+                state.failingSince = nil
+                state.areVotersSilent = false
+            }
             return leader
         } catch {
             state.withLock { $0.failingSince = $0.failingSince ?? ContinuousClock.now }
@@ -98,6 +105,7 @@ final class LeaderLocator: Sendable {
         if let position = voters.firstIndex(where: { $0 == known.informant }) { voters.swapAt(0, position) }
         let (leader, hasAnswer) = await ask(voters.map(Source.node))
         if let leader { return leader }
+        state.withLock { $0.areVotersSilent = !hasAnswer }
         guard !hasAnswer else {
             // The voter that answers may be as outdated as this node. A node that an administrator has named as a
             // voter needs no witness.
@@ -122,7 +130,8 @@ final class LeaderLocator: Sendable {
         else {
             throw RPCFailure(
                 .unavailable,
-                "no voter answers. If all have been replaced, name a present one in cluster.join, and restart this agent"
+                "no voter answers. Check the network and the voters' agents. If all voters have been replaced, name a "
+                    + "present one in cluster.join, and restart this agent"
             )
         }
         guard await replica.state.access.mayVote(leader.node) else {

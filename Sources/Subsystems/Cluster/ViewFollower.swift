@@ -68,7 +68,7 @@ final class ViewFollower: ViewSource {
                 if try await wantsView(from: leader, replica) { try await follow(leader, replica, locator, onChange) }
             } catch { reason = (error as? RPCFailure)?.message ?? "\(error)" }
             let hasView = await replica.isView
-            let hadLeader = recordEnd(problem: hasView ? "It receives no updates from the leader: \(reason)" : nil)
+            let hadLeader = recordEnd(problem: hasView ? "Node \(node) has no contact with a leader: \(reason)" : nil)
             guard hasView else { return }
             await replica.recordAskedLeader(nil)
             let pace = locator.pace
