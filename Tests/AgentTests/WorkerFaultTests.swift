@@ -1,3 +1,4 @@
+import AgentConfiguration
 import ClusterState
 import ControlMessages
 import Foundation
@@ -118,6 +119,48 @@ struct WorkerFaultTests {
             let second = try await restartCutOff(first, from: agents[0], bench)
             try await ClusterBench.until { await second.controller.hasContainers }
             #expect(second.host.running.map(\.incarnation) == [job.incarnation])
+        }
+    }
+
+    @Test func itStartsSoonWhenCutOffAndClaimsNothingAboutTheCluster() async throws {
+        try await ClusterBench.with(["a"], fencing: Self.longLease) { bench, agents in
+            let first = try await bench.worker("w", seeds: ["a"])
+            _ = try await runJob(on: first, through: agents[0])
+            await first.kill()
+            bench.network.cut(from: first.node, to: agents[0].node)
+            let second = try await bench.worker("w", seeds: ["a"], store: first.store, host: first.host)
+            try await second.assembly.cluster.joinAndCatchUp(within: .seconds(3600))
+
+            for caller in [ClusterAgent.user, PeersInMemoryNetwork.identity(second.node)] {
+                let status = try await second.ask(.status, .init(), as: caller)
+                let problems = status.allProblems(now: 0) { _ in "" }
+                #expect(problems.map(\.reason.code) == [.leaderUnreachable])
+                #expect(problems.first?.message.hasPrefix("Node w is cut off") == true)
+                #expect(problems.first?.message.contains("a at a:7420") == true)
+                #expect(status.verdict == "critical")
+                #expect(status.nodeCount == 0)
+                #expect(status.capacityVcpus == 2)
+            }
+        }
+    }
+
+    @Test func everyAgentNamesItsUnreachableAddressUntilThatIsCorrected() async throws {
+        try await ClusterBench.with(["a", "b", "c"], fencing: Self.longLease) { bench, agents in
+            let worker = try await bench.worker("w", seeds: ["a"])
+            func problems(on agent: ClusterAgent) async throws -> [String] {
+                try await agent.ask(.status, .init()).problems.filter { $0.contains("`cluster.advertise` on w") }
+            }
+            bench.network.detach(worker.node)
+            worker.assembly.cluster.registrar.changeAddress(to: try PeerAddress("wrong:7420"))
+            for agent in agents + [worker] {
+                try await ClusterBench.until {
+                    try await problems(on: agent).contains { $0.hasPrefix("w: ") && $0.contains("w at wrong:7420 (") }
+                }
+            }
+            bench.network.attach(worker.handler, as: worker.node, member: worker.replica.member)
+            #expect(try await problems(on: agents[1]).allSatisfy { $0.hasPrefix("w: ") })
+            worker.assembly.cluster.registrar.changeAddress(to: try PeerAddress("w:7420"))
+            for agent in agents { try await ClusterBench.until { try await problems(on: agent).isEmpty } }
         }
     }
 

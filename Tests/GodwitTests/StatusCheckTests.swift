@@ -41,6 +41,18 @@ struct StatusCheckTests {
         #expect(HealthSummary(reply, .reader()).problems.map(\.reason.code) == [.noQuorum, .outputKept])
     }
 
+    @Test func aCutOffWorkerGivesNoFiguresOfTheCluster() async {
+        var reply = WireStatusReply.with { $0.jobsRunning = 1 }
+        reply.report([Problem(Reason(.leaderUnreachable), message: "It is cut off.")], now: Timestamp(seconds: noon))
+        let result = await check(reply)
+        #expect(result.status == 2)
+        #expect(result.lines.first?.contains(": cut off (leaderUnreachable) | problems=1 nodes=U ") == true)
+        let text = await execute(["status"], agent: ScriptedAgent().answer(reply)).output
+        #expect(text.contains("leader    unknown"))
+        #expect(text.contains("nodes     unknown"))
+        #expect(text.contains("jobs      1 running on this node"))
+    }
+
     @Test func theExitStatusIsThatOfAPlugIn() async {
         let healthy = await check(Scene.status { _ in })
         #expect(healthy.status == 0 && healthy.lines.count == 1)

@@ -7,16 +7,20 @@ package struct HealthSummary {
     package var health: Health
     /// The current problems, each with its remedy.
     package var problems: [Problem]
+    /// Whether a worker that reaches no full replica has answered, whose figures cover only its own node.
+    package var isCutOff: Bool
 
     package init(_ reply: WireStatusReply, _ style: Presentation) {
         problems = reply.allProblems(now: style.now, formatTime: style.timeText)
         health = Health(of: problems)
+        isCutOff = !reply.hasHealth && problems.first?.reason.code == .leaderUnreachable
     }
 
     /// The health in one or two words.
     package var summary: String {
         switch problems.first?.reason.code {
         case .noQuorum?: "no quorum"
+        case .leaderUnreachable? where isCutOff: "cut off"
         case .noLeader?, .leaderUnreachable?: "no leader"
         default: health.rawValue
         }

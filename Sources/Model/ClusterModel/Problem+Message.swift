@@ -17,7 +17,7 @@ extension Problem {
                 nodes.isEmpty
                 ? "Check the network between the voters, their disks and their certificates."
                 : "Start the \(inflected("agent", "agents")) of \(nodeList), or fix the network. If a quorum is lost for good, "
-                    + "stop every agent and run 'godwitd recover' on one remaining node."
+                    + "stop every agent and run 'godwitd recover' on one remaining voter or standby."
             return "No quorum: \(answering) of \(count("voters")) \(count("voters") == 1 ? "voter" : "voters") "
                 + "\(answering == 1 ? "answers" : "answer"), \(count("quorum")) are needed. No job is accepted or "
                 + "placed, and after \(durationText("partitionTimeoutSeconds")) without a leader running jobs are frozen "

@@ -26,15 +26,14 @@ struct ControlConnection: AgentConnection {
     ///
     /// No warning is printed for a status reply, which already reports the missing leader.
     private static func warnIfStale(_ reply: some Message) {
+        guard !(reply is WireStatusReply) else { return }
         if reply.isPartialReply, !hasWarned.exchange(true, ordering: .relaxed) {
             return OutputChannel.standardError().write(
                 "godwit: warning: the agent reaches no voter or standby, so this answer covers only its own node's "
-                    + "jobs. Ask another agent for the whole cluster.\n"
+                    + "jobs. 'godwit status' says what to check.\n"
             )
         }
-        guard let seconds = reply.staleSeconds, !(reply is WireStatusReply),
-            !hasWarned.exchange(true, ordering: .relaxed)
-        else { return }
+        guard let seconds = reply.staleSeconds, !hasWarned.exchange(true, ordering: .relaxed) else { return }
         OutputChannel.standardError().write(
             "godwit: warning: the agent has had no contact with a leader for \(Duration.seconds(Int(seconds)).text). This answer may "
                 + "be out of date, and jobs and services may be frozen. 'godwit status' says why.\n"

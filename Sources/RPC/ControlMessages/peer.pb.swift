@@ -113,7 +113,7 @@ package nonisolated struct WireProposeRequest: Sendable {
   /// without commands: up to this index the caller has the archive and the records; 0 if it lacks some
   package var historyIndex: UInt64 = 0
 
-  /// without commands, with more than 16 nodes; ignored if the request exceeds 64 KiB
+  /// without commands, from a worker or with more than 16 nodes; ignored if the request exceeds 64 KiB
   package var report: WireNodeReport {
     get {_report ?? WireNodeReport()}
     set {_report = newValue}

@@ -31,7 +31,7 @@ package struct FullReplicas: Sendable {
     /// The failure of a request that no full replica has answered.
     package static let unreachable = RPCFailure(
         .unavailable,
-        "this agent reaches no voter or standby, and knows only its own jobs; try again, or ask another agent",
+        "this agent reaches no voter or standby, and knows only its own jobs; see `godwit status`",
         isSafeToRetry: true
     )
 

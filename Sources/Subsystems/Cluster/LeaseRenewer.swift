@@ -118,7 +118,7 @@ final class LeaseRenewer: Sendable {
     private func send(_ request: LeaseRequest, to leader: NodeID, member: RaftMemberID) async -> LeaseGrant? {
         guard member != replica.member else { return await leadership.grant(request, to: localNode.node) }
         var request = request
-        request.report = report(for: member)
+        request.report = await report(for: member)
         let timeout = max(Self.shortestTimeout, fence.scale.leasePeriod(fence.configuration))
         guard let grant = try? await peers.requestLease(request, from: leader, timeout: timeout) else {
             await replica.recordLeaseFailure()
@@ -130,8 +130,9 @@ final class LeaseRenewer: Sendable {
     }
 
     /// This node's latest report, without the problems if the leader has them already.
-    private func report(for leader: RaftMemberID) -> WireNodeReport? {
-        guard fence.scale.usesNodeReports, var report = leadership.reports[localNode.node] else { return nil }
+    private func report(for leader: RaftMemberID) async -> WireNodeReport? {
+        let isView = await replica.isView
+        guard isView || fence.scale.usesNodeReports, var report = leadership.reports[localNode.node] else { return nil }
         if let known = delivered.withLock({ $0 }), known.leader == leader, known.revision == report.problemsRevision {
             report.problems = []
             report.omitsProblems = true

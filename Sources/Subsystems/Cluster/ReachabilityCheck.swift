@@ -1,4 +1,5 @@
-import ClusterModel
+import AgentConfiguration
+package import ClusterModel
 import ClusterState
 import Logging
 import Peers
@@ -18,8 +19,6 @@ final class ReachabilityCheck: Service {
     static let queryName = "reachability"
     private static let period = Duration.seconds(5)
     private static let connectTimeout = Duration.seconds(5)
-    /// One failure is not reported, because links between sites take a moment to come up.
-    private static let failureLimit = 2
     /// After this many failures, the check is repeated only at the long period.
     private static let quickRetryLimit = 6
     private static let longPeriod = Duration.seconds(30)
@@ -27,7 +26,7 @@ final class ReachabilityCheck: Service {
     private struct State {
         var confirmedAddress: String?
         var failureCount = 0
-        var message: String?
+        var problem: Problem?
     }
 
     private let cluster: ClusterNode
@@ -46,16 +45,13 @@ final class ReachabilityCheck: Service {
         }
     }
 
-    var problem: Problem? {
-        state.withLock(\.message).map { Problem(Reason(.networkProblem, node: cluster.localNode.node), message: $0) }
-    }
+    var problem: Problem? { state.withLock(\.problem) }
 
     func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
             while !Task.isCancelled {
                 await check()
-                let (isConfirmed, failureCount) = state.withLock { ($0.confirmedAddress != nil, $0.failureCount) }
-                let isUrgent = await cluster.replica.isView && !isConfirmed && failureCount < Self.quickRetryLimit
+                let isUrgent = await cluster.replica.isView && state.withLock(\.failureCount) < Self.quickRetryLimit
                 try? await Task.sleep(for: isUrgent ? Self.period : Self.longPeriod)
             }
         }
@@ -66,7 +62,9 @@ final class ReachabilityCheck: Service {
         guard cluster.localNode.owner == nil, await cluster.replica.isView else {
             return state.withLock { $0 = State() }
         }
-        guard let address = await cluster.replica.state.node(node)?.address,
+        let view = await cluster.replica.state
+        // The leader dials the registered address, which is outdated for a moment after a change.
+        guard let address = view.node(node)?.address, address == cluster.registrar.advertised?.text(),
             address != state.withLock(\.confirmedAddress),
             let leader = await cluster.replica.leader.flatMap(cluster.directory.node(of:)),
             let failure = try? await cluster.peers.answer([], named: Self.queryName, on: leader)
@@ -77,12 +75,20 @@ final class ReachabilityCheck: Service {
             "The leader cannot reach node \(node) at \(address) (\(reason)). Its jobs' "
             + "logs, files and checkpoints are unavailable to other nodes. Open that port, or correct "
             + "`cluster.advertise` on \(node) and restart its agent."
+        let problem = Problem(Reason(.networkProblem, node: node, names: ["address": address]), message: message)
+        // Links between sites take a moment to come up, so one failure means nothing there.
+        let failureLimit = view.node(leader)?.site == cluster.localNode.site ? 1 : 2
         let isNew = state.withLock { state in
             state.confirmedAddress = nil
             state.failureCount += 1
-            if state.failureCount >= Self.failureLimit { state.message = message }
-            return state.failureCount == Self.failureLimit
+            guard state.failureCount >= failureLimit else { return false }
+            return exchange(&state.problem, with: problem) == nil
         }
         if isNew { cluster.logger.warning("cluster.address.unreachable", metadata: ["reason": "\(message)"]) }
     }
+}
+
+extension Problem {
+    /// Whether a worker reports that the leader cannot connect to its address.
+    package var isUnreachableAddress: Bool { reason.code == .networkProblem && reason.names["address"] != nil }
 }

@@ -163,7 +163,7 @@ export function overview({query}) {
     status: badge(verdict),
     note: status.data
       ? [
-          count(nodeCount, "node"),
+          nodeCount ? count(nodeCount, "node") : "cut off",
           " · ",
           leader ? ["led by ", link("nodes", leader)] : "no leader",
           ` · version ${agentVersion}`,

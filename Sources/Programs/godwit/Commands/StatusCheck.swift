@@ -51,9 +51,12 @@ struct StatusOptions: ParsableArguments {
         let summary =
             "cluster \(reply.cluster): \(verdict.summary)"
             + (codes.isEmpty ? "" : " (\(codes.joined(separator: ", ")))")
+        // `U` is the plug-in format's word for an unknown value.
+        func figure(_ value: UInt32) -> String { verdict.isCutOff ? "U" : String(value) }
         let performanceData =
-            "problems=\(verdict.problems.count) nodes=\(reply.nodeCount) jobs_running=\(reply.jobsRunning) "
-            + "jobs_queued=\(reply.jobsQueued) jobs_at_risk=\(reply.jobsAtRisk)"
+            "problems=\(verdict.problems.count) nodes=\(figure(reply.nodeCount)) "
+            + "jobs_running=\(figure(reply.jobsRunning)) jobs_queued=\(figure(reply.jobsQueued)) "
+            + "jobs_at_risk=\(figure(reply.jobsAtRisk))"
         let first = "GODWIT \(states[verdict.health.nagiosExitCode]) - \(withoutPipes(summary)) | \(performanceData)"
         return ([first] + verdict.problems.map { withoutPipes($0.line) }).joined(separator: "\n") + "\n"
     }

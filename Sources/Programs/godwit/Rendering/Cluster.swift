@@ -13,7 +13,8 @@ extension Presentation {
         fields.add(
             "leader",
             reply.leader.isEmpty
-                ? "none" : "\(reply.leader) (term \(reply.term))" + (since > 0 ? ", since \(timeText(since))" : ""),
+                ? (verdict.isCutOff ? "unknown" : "none")
+                : "\(reply.leader) (term \(reply.term))" + (since > 0 ? ", since \(timeText(since))" : ""),
             reply.leader.isEmpty ? .bad : .plain
         )
         if reply.hasHealth { fields.add("voters", HealthSummary.voters(reply.health)) }
@@ -23,21 +24,21 @@ extension Presentation {
         }
         let responder = reply.health.answeredBy.isEmpty ? "" : "\(reply.health.answeredBy) answers: "
         fields.add("agent", "\(responder)\(reply.agentVersion), up \(durationText(reply.uptimeSeconds))")
-        fields.add(
-            "nodes",
-            reply.hasHealth ? HealthSummary.nodes(reply.nodeCount, reply.health) : String(reply.nodeCount)
-        )
+        let nodes = reply.hasHealth ? HealthSummary.nodes(reply.nodeCount, reply.health) : String(reply.nodeCount)
+        fields.add("nodes", verdict.isCutOff ? "unknown" : nodes)
+        let scope = verdict.isCutOff ? " on this node" : ""
         let share = reply.capacityVcpus > 0 ? reply.allocatedVcpus / reply.capacityVcpus : 0
         fields.add(
             "CPU",
             "\(bar(share, width: 16)) \(vcpus(reply.allocatedVcpus)) of \(vcpus(reply.capacityVcpus)) vCPUs allocated "
-                + "(\(percent(share)))"
+                + "(\(percent(share)))\(scope)"
         )
-        var jobs = ["\(reply.jobsRunning) running", "\(reply.jobsQueued) queued"]
+        var jobs = ["\(reply.jobsRunning) running"]
+        if !verdict.isCutOff { jobs.append("\(reply.jobsQueued) queued") }
         if reply.jobsUnknown > 0 { jobs.append("\(reply.jobsUnknown) unknown") }
         if reply.jobsSuspended > 0 { jobs.append("\(reply.jobsSuspended) suspended") }
         if reply.jobsEnded > 0 { jobs.append("\(reply.jobsEnded) ended") }
-        fields.add("jobs", jobs.joined(separator: ", "))
+        fields.add("jobs", jobs.joined(separator: ", ") + scope)
         if reply.jobsAtRisk > 0 {
             fields.add("at risk", "\(count(reply.jobsAtRisk, "job")) may miss the deadline", .bad)
         }

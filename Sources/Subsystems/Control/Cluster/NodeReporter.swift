@@ -8,7 +8,7 @@ import ServiceLifecycle
 import SubsystemCore
 import SwiftProtobuf
 
-/// Collects this node's problems and usage in a large cluster, for the next lease request to carry.
+/// Collects a worker's problems, and in a large cluster each node's usage, for the next lease request to carry.
 ///
 /// It runs apart from the lease requests, so that a slow check never delays one.
 struct NodeReporter: Service {
@@ -21,17 +21,18 @@ struct NodeReporter: Service {
     let describeNode: @Sendable () async -> WireNode
 
     func run() async throws {
-        await repeatUntilShutdown(every: Self.period) {
-            if problems.controller.scale.usesNodeReports { await collect() }
-        }
+        await repeatUntilShutdown(every: Self.period) { await collect() }
     }
 
     private func collect() async {
         let node = problems.node.node
+        let isLargeCluster = problems.controller.scale.usesNodeReports
+        let isView = await problems.replica.isView
+        guard isLargeCluster || isView && node.owner == nil else { return }
         var report = WireNodeReport()
-        report.usage.takeMeasurements(from: await describeNode())
+        if isLargeCluster { report.usage.takeMeasurements(from: await describeNode()) }
         // `godwit status` calls the full replicas.
-        if await problems.replica.isView { report.problems = Self.truncated(await problems.all()) }
+        if isView { report.problems = Self.truncated(await problems.all()) }
         if let last = reports[node], last.problems == report.problems {
             report.problemsRevision = last.problemsRevision
         } else {

@@ -1,3 +1,4 @@
+import Cluster
 import ClusterState
 import ControlMessages
 import JobModel
@@ -28,15 +29,30 @@ extension StatusHandler {
                 !state.isExpectedOffline(record.node)
             else { continue }
             if report == nil, !overdue.contains(record.node) { missingCount += 1 }
-            for var wire in report?.problems ?? [] {
-                wire.reportedBy = []
-                survey.reported[record.node, default: []].append(Problem(wire))
-            }
+            survey.reported[record.node] = report.map(Self.problems(in:))
         }
         survey.jobsAtRisk = UInt32(clamping: atRiskCount)
         guard missingCount > 0 else { return }
         let subject = missingCount == 1 ? "One node has" : "\(missingCount) nodes have"
         survey.warnings = ["\(subject) not been checked for local problems yet. \(Self.missingReportsRemedy)"]
+    }
+
+    /// The reported problems of the workers that renew their leases, but that the leader cannot call.
+    func problemsOfUnreachableWorkers(_ state: ClusterState, _ raftStatus: ReplicaStatus) async -> [NodeID: [Problem]] {
+        guard let leader = liveness.leader else { return [:] }
+        let overdue = await leader.overdueNodes(in: state)
+        return leader.reports.all.mapValues(Self.problems(in:)).filter { name, problems in
+            guard let record = state.node(name), record.state.isLive, !overdue.contains(name) else { return false }
+            return record.membership(in: raftStatus) == "worker" && problems.contains(where: \.isUnreachableAddress)
+        }
+    }
+
+    private static func problems(in report: WireNodeReport) -> [Problem] {
+        report.problems.map { wire in
+            var problem = Problem(wire)
+            problem.reportedBy = []
+            return problem
+        }
     }
 
     /// Warns if the cluster has more nodes than `godwit status` queries.

@@ -20,7 +20,7 @@ extension StatusHandler {
         var answers: [NodeID: PeerQueries.StatusProbe] = [:]
         /// The nodes that the leader reports as unreachable.
         var unreachableNodes: Set<String> = []
-        /// On the leader of a large cluster, the problems that nodes have sent with their lease requests.
+        /// On the leader, the problems that workers have sent with their lease requests.
         var reported: [NodeID: [Problem]] = [:]
         /// In a large cluster, the leader's count of jobs whose deadlines are at risk.
         var jobsAtRisk: UInt32 = 0
@@ -55,7 +55,9 @@ extension StatusHandler {
         for call: RPCCall
     ) async -> Survey {
         var survey = Survey()
+        guard !isOnWorker else { return survey }
         if !usesReports {
+            if raftStatus.isLeader { survey.reported = await problemsOfUnreachableWorkers(state, raftStatus) }
             survey.warnings = Self.surveyWarnings(liveNodes: state.members.count(where: \.state.isLive))
         } else if raftStatus.isLeader {
             await addReports(to: &survey, state, raftStatus)

@@ -44,16 +44,18 @@ extension StatusHandler {
                     continue
                 }
                 if expiredNodes.contains(node), [.ownCertificateExpiring, .peerRefused].contains(code) { continue }
-                // The leader of a large cluster passes on the problems of other nodes.
+                // The leader passes on the problems that workers have reported to it.
                 let sources = problem.reportedBy.isEmpty ? [node] : problem.reportedBy
                 let isAboutReporter = sources.contains { $0 == problem.reason.node }
                 if !isAboutReporter, localMessages.contains(problem.message) { continue }
                 // A job's problem is the same whoever reports it.
                 let reporters = problem.reason.job != nil || code == .jobProblem ? [] : sources
                 if let index = positions[problem.message] {
-                    let space = max(0, reporterLimit - peerProblems[index].reportedBy.count)
-                    peerProblems[index].reportedBy += reporters.prefix(space)
-                    omittedCount += Double(max(0, reporters.count - space))
+                    let known = peerProblems[index].reportedBy
+                    let added = reporters.filter { !known.contains($0) }
+                    let space = max(0, reporterLimit - known.count)
+                    peerProblems[index].reportedBy += added.prefix(space)
+                    omittedCount += Double(max(0, added.count - space))
                 } else {
                     problem.reportedBy = reporters
                     positions[problem.message] = peerProblems.count

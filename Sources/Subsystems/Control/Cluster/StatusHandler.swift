@@ -5,7 +5,6 @@ import ControlMessages
 import JobModel
 import Jobs
 import Methods
-import NIO
 import Peers
 import Replication
 import SubsystemCore
@@ -26,20 +25,8 @@ struct StatusHandler: Sendable {
 
     var routes: [Route] {
         var route = Route(.status, status)
-        route.redactReply = { try await addingOwnProblems(to: $0, for: $1) }
+        route.redactReply = { try await completeOnWorker($0, for: $1) }
         return [route]
-    }
-
-    /// Adds a worker's own problems to a full replica's reply, for a caller with that worker's certificate.
-    ///
-    /// A full replica surveys the other agents only for users.
-    private func addingOwnProblems(to bytes: ByteBuffer, for request: RPCRequest) async throws -> ByteBuffer {
-        guard request.peer.node == node.node, await replica.isView else { return bytes }
-        var reply = try Method.status.reply(bytes)
-        let reported = reply.reportedProblems
-        let own = await agentProblems.all().filter { problem in !reported.contains { $0.message == problem.message } }
-        reply.report(own + reported, now: now())
-        return ByteBuffer(message: reply)
     }
 
     func status(_ request: WireStatusRequest, _ call: RPCCall) async throws -> WireStatusReply {
@@ -69,7 +56,7 @@ struct StatusHandler: Sendable {
         reply.voters = raftStatus.membership.voters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
         var problems = await agentProblems.all()
         // Only users get these problems. A calling agent derives them from its own replica.
-        if call.peer.node == nil {
+        if call.peer.node == nil, !isOnWorker {
             problems += [Self.tooFewVoters(state, reply, site: node.site)].compactMap(\.self) + drainProblems(state)
             problems += state.gpuProblems + state.crashProblems
         }
@@ -87,9 +74,11 @@ struct StatusHandler: Sendable {
 
     /// Counts the active jobs, with the allocations and conditions that their nodes report now.
     private func measuredJobCounts(_ state: ClusterState, for call: RPCCall) async -> WireStatusReply {
-        let jobs =
+        var jobs =
             state.jobs(in: .active).filter(\.role.countsAsJob)
             + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
+        // A view also holds some jobs that have moved to other nodes.
+        if isOnWorker { jobs.removeAll { $0.node != node.node } }
         let statuses = await summaries.statuses(of: jobs, for: call)
         let runningJobs = await liveness.confirmedRunning(jobs)
         var reply = WireStatusReply()

@@ -111,7 +111,7 @@ def small_logs(cluster: Cluster) -> None:
 
 
 def restart_cut_off(cluster: Cluster) -> None:
-    """A worker that restarts without a network adopts its containers and keeps its firewall."""
+    """A worker that restarts without a network adopts its containers, keeps its firewall, and says why."""
     node, _ = pair(cluster)
     job = Job(cluster, USER, "patient", constraints={"node": node.name}, onPartition="continue")
     address, processes = job.address, eventually("its process", lambda: processes_of({"id": job.id}))
@@ -122,13 +122,34 @@ def restart_cut_off(cluster: Cluster) -> None:
     eventually("its firewall rule", is_in_firewall)
     workers.set_plugged(node.name, is_plugged=False)
     try:
-        workers.restart(node)
+        workers.restart(node, seconds=LEASE_SECONDS / 2)
+        status = [*workers.within(node.name), cluster.programs / "godwit", "status", "--agent", node.address]
+        said = " ".join(subprocess.check_output(status, env=cluster.environment(), text=True, timeout=30).split())
+        expect(f"{node.name} is cut off" in said and "nodes unknown" in said and "recover" not in said, said)
         expect_equal("its processes", processes_of({"id": job.id}), processes)
         expect(is_in_firewall(), "the firewall has lost the container")
     finally:
         workers.set_plugged(node.name, is_plugged=True)
     eventually("a healthy cluster", lambda: cluster.admin("status", "--check"), 90, 1)
     job.answer()
+
+
+def wrong_address(cluster: Cluster) -> None:
+    """Every agent names a worker's wrong `cluster.advertise`, until that is corrected."""
+    node, _ = pair(cluster)
+    # No machine of the site has this address.
+    wrong = "10.1.0.250"
+
+    def is_named_everywhere() -> bool:
+        replies = (cluster.ask("status", "--agent", other.address) for other in cluster.nodes.values())
+        return all(f"{node.name} at {wrong}:7420 (" in " ".join(reply.get("problems", [])) for reply in replies)
+
+    try:
+        workers.restart(node, f"cluster.advertise={wrong}")
+        eventually("the cause", is_named_everywhere, 40, 1)
+    finally:
+        workers.restart(node, f"cluster.advertise={node.address}")
+    eventually("a healthy cluster", lambda: cluster.admin("status", "--check"), 90, 1)
 
 
 def leader_killed(cluster: Cluster) -> None:
@@ -170,4 +191,4 @@ def promotion(cluster: Cluster) -> None:
     server(cluster, "afterwards", node.name)
 
 
-CHECKS = [everyday, command_line, tokens, issuer, small_logs, restart_cut_off, leader_killed, promotion]
+CHECKS = [everyday, command_line, tokens, issuer, small_logs, restart_cut_off, wrong_address, leader_killed, promotion]
