@@ -311,6 +311,26 @@ struct CheckpointReplicatorTests {
         }
     }
 
+    @Test("damage is found without a quorum, and reported when the quorum returns")
+    func damagedWithoutQuorum() async throws {
+        try await ClusterBench.with(["a", "b", "c"]) { bench, agents in
+            let (job, home) = try await Self.running("cut", on: agents)
+            let entry = try await Self.taken(job, on: agents)
+            let holders = try await Self.copied(job, entry.generation, to: 2, among: agents)
+            let other = try #require(holders.first { $0.node != home.node })
+            try await ClusterBench.until {
+                await other.replica.state.job(job)?.checkpoint(entry.generation)?.holders.count == 2
+            }
+            for agent in agents { bench.network.cut(from: other.node, to: agent.node) }
+            let hasOtherCopy = await other.copies.actOnDamage(job, entry.generation, reason: "region 3 does not open")
+            #expect(hasOtherCopy)
+            let report = try #require(await other.copies.damageReports.values.first)
+            for agent in agents { bench.network.cut(from: other.node, to: agent.node, false) }
+            #expect(await report.value)
+            #expect(await home.replica.state.job(job)?.checkpoint(entry.generation)?.state == .complete)
+        }
+    }
+
     @Test("a bad copy costs the restore nothing but another fetch")
     func damagedAtRestore() async throws {
         try await ClusterBench.with(["a", "b"]) { _, agents in

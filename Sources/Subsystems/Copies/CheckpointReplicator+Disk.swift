@@ -8,6 +8,7 @@ import Placement
 import Replication
 import Synchronization
 import Telemetry
+import Waiting
 
 // Garbage collection and scrubbing of the checkpoints on this node's disk.
 extension CheckpointReplicator {
@@ -35,6 +36,8 @@ extension CheckpointReplicator {
         guard state.keepsCopies, await checkpointStore.mountProblem() == nil else { return }
         let keysOnDisk = Set(storedRecords.map { Key(job: $0.job, generation: $0.generation) })
         scrub.update(keysOnDisk.map { "\($0.job)/\($0.generation)" }, now: .now)
+        // The next sweep repeats the following proposals, so none waits for a leader or is retried.
+        guard await replica.leader != nil else { return }
         await reportMissing(keysOnDisk, state)
         await freeSpace(state)
     }
@@ -43,7 +46,7 @@ extension CheckpointReplicator {
     private func freeSpace(_ state: ClusterState) async {
         guard let space = await checkpointStore.space() else { return }
         let plan = CheckpointEvictionPlan().commands(state, of: node, used: space.used, bound: space.bound, now: now())
-        for command in plan { await propose(command) }
+        for command in plan { guard (try? await replica.propose(command)) != nil else { return } }
     }
 
     private func deleteOrphans(among storedRecords: [CheckpointRecord]) async {
@@ -76,9 +79,10 @@ extension CheckpointReplicator {
         for key in candidates.intersection(missingCopies).sorted(by: {
             ($0.job, $0.generation) < ($1.job, $1.generation)
         }) {
-            await propose(
+            let outcome = try? await replica.propose(
                 .copy(.copyDamaged(job: key.job, generation: key.generation, node: node, reason: reason, time: now()))
             )
+            if outcome == nil { break }
         }
         missingCopies = candidates
     }
@@ -115,7 +119,7 @@ extension CheckpointReplicator {
             metrics?.checked.increment()
         } catch CopyProblem.damaged(let reason) {
             metrics?.checked.increment()
-            await handleDamage(key, reason)
+            _ = await actOnDamage(key.job, key.generation, reason: reason)
         } catch {
             logger.info("checkpoint.scrub.postponed", metadata: ["job": "\(key.job)", "reason": "\(error)"])
         }
@@ -124,6 +128,9 @@ extension CheckpointReplicator {
 
 // On-demand verification of copies, and the handling of damage.
 extension CheckpointReplicator {
+    /// How long a check that has found damage waits for the leader.
+    private static let damageReportWait = Duration.seconds(3)
+
     /// Returns the running check of a copy, or starts one.
     func beginCheck(_ job: JobID, _ generation: CheckpointGeneration) -> RunningCheck {
         let key = Key(job: job, generation: generation)
@@ -142,12 +149,25 @@ extension CheckpointReplicator {
 
     /// Reports a damaged copy, and deletes it if another node has a copy; otherwise marks the checkpoint as damaged.
     ///
+    /// If no leader answers soon, that goes on in the background.
+    ///
     /// - Returns: whether another node has a copy.
     package func actOnDamage(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool {
-        await handleDamage(Key(job: job, generation: generation), reason)
+        let key = Key(job: job, generation: generation)
+        let report =
+            damageReports[key]
+            ?? Task(name: "copy.damage") {
+                defer { damageReports[key] = nil }
+                return await handleDamage(key, reason)
+            }
+        damageReports[key] = report
+        _ = try? await waitUntil(within: Self.damageReportWait, every: .milliseconds(20)) {
+            damageReports[key] != report
+        }
+        guard damageReports[key] == report else { return await report.value }
+        return await replica.state.job(job)?.checkpoint(generation)?.holders.contains { $0 != node } == true
     }
 
-    @discardableResult
     private func handleDamage(_ key: Key, _ reason: String) async -> Bool {
         logger.error(
             "checkpoint.damaged",

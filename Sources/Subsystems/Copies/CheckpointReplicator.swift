@@ -76,6 +76,8 @@ package actor CheckpointReplicator: CopySource, Service {
     private var retries: CopyRetries
     /// Damaged copies that are about to be deleted; they must not satisfy a new request meanwhile.
     var pendingDeletion: Set<Key> = []
+    /// The reports of damaged copies that no leader has answered yet.
+    var damageReports: [Key: Task<Bool, Never>] = [:]
     /// Checkpoints that the last sweep found on disk although they are deleted from the catalog.
     var orphanedCopies: Set<Key> = []
     /// Checkpoints of the catalog that the last sweep did not find on disk.
@@ -150,6 +152,7 @@ package actor CheckpointReplicator: CopySource, Service {
 
     private func end() async {
         for (_, running) in fetches { await running.fetch.cancel() }
+        for report in damageReports.values { report.cancel() }
         earlyCopies.cancelAll()
     }
 
