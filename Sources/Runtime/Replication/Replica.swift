@@ -350,7 +350,8 @@ package actor Replica {
         await applyTask?.value
         do {
             let stored = try await store.load()
-            let persisted = try ReplicaDisk.persistedState(stored)
+            var persisted = try ReplicaDisk.persistedState(stored)
+            if !isView { persisted.commitLog(ifSoleVoter: member) }
             node = try RaftNode(
                 id: member,
                 configuration: raft,

@@ -190,7 +190,7 @@ package final class ClusterNode: Service {
     /// Asks the leader for its last log index, because Raft tells a follower only how much of its own log is committed.
     private func leaderLastIndex() async -> LogIndex? {
         let status = await replica.status
-        if status.isLeader { return status.lastIndex }
+        if status.isLeader { return await replica.leaseIndex }
         guard let leader = status.leader.flatMap(directory.node(of:)) else { return nil }
         if let end = try? await peers.renewLease(from: leader, timeout: .seconds(2)) { return end }
         // After a disaster recovery the leader grants no leases for a while, so ask for its applied index instead.

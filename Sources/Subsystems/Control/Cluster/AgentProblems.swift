@@ -3,6 +3,7 @@ import Containers
 import ControlMessages
 package import JobModel
 package import Jobs
+import Raft
 package import Replication
 package import SubsystemCore
 
@@ -33,6 +34,13 @@ package struct AgentProblems: Sendable {
         }
         let writeFailure = await replica.lastFailure.map { "State cannot be written: \($0)" }
         add(.storageFailed, await controller.storageProblem ?? writeFailure)
+        if await replica.isStalledSoleVoter, await !replica.status.membership.learners.isEmpty {
+            add(
+                .storageFailed,
+                "The only voter cannot write its log, so a standby that restarts or has missed changes gets no lease, "
+                    + "and its jobs are frozen. Free space on the disk of node \(node.node), or repair it."
+            )
+        }
         add(.replicaStopped, await replica.haltReason)
         if let message = await replica.snapshotProblem {
             problems.append(Problem(Reason(.snapshotTooLarge), message: message))
