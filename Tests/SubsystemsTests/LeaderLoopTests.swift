@@ -147,13 +147,18 @@ struct LeaderLoopTests {
         #expect(await rig.leadership.unresponsiveNodes(rig.replica.state) == [Self.b, Self.c])
     }
 
-    @Test func `A node that gets leases but no view stops renewing until it has a view again`() {
+    @Test func `A node whose view stands still asks for an update, and then stops renewing until it gets one`() {
         var watch = ViewStreamWatch()
-        let answers = [true, true, true, false, true].map { lacksStream in
+        let fencing = FencingConfiguration()
+        var checks: [Bool] = []
+        var renewals: [Bool] = []
+        for applied: LogIndex in [0, 0, 0, 1, 1] {
             watch.recordGrant(lasting: .seconds(50))
-            return watch.mayRenew(lacksStream: lacksStream, fencing: FencingConfiguration())
+            checks.append(watch.needsCheck(applied: applied, fencing: fencing))
+            renewals.append(watch.mayRenew(fencing: fencing))
         }
-        #expect(answers == [true, true, false, true, true])
+        #expect(checks == [false, true, true, false, false])
+        #expect(renewals == [true, true, false, true, true])
     }
 
     @Test func aLossIsNotDeclaredAfterARenewalNorInAnotherTerm() async throws {

@@ -123,12 +123,16 @@ extension Replica {
     package func recordLeaseFailure() { followedSource?.checkLeader() }
 
     /// Has the leader advance an unchanged view to a log index, and waits briefly for that.
-    package func catchUpView(through index: LogIndex) async {
-        guard applied < index, let source = followedSource else { return }
+    ///
+    /// - Returns: whether the view has reached that index, or all that the leader has applied.
+    @discardableResult
+    package func catchUpView(through index: LogIndex) async -> Bool {
+        guard applied < index, let source = followedSource else { return applied >= index }
         let timeout = Duration.seconds(2)
-        guard let reached = try? await source.propose([], timeout: timeout).index else { return }
+        guard let reached = try? await source.propose([], timeout: timeout).index else { return false }
         let deadline = clock() + timeout
         while applied < reached, (try? await waitForLeader(until: deadline, else: "")) != nil {}
+        return applied >= reached
     }
 
     private func waitUntilApplied(_ index: LogIndex, proposedAt began: ContinuousClock.Instant) async throws {

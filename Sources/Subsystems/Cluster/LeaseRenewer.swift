@@ -7,21 +7,32 @@ import Replication
 import SubsystemCore
 import Synchronization
 
-/// Ends the renewals of a node to which the leader grants leases but sends no view.
+/// Ends the renewals of a node that gets leases while its view stands still.
 ///
-/// Such a node would look healthy, and be given jobs that it never sees.
+/// Such a node would look healthy, and miss new jobs, cancellations and revocations.
 struct ViewStreamWatch {
+    /// After this many partition timeouts, the node asks whether its view is only unaffected by the changes.
+    private static let quietTimeouts = 2
     /// The time that is allowed, in partition timeouts; a new leader of a large cluster has many streams to open.
     private static let allowedTimeouts = 4
 
-    private var timeWithoutStream = Duration.zero
+    private var unconfirmedTime = Duration.zero
+    private var lastApplied: LogIndex = 0
 
-    /// Counts the interval of a renewal that was granted while no stream was open.
-    mutating func recordGrant(lasting interval: Duration) { timeWithoutStream += interval }
+    /// Counts the interval of a renewal that was granted while the view had no stream, or was behind the log.
+    mutating func recordGrant(lasting interval: Duration) { unconfirmedTime += interval }
 
-    mutating func mayRenew(lacksStream: Bool, fencing: FencingConfiguration) -> Bool {
-        if !lacksStream { timeWithoutStream = .zero }
-        return timeWithoutStream < fencing.partitionTimeout * Self.allowedTimeouts
+    /// Records that the view is current.
+    mutating func confirm() { unconfirmedTime = .zero }
+
+    /// Whether to ask the leader for an update; a view that has advanced since the last call needs none.
+    mutating func needsCheck(applied: LogIndex, fencing: FencingConfiguration) -> Bool {
+        if exchange(&lastApplied, with: applied) != applied { confirm() }
+        return unconfirmedTime >= fencing.partitionTimeout * Self.quietTimeouts
+    }
+
+    func mayRenew(fencing: FencingConfiguration) -> Bool {
+        unconfirmedTime < fencing.partitionTimeout * Self.allowedTimeouts
     }
 }
 
@@ -79,9 +90,8 @@ final class LeaseRenewer: Sendable {
             return .normal
         }
         let status = await replica.status
-        // A sole voter that has restarted with a full disk grants leases, but may send no views.
-        let lacksStream = status.isView && status.leader == nil && status.membership.voters.count > 1
-        guard streamWatch.withLock({ $0.mayRenew(lacksStream: lacksStream, fencing: fence.configuration) }) else {
+        let began = replica.clock()
+        guard await checkView(status) else {
             await replica.recordLeaseFailure()
             return .normal
         }
@@ -93,7 +103,10 @@ final class LeaseRenewer: Sendable {
             await updateFence()
             return .normal
         }
-        if lacksStream { streamWatch.withLock { $0.recordGrant(lasting: fence.configuration.period + pause) } }
+        if status.isView, status.leader == nil || status.applied < grant.index {
+            let interval = began.duration(to: sent) + fence.configuration.period + pause
+            streamWatch.withLock { $0.recordGrant(lasting: interval) }
+        }
         fence.scale = grant.scale
         await updateFence(answer: (grant.index, sent))
         guard !fence.mayRun else { return schedule }
@@ -112,6 +125,17 @@ final class LeaseRenewer: Sendable {
             try await replica.idleBackoff.wait(period, wakingOn: isStandalone && fence.isUnlimited ? .cluster : nil)
         case .idle: try await replica.idleBackoff.wait(period, wakingOn: .jobs)
         case .after(let interval): try await Task.sleep(for: interval)
+        }
+    }
+
+    /// Has a view that has long stood still brought up to date; returns whether the lease may be renewed.
+    private func checkView(_ status: ReplicaStatus) async -> Bool {
+        let fencing = fence.configuration
+        guard streamWatch.withLock({ $0.needsCheck(applied: status.applied, fencing: fencing) }) else { return true }
+        let isCurrent = status.isView ? await replica.catchUpView(through: .max) : true
+        return streamWatch.withLock { watch in
+            if isCurrent { watch.confirm() }
+            return watch.mayRenew(fencing: fencing)
         }
     }
 
