@@ -100,6 +100,22 @@ struct PeerQueriesTests {
         }
     }
 
+    @Test func `A followed log fails when its job moves, so that the client connects again`() async throws {
+        try await ClusterBench.with(["a", "b", "c"]) { _, agents in
+            let (job, first, _) = try await Self.elsewhere(agents)
+            first.output.write("old")
+            let following = Task { try await Self.output(of: job, from: first, follows: true) }
+            try await ClusterBench.until { !first.output.queries.isEmpty }
+            var drain = WireNodeDrainRequest()
+            drain.node = first.node.rawValue
+            drain.now = true
+            _ = try await agents[0].ask(.nodeDrain, drain)
+            let failure = await #expect(throws: RPCFailure.self) { try await following.value }
+            #expect(failure?.code == .unavailable)
+            #expect(failure?.message.contains("has moved to node") == true)
+        }
+    }
+
     @Test func `Data on an unreachable node is reported as missing`() async throws {
         try await ClusterBench.with(["a", "b", "c"]) { bench, agents in
             let (job, holder, key) = try await Self.elsewhere(agents)

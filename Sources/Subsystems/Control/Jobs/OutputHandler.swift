@@ -23,13 +23,14 @@ struct OutputHandler: Sendable {
 
     /// How often a worker checks grants during a stream, for which it must ask a full replica.
     private static let workerCheckPeriod = Duration.seconds(1)
+    private static let startCheckPeriod = Duration.milliseconds(100)
 
     var routes: [Route] {
         [Route(streaming: .jobLogs, logs)]
     }
 
     func logs(_ request: WireJobLogsRequest, _ replies: Replies<WireJobLogsReply>) async throws {
-        let (record, history) = try await resolve(request.job.nameOrID, for: replies.call)
+        var (record, history) = try await resolve(request.job.nameOrID, for: replies.call)
         try record.requireRunnable()
         guard request.tailLines <= LogQuery.tailLimit else {
             throw RPCFailure(
@@ -39,13 +40,20 @@ struct OutputHandler: Sendable {
             )
         }
         let call = replies.call
+        if request.follow, record.node == nil, !record.state.isFinal, !record.role.isGang {
+            // Which node has the output is known only when the job starts.
+            while let job = await replica.state.job(record.id), job.node == nil, !job.state.isFinal {
+                try await Task.sleep(for: Self.startCheckPeriod)
+            }
+            (record, history) = try await resolve(record.id.rawValue, for: call)
+        }
         guard record.specification.usesDatasets else {
             return try await sendOutput(of: record, request, call, history: history)
         }
         // Check access before each message, since a data set grant may end while the log is being followed.
         let replicas = FullReplicas.current
         let nextCheck = Mutex(ContinuousClock.now)
-        let sink = CheckedSink(call.sink) {
+        let sink = CheckedSink(call.sink) { [record] in
             guard nextCheck.withLock({ $0 <= .now }) else { return }
             try await replica.requireDatasetAccess(to: record, for: call.request, at: now())
             if replicas != nil { nextCheck.withLock { $0 = .now + Self.workerCheckPeriod } }
@@ -101,7 +109,9 @@ struct OutputHandler: Sendable {
         guard let others = otherNodes?.fanOut(for: call), let last = nodeHistory.periods.last,
             nodeHistory.nodes != [node.node]
         else {
-            return try await sendLocalOutput(of: record, request, call)
+            try await sendLocalOutput(of: record, request, call)
+            if request.follow { try await requireEnd(of: record, on: node.node, for: call) }
+            return
         }
         var missing: [(node: NodeID, why: RPCFailure)] = []
         // Probe the nodes concurrently, so that the timeouts of unreachable ones do not add up.
@@ -166,6 +176,38 @@ struct OutputHandler: Sendable {
             try await read(last.node, nodeRequest, NodePeriodSink(period: last, sent: sent, sink: call.sink))
         }
         if !missing.isEmpty { throw Self.missingOutput(of: record, missing, await replica.state) }
+        if request.follow { try await requireEnd(of: record, on: last.node, for: call) }
+    }
+
+    /// Throws unless a followed job has ended on the node whose log was sent, so that the client connects again.
+    private func requireEnd(of record: JobRecord, on followedNode: NodeID, for call: RPCCall) async throws {
+        guard !record.state.isFinal, call.peer.node == nil else { return }
+        // The job's node may know of the end a moment before this one.
+        try await replica.wait(within: .seconds(3)) { Self.hasLeft(followedNode, $0.job(record.id)) }
+        let latest: JobRecord
+        if let job = await replica.state.job(record.id) {
+            latest = job
+        } else {
+            do {
+                latest = try await resolve(record.id.rawValue, for: call).0
+            } catch let failure as RPCFailure where failure.code == .notFound {
+                return
+            } catch let refusal as Refusal where refusal.code == .notFound {
+                return
+            }
+        }
+        let current = latest.node ?? followedNode
+        if latest.state.isFinal, current == followedNode { return }
+        let news = current == followedNode ? "has not ended yet" : "has moved to node \(current)"
+        // Only the client may repeat the call, because only it can skip the lines that it has.
+        throw RPCFailure(.unavailable, "job '\(record.specification.name)' \(news)")
+    }
+
+    /// Whether a job writes no more output on a node; a job that is missing has been archived, or has left the view.
+    private static func hasLeft(_ node: NodeID, _ job: JobRecord?) -> Bool {
+        guard let job else { return true }
+        // The members of a gang are followed on all their nodes at once.
+        return job.state.isFinal || job.gangID == nil && job.node ?? node != node
     }
 
     /// Warns of machines that were stopped before their output was fetched.
@@ -187,7 +229,8 @@ struct OutputHandler: Sendable {
         query.includesOutput = !request.noStdout
         query.includesErrors = !request.noStderr
         let replica = replica
-        try await containerLogs.read(query, isOver: { await replica.state.job(record.id)?.state.isFinal ?? true }) {
+        let here = node.node
+        try await containerLogs.read(query, isOver: { await Self.hasLeft(here, replica.state.job(record.id)) }) {
             lines in
             // Check data residency again: a job can inherit a site restriction later, from a dependency or a volume.
             if request.follow, let job = await replica.state.job(record.id) {

@@ -3,7 +3,9 @@
 import functools
 import json
 import subprocess
+import tarfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import USER, Cluster, Node, processes_of
 from expectations import eventually, expect, expect_equal
@@ -66,6 +68,28 @@ def command_line(cluster: Cluster) -> None:
     expect_equal("the files with a foreign job", workers.files_with(near, "foreign-label"), [])
     expect(not workers.has_log(near), "the worker has a Raft log")
     expect_equal("the Raft group", workers.replicas(cluster), workers.VOTERS)
+
+
+def followed_log(cluster: Cluster) -> None:
+    """A log that is followed from before the job's start has each line once, although the job migrates."""
+    nodes = pair(cluster)
+    with tarfile.open(cluster.folder / "busybox.tar", "w") as archive:
+        archive.add("/bin/busybox", "bin/sh")
+    document = {"name": "counting", "image": {"rootfsArchive": str(cluster.folder / "busybox.tar")}}
+    document |= {"command": ["/bin/sh", "-c", "for i in $(seq 100); do echo $i; sleep 0.2; done"]}
+    document |= {"constraints": {"node": [node.name for node in nodes]}, "hold": True}
+    cluster.jobs.append("counting")
+    cluster.godwit("job", "submit", "-", text=json.dumps(document))
+    with ThreadPoolExecutor() as pool:
+        follow = functools.partial(cluster.attempt, "job", "logs", "counting", "--follow", "--agent")
+        followers = {node.name: pool.submit(follow, node.address) for node in (*nodes, cluster.leader())}
+        cluster.godwit("job", "release", "counting")
+        eventually("its first lines", lambda: "3" in cluster.godwit("job", "logs", "counting"))
+        cluster.godwit("job", "migrate", "counting")
+    for name, follower in followers.items():
+        done = follower.result()
+        expect(done.returncode == 0, done.stderr)
+        expect_equal(f"the lines through {name}", done.stdout.split(), [str(number) for number in range(1, 101)])
 
 
 def tokens(cluster: Cluster) -> None:
@@ -191,4 +215,15 @@ def promotion(cluster: Cluster) -> None:
     server(cluster, "afterwards", node.name)
 
 
-CHECKS = [everyday, command_line, tokens, issuer, small_logs, restart_cut_off, wrong_address, leader_killed, promotion]
+CHECKS = [
+    everyday,
+    command_line,
+    followed_log,
+    tokens,
+    issuer,
+    small_logs,
+    restart_cut_off,
+    wrong_address,
+    leader_killed,
+    promotion,
+]
