@@ -349,7 +349,7 @@ struct RPCTests {
             try await started.wait()
             // Longer than the test may take.
             await server.shutdown(grace: .seconds(3600))
-            #expect(await call.value?.message.contains("this agent is stopping") == true)
+            #expect(await call.value?.message.contains("agent is stopping") == true)
         }
     }
 
@@ -370,7 +370,7 @@ struct RPCTests {
             try await started.wait()
             await server.shutdown(grace: .milliseconds(20))
             try await cancelled.wait()
-            #expect(await call.value?.message.contains("this agent is stopping") == true)
+            #expect(await call.value?.message.contains("agent is stopping") == true)
         }
     }
 }

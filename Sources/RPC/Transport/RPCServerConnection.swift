@@ -312,7 +312,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
 
     private static let shutdownFailure = RPCFailure(
         .unavailable,
-        "this agent is stopping: ask another agent, or this one again in a moment"
+        "the answering agent is stopping: try again in a moment, or ask another agent"
     )
 
     func drain() {

@@ -99,7 +99,7 @@ package struct GossipSocketError: Error, Sendable, CustomStringConvertible {
         let remedy =
             switch errorNumber {
             case EADDRINUSE: "another process has this UDP port; stop it, or choose another port (listen.port)"
-            case EADDRNOTAVAIL: "this machine does not have that address; choose another (listen.address)"
+            case EADDRNOTAVAIL: "this machine does not have that address; check listen.address and cluster.advertise"
             case EACCES, EPERM: "ports below 1024 need CAP_NET_BIND_SERVICE; choose another (listen.port)"
             case EMFILE, ENFILE: "too many files are open; raise the limit of the service"
             default: "check listen.address and listen.port"

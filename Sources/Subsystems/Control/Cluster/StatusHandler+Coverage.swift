@@ -48,11 +48,14 @@ extension StatusHandler {
     }
 
     private static func problems(in report: WireNodeReport) -> [Problem] {
-        report.problems.map { wire in
+        let problems = report.problems.map { wire in
             var problem = Problem(wire)
             problem.reportedBy = []
             return problem
         }
+        guard problems.contains(where: \.isUnreachableAddress) else { return problems }
+        // The node's other network problems follow from its address, and would suggest a wrong remedy.
+        return problems.filter { $0.isUnreachableAddress || $0.reason.code != .networkProblem }
     }
 
     /// Warns if the cluster has more nodes than `godwit status` queries.
