@@ -154,7 +154,7 @@ function use({vcpus, memoryBytes, gpus, jobCounts = {}, nodeCounts = {}}) {
 /** @type {RoutedView} */
 export function overview({query}) {
   const figures = read("overview", {}, {topics: ["jobs", "nodes"], seconds: 5});
-  // The status asks other nodes, so the view does not wait for it.
+  // Not awaited, because it asks other nodes.
   const status = read("status", {}, {topics: ["nodes"], seconds: 15});
   /** @type {Wire.StatusReply} */
   const {verdict, leader, nodeCount, agentVersion} = status.data ?? {};
