@@ -26,6 +26,8 @@ def main(module: str, programs: str, folder: str, *agents: str) -> int:
         cluster.admin("network", "enable")
     checks = scenario.CHECKS
     chosen = os.environ.get("GODWIT_CHECKS", "").split()
+    if unknown := set(chosen) - {check.__name__ for check in [reachable, *checks]}:
+        sys.exit(f"GODWIT_CHECKS: this scenario has no check {', '.join(sorted(unknown))}; separate names with spaces")
     if chosen:
         checks = [check for check in checks if check.__name__ in chosen or check is reachable]
     failures = run_checks(checks, cluster, essential=reachable)
