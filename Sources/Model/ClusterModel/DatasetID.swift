@@ -1,8 +1,26 @@
-/// The name of a data set; a DNS label that is unique in the cluster.
+/// The name of a data set, unique in the cluster: a DNS label, or `USER~NAME` for a personal data set.
 package struct DatasetID: Identifier {
+    /// The advice shown for an invalid name.
+    package static let syntax = "a name has 1 to 63 of a-z, 0-9 and -, and a personal one is USER~NAME"
+
     package let rawValue: String
 
     package init(rawValue: String) { self.rawValue = rawValue }
+
+    /// Parses a name, and returns nil for any other text.
+    package init?(text: String) {
+        let parts = text.split(separator: "~", maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts.allSatisfy({ isDNSLabel(String($0)) }) else { return nil }
+        rawValue = text
+    }
+
+    package init(personal name: String, of user: UserID) { rawValue = "\(user)~\(name)" }
+
+    /// Whether only one user can create it, and its old versions are removed automatically.
+    package var isPersonal: Bool { rawValue.utf8.contains(UInt8(ascii: "~")) }
+
+    /// The only user who can create it; nil for an ordinary data set.
+    package var personalOwner: UserID? { isPersonal ? UserID(rawValue: String(rawValue.prefix { $0 != "~" })) : nil }
 }
 
 /// One version of a data set; a number is never used twice, even after the data set was removed.
@@ -38,8 +56,8 @@ package struct DatasetReference: Sendable, Codable, Equatable, CustomStringConve
     /// Parses `NAME` or `NAME@VERSION`, and returns nil for any other text.
     package init?(text: String) {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        guard isDNSLabel(parts[0]) else { return nil }
-        name = DatasetID(rawValue: parts[0])
+        guard let name = DatasetID(text: parts[0]) else { return nil }
+        self.name = name
         guard parts.count == 2 else { return }
         guard let given = Int32(parts[1]), given > 0 else { return nil }
         number = Int(given)

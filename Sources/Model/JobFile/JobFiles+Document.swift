@@ -15,7 +15,7 @@ extension InputFile {
         return .mapping(
             [
                 origin, ("to", .text(target)), ("sha256", digest.map(DocumentNode.text)),
-                ("login", login.map(DocumentNode.text)),
+                ("login", login.map(DocumentNode.text)), ("exclude", exclusions.map(DocumentNode.texts)),
             ]
                 + flags.map { ($0, $1 ? .flag(true) : nil) }
         )
@@ -40,7 +40,7 @@ extension JobOutput {
         var place: (String, DocumentNode?) = ("to", .text(destination.description))
         if case .dataset(let name) = destination { place = ("dataset", .text(name.rawValue)) }
         return .mapping([
-            place, ("paths", entries.isEmpty ? nil : .list(entries)),
+            place, ("always", isAlwaysStored.map(DocumentNode.flag)), ("paths", entries.isEmpty ? nil : .list(entries)),
             ("login", login.map(DocumentNode.text)),
         ])
     }

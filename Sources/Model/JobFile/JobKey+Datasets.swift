@@ -12,6 +12,8 @@ extension JobKey {
         JobKey("datasets[].name", "`NAME` or `NAME@VERSION`")
             .help("without a version, the newest usable one when the job is submitted or its dependencies are met"),
         JobKey("datasets[].to", "absolute path in the container, not in a mount").help("the folder"),
+        JobKey("datasets[].copy", "`true` or `false`", default: "`false`").since(11)
+            .help("gives the container a private writable copy, which its checkpoints include"),
         JobKey.check("checkDatasets") { $0.checkDatasets($1) },
     ]
 }
@@ -30,7 +32,8 @@ extension JobSpecificationParser {
             reader.report(name.position, "\(path).name", DatasetReference.syntax)
             return nil
         }
-        return DatasetUse(reference, target: target)
+        let isCopy = mapping["copy"].flatMap { reader.flag($0, path: "\(path).copy") }
+        return DatasetUse(reference, target: target, isCopy: isCopy)
     }
 
     /// Reads an `output` that has the key `dataset`.
@@ -40,7 +43,7 @@ extension JobSpecificationParser {
             reader.report(other.position, "output.\(key)", "it cannot be combined with `dataset`; remove one of them")
         }
         guard let name = reader.text(node, path: "output.dataset") else { return nil }
-        guard isDNSLabel(name) else {
+        guard let dataset = DatasetID(text: name) else {
             reader.report(
                 node.position,
                 "output.dataset",
@@ -48,7 +51,11 @@ extension JobSpecificationParser {
             )
             return nil
         }
-        return JobOutput(.dataset(DatasetID(rawValue: name)))
+        var output = JobOutput(.dataset(dataset))
+        if mapping["always"].flatMap({ reader.flag($0, path: "output.always") }) == true {
+            output.isAlwaysStored = true
+        }
+        return output
     }
 
     fileprivate mutating func checkDatasets(_ root: DocumentMapping) {
@@ -67,10 +74,13 @@ extension JobSpecificationParser {
         others += job.volumes.map(\.target)
         others += (files.secrets ?? []).compactMap(\.target)
         for (index, folder) in folders.enumerated() {
+            let isCopy = job.datasets?[index].isCopy == true
             var rest = folders
             rest.remove(at: index)
             let path = "datasets[\(index)].to"
-            if let inner = (rest + others).first(where: { "\($0)/".hasPrefix("\(folder)/") }) {
+            if isCopy, rest.contains(folder) {
+                reader.report(place, path, "two data sets are at \(folder); move one of them")
+            } else if !isCopy, let inner = (rest + others).first(where: { "\($0)/".hasPrefix("\(folder)/") }) {
                 reader.report(place, path, "\(folder) is read-only, and the job also names \(inner); move one of them")
             } else if job.function != nil, "\(folder)/".hasPrefix("/godwit/") {
                 reader.report(place, path, "/godwit is reserved for the files of a call; choose another folder")
@@ -81,6 +91,8 @@ extension JobSpecificationParser {
 
 extension DatasetUse {
     fileprivate var document: DocumentNode {
-        .mapping([("name", .text(reference.description)), ("to", .text(target))])
+        .mapping([
+            ("name", .text(reference.description)), ("to", .text(target)), ("copy", isCopy.map(DocumentNode.flag)),
+        ])
     }
 }

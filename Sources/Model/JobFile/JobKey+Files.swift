@@ -21,6 +21,8 @@ extension JobKey {
         JobKey("files[].login", "a secret", default: "none").help(
             "a secret with `USER:PASSWORD` for a URL, or the credentials for S3 unless the bucket is public"
         ),
+        JobKey("files[].exclude", "a list of patterns, as in `.gitignore`", default: "none").since(11)
+            .help("what the upload of a folder leaves out, such as `[.git, \"*.log\"]`"),
         JobKey("files[].unpack", "`true` or `false`", default: "`false`")
             .help("unpacks a tar or zip into the folder `to`"),
         JobKey("files[].executable", "`true` or `false`", default: "the source file's mode")
@@ -59,6 +61,8 @@ extension JobKey {
         ),
         JobKey("output.dataset", "the name of a data set").since(10)
             .help("instead of `to`: the output becomes a new version of it; a missing data set is created"),
+        JobKey("output.always", "`true` or `false`", default: "`false`").since(11)
+            .help("with `dataset`: the version is written also when the program fails or is stopped"),
         JobKey("output.paths", "a list of paths, or of the keys below", default: "none")
             .help(
                 "files and folders in the container to store as well, each under its base name; a missing one "

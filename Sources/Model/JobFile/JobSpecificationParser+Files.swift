@@ -37,6 +37,15 @@ extension JobSpecificationParser {
                 "\(duplicate) is the destination of two entries; keep one"
             )
         }
+        // An upload is identified by its path.
+        var exclusions: [String: [String]] = [:]
+        for input in files.inputs ?? [] {
+            guard case .upload(let path) = input.source, case let own = input.exclusions ?? [],
+                exclusions.updateValue(own, forKey: path) ?? own != own
+            else { continue }
+            let place = root["files"]?.position ?? root.position
+            reader.report(place, "files", "two entries upload \(path); give both the same `exclude`")
+        }
         let storedPaths = files.output?.paths ?? []
         for path in storedPaths + (files.secrets ?? []).compactMap(\.target) {
             guard
@@ -105,6 +114,7 @@ extension JobSpecificationParser {
         input.unpacks = flag("unpack", &reader)
         input.isTemplate = flag("template", &reader)
         input.isExecutable = flag("executable", &reader)
+        input.exclusions = entries(mapping["exclude"], "\(path).exclude") { $0.exclusion($1, $2) }
         var ineffectiveKeys = input.unpacks ? ["template", "executable"] : []
         switch source {
         case .folder, .node: ineffectiveKeys = ["sha256", "login", "unpack", "template", "executable"]
@@ -113,12 +123,20 @@ extension JobSpecificationParser {
         case .storageFolder: ineffectiveKeys = ["sha256", "unpack", "template"]
         case .storage, .url: break
         }
+        if !input.isUpload { ineffectiveKeys.append("exclude") }
         for key in ineffectiveKeys {
             if let node = mapping[key] {
                 reader.report(node.position, "\(path).\(key)", "this key has no effect here; remove it")
             }
         }
         return input
+    }
+
+    private mutating func exclusion(_ node: DocumentNode, _ path: String) -> String? {
+        guard let text = reader.text(node, path: path, expected: "a pattern") else { return nil }
+        if (1...1024).contains(text.utf8.count), !text.utf8.contains(where: { $0 < 32 }) { return text }
+        reader.report(node.position, path, "write one line of at most 1024 bytes, such as \"*.log\"")
+        return nil
     }
 
     static let missingS3LoginMessage = "storage needs `login`, the name of a secret; see `godwit secret set --help`"
@@ -199,6 +217,9 @@ extension JobSpecificationParser {
             if let name = mapping["dataset"] {
                 guard let output = datasetOutput(name, in: mapping) else { return nil }
                 return adding(paths, to: output, at: node)
+            }
+            if let always = mapping["always"] {
+                reader.report(always.position, "output.always", "output in `to` is always stored; remove it")
             }
             if place == nil { reader.report(node.position, "output.to", "say where it goes, as in {to: ./results}") }
         }

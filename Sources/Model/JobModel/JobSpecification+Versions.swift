@@ -48,6 +48,7 @@ extension JobSpecification {
         if volumes.contains(where: { $0.isShared != nil || $0.isExclusive != nil }) { return 11 }
         if resources.maxMemory != nil { return 11 }
         if resources.licences != nil { return 11 }
+        if usesProjectKeys { return 11 }
         if checkpoint.onConflict != nil { return 11 }
         if hasBareDeadline { return 11 }
         if steps != nil { return JobStep.stateVersion }

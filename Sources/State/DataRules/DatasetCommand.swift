@@ -29,19 +29,29 @@ package indirect enum DatasetCommand: SubsystemCommand {
     ///
     /// Requires state format 11.
     case adoptDatasetVersion(DatasetSidecar, holders: [NodeID], by: UserID, time: Timestamp)
+    /// The leader deletes old versions of personal data sets.
+    ///
+    /// Requires state format 11.
+    case pruneDatasets(DatasetPruning, time: Timestamp)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case createDataset, addDatasetVersion, addDatasetOutput, manageDataset, readDataset, expireDatasetGrants
-        case placeDataset, holdDataset, reportImage, finishWithdrawalMail, adoptDatasetVersion
+        case placeDataset, holdDataset, reportImage, finishWithdrawalMail, adoptDatasetVersion, pruneDatasets
     }
 
-    package var requiredVersion: Int { if case .adoptDatasetVersion = self { 11 } else { 10 } }
+    package var requiredVersion: Int {
+        switch self {
+        case .adoptDatasetVersion, .pruneDatasets: 11
+        case .createDataset(let dataset, _) where dataset.name.isPersonal: 11
+        default: 10
+        }
+    }
 
     package var time: Timestamp? {
         switch self {
         case .createDataset(let dataset, _): dataset.created
-        case .adoptDatasetVersion(_, _, _, let time): time
+        case .adoptDatasetVersion(_, _, _, let time), .pruneDatasets(_, let time): time
         case .addDatasetVersion(_, _, _, let time), .addDatasetOutput(_, _, _, let time),
             .manageDataset(_, _, _, _, let time), .readDataset(_, _, let time), .expireDatasetGrants(let time):
             time
@@ -53,7 +63,8 @@ package indirect enum DatasetCommand: SubsystemCommand {
     package var isUserRequest: Bool {
         switch self {
         case .createDataset, .addDatasetVersion, .manageDataset, .readDataset, .adoptDatasetVersion: true
-        case .addDatasetOutput, .expireDatasetGrants, .placeDataset, .holdDataset, .reportImage, .finishWithdrawalMail:
+        case .addDatasetOutput, .expireDatasetGrants, .placeDataset, .holdDataset, .reportImage, .finishWithdrawalMail,
+            .pruneDatasets:
             false
         }
     }
@@ -117,6 +128,7 @@ extension Refusal {
             dataset: name,
             "There is no data set '\(name)' that \(user) may use. `godwit dataset list` shows yours, and an owner "
                 + "gives access with `godwit dataset grant`."
+                + (name.personalOwner ?? user == user ? "" : " Your personal data sets are named \(user)~NAME.")
         )
     }
 }

@@ -12,6 +12,10 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     package internal(set) var all: [Dataset] = []
     /// The unsent withdrawal mails, oldest first and at most one per user.
     package var pendingMails: [WithdrawalMail] = []
+    /// The greatest version number of a personal data set whose name was forgotten.
+    ///
+    /// New ones begin above it, so that a number in a provenance record never means another version.
+    var lastForgottenNumber: Int?
 
     package init() {}
 
@@ -42,7 +46,9 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     /// Only the owner of a removed data set may reuse its name, and its version numbers then continue.
     package mutating func create(_ new: Dataset) throws(Refusal) {
         let sites = new.sites ?? []
-        guard isDNSLabel(new.name.rawValue), sites.count <= 64, sites.allSatisfy({ isDNSLabel($0.rawValue) }) else {
+        guard DatasetID(text: new.name.rawValue) != nil, sites.count <= 64,
+            sites.allSatisfy({ isDNSLabel($0.rawValue) })
+        else {
             throw Refusal(
                 .invalid,
                 "A data set can have at most 64 sites, and each name must be 1 to 63 characters of a-z, 0-9 and -."
@@ -51,6 +57,8 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         guard Dataset.replicaRange.contains(new.replicas) else {
             throw Refusal(.invalid, "A data set has 1 to \(Dataset.replicaRange.upperBound) replicas.")
         }
+        // The refusal does not reveal whether the name exists.
+        guard new.name.personalOwner ?? new.owner == new.owner else { throw .noDataset(new.name, for: new.owner) }
         if let index = index(of: new.name) {
             let old = all[index]
             guard old.owner == new.owner, old.removed != nil else {
@@ -64,13 +72,16 @@ package struct DatasetTable: Sendable, Codable, Equatable {
             return
         }
         let limits = Self.datasetLimits
-        guard all.count < limits.cluster, all.count(where: { $0.owner == new.owner }) < limits.owner else {
+        let owners = all.filter(\.countsAsName).map(\.owner)
+        guard owners.count < limits.cluster, owners.count(where: { $0 == new.owner }) < limits.owner else {
             throw Refusal(
                 .exhausted,
                 "A user has at most \(limits.owner) data set names and a cluster \(limits.cluster), including removed "
                     + "ones. Use one of your names again."
             )
         }
+        var new = new
+        if new.name.isPersonal { new.lastNumber = lastForgottenNumber ?? 0 }
         all.insert(new, at: all.firstSortedIndex { $0.name > new.name })
     }
 

@@ -63,6 +63,8 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package internal(set) var wantedHolders: [NodeID] = []
     /// The users who have read it, sorted; they are told of a withdrawal.
     package internal(set) var readers: [UserID] = []
+    /// When a personal version was last used, if that was more than an hour after its creation.
+    package internal(set) var used: Timestamp?
     package internal(set) var withdrawal: Withdrawal?
     package internal(set) var removed: Timestamp?
 

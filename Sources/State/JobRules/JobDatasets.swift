@@ -29,13 +29,13 @@ package struct JobDatasets: Sendable, Codable, Equatable {
 
 extension JobRecord {
     /// The mounted versions and their mount points; empty until they are pinned.
-    package var datasetMounts: [(version: DatasetVersionID, target: String)] {
-        zip(datasets?.inputs ?? [], specification.datasets ?? []).map { ($0, $1.target) }
+    package var datasetMounts: [(version: DatasetVersionID, target: String, isCopy: Bool)] {
+        zip(datasets?.inputs ?? [], specification.datasets ?? []).map { ($0, $1.target, $1.isCopy == true) }
     }
 
     /// The `datasets` entries of the job's specification, with the pinned version numbers filled in.
     package var pinnedDatasets: [DatasetUse]? {
-        let uses = datasetMounts.map { DatasetUse(DatasetReference($0.name, $0.number), target: $1) }
+        let uses = datasetMounts.map { DatasetUse(DatasetReference($0.name, $0.number), target: $1, isCopy: $2) }
         return uses.isEmpty ? specification.datasets : uses
     }
 

@@ -1,11 +1,16 @@
-/// A data set that a job sees as a read-only folder.
+/// A data set that a job sees as a folder.
 package struct DatasetUse: Sendable, Codable, Equatable {
     package var reference: DatasetReference
     /// An absolute path in the container.
     package var target: String
+    /// True if the container gets a private writable copy instead of a read-only mount, and otherwise nil.
+    ///
+    /// Stored since state format 11.
+    package var isCopy: Bool?
 
-    package init(_ reference: DatasetReference, target: String) {
+    package init(_ reference: DatasetReference, target: String, isCopy: Bool? = nil) {
         self.reference = reference
+        self.isCopy = isCopy == true ? true : nil
         self.target = target
     }
 }
@@ -14,6 +19,13 @@ extension JobSpecification {
     /// The data set that receives the job's output as a new version.
     package var outputDataset: DatasetID? {
         if hasFiles, case .dataset(let name) = files.output?.destination { name } else { nil }
+    }
+
+    /// Whether it names a personal data set, or has a key for copies, exclusions or the output of failed jobs.
+    var usesProjectKeys: Bool {
+        datasets?.contains { $0.isCopy != nil || $0.reference.name.isPersonal } == true
+            || outputDataset?.isPersonal == true || files.output?.isAlwaysStored != nil
+            || files.inputs?.contains { $0.exclusions != nil } == true
     }
 
     /// Whether it reads or writes a data set.

@@ -123,6 +123,10 @@ package struct InputFile: Sendable, Codable, Equatable {
     package var isExecutable = false
     /// Whether the job's environment variables are substituted in the file; see ``expandTemplate(_:with:)``.
     package var isTemplate = false
+    /// What the upload of a folder leaves out, as lines of a `.gitignore` file.
+    ///
+    /// Stored since state format 11.
+    package var exclusions: [String]?
 
     package init(_ source: Source, target: String) {
         self.source = source
@@ -281,6 +285,10 @@ package struct JobOutput: Sendable, Codable, Equatable {
     package var paths: [String] = []
     /// The entries of ``paths`` that must exist for the job to succeed, or nil if there are none.
     package var requiredPaths: [String]?
+    /// True if a data set gets its version also when the program fails or is stopped, and otherwise nil.
+    ///
+    /// Stored since state format 11.
+    package var isAlwaysStored: Bool?
     /// The name of the secret with the destination's credentials.
     package var login: String?
 

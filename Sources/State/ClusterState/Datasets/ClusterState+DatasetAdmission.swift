@@ -116,6 +116,7 @@ extension ClusterState {
     ) -> Refusal? {
         let title = "Job '\(job)'"
         for name in names {
+            if datasets[name] == nil, name.personalOwner ?? user != user { return .noDataset(name, for: user) }
             guard let dataset = datasets[name], dataset.owner != user,
                 access(of: user, to: dataset.beforeRemoval, at: time) == nil
             else { continue }

@@ -86,15 +86,18 @@ extension ClusterState {
         if let source = jobTable.pinSource(of: job), let pinned = source.datasets, pinned.denial == nil {
             chosen = (pinned.inputs, source.specification.allowedSites)
         } else {
-            // Prefer the versions that this workflow run wrote, because the newest may come from an overlapping run.
-            let steps: [JobID] = job.parent.flatMap(self.job)?.flow?.steps?.map(\.job) ?? []
-            let earlier: [JobID] = steps + (job.flow?.awaited?.map(\.job) ?? [])
-            // The output of a multi-node job is written by its member 0.
-            let producers = Set(earlier + earlier.map { $0.child(0) })
-            chosen = try pins(of: job.specification, for: job.submitter, preferring: producers, at: time)
+            chosen = try pins(of: job.specification, for: job.submitter, preferring: producers(for: job), at: time)
         }
         try requireAccess(of: job, to: chosen.inputs, at: time)
         jobTable.pin(job, to: chosen.inputs, sites: chosen.sites, at: time, in: context, into: &acceptance)
+    }
+
+    /// The jobs whose versions a job prefers, because the newest may come from an overlapping run of its workflow.
+    func producers(for job: JobRecord) -> Set<JobID> {
+        let steps: [JobID] = job.parent.flatMap(self.job)?.flow?.steps?.map(\.job) ?? []
+        let earlier: [JobID] = steps + (job.flow?.awaited?.map(\.job) ?? [])
+        // The output of a multi-node job is written by its member 0.
+        return Set(earlier + earlier.map { $0.child(0) })
     }
 
     /// Audits a job's first start, and emits its provenance record when it ends.
@@ -110,6 +113,7 @@ extension ClusterState {
             jobTable.updateDatasets(of: job.id) { $0.firstUse = time }
         }
         guard job.state.isFinal else { return }
+        for id in pinned.inputs { datasets.markUsed(id, at: time) }
         acceptance.provenance.append(ProvenanceRecord(job))
         jobTable.updateDatasets(of: job.id) { $0.isRecorded = true }
     }

@@ -74,7 +74,10 @@ extension ClusterState {
             log(events, by: dataset.owner, at: dataset.created)
         case .addDatasetVersion(let new, let name, let user, let time):
             let dataset = try dataset(name, for: user, to: .write, at: time)
-            if let newest = dataset.newestUsable, newest.content == new.content, !newest.holders.isEmpty { break }
+            if let newest = dataset.newestUsable, newest.content == new.content, !newest.holders.isEmpty {
+                table.markUsed(newest.id, at: time)
+                break
+            }
             log([try versionAddedEvent(table.add(new, to: dataset, by: user, at: time))], by: user, at: time)
         case .addDatasetOutput(let content, let id, let incarnation, let time):
             try addOutput(content, of: id, incarnation, to: &table, at: time)
@@ -85,9 +88,12 @@ extension ClusterState {
         case .readDataset(let id, let user, let time):
             _ = try readableVersion(DatasetReference(id.name, id.number), for: user, at: time)
             table.addReader(user, to: id)
+            table.markUsed(id, at: time)
             log([DatasetEvent(.datasetUsed, id.name, "Downloaded data set \(id).")], by: user, at: time)
         case .expireDatasetGrants(let time):
             log(table.endGrants("has expired") { $0.isExpired(at: time) }, by: nil, at: time)
+        case .pruneDatasets(let plan, let time):
+            log(table.prune(plan, sparing: datasetNeeds, at: time), by: nil, at: time)
         case .placeDataset(let id, let wanted, let dropped):
             if let version = table[id] { try require(wanted, mayKeep: version) }
             try table.placeReplicas(id, wanted: wanted, dropped: dropped)

@@ -1,0 +1,31 @@
+package import JobModel
+
+extension ClusterState {
+    /// What is due for deletion from personal data sets.
+    package func datasetPruning(at time: Timestamp) -> DatasetPruning {
+        datasets.all.contains(where: \.name.isPersonal)
+            ? datasets.pruning(sparing: datasetNeeds, at: time) : DatasetPruning()
+    }
+
+    /// What live jobs, service versions, schedules and functions read, or would read at their next start.
+    var datasetNeeds: DatasetNeeds {
+        var needs = DatasetNeeds()
+        visit(.usingDatasets) { job in
+            needs.versions.formUnion(job.datasets?.inputs ?? [])
+            if let output = job.specification.outputDataset { needs.names.insert(output) }
+            for reference in job.specification.datasets?.map(\.reference) ?? [] {
+                guard reference.name.isPersonal, let dataset = datasets[reference.name] else { continue }
+                needs.names.insert(dataset.name)
+                if let number = reference.number ?? dataset.newestUsable?.id.number {
+                    needs.versions.insert(DatasetVersionID(dataset.name, number))
+                }
+                guard reference.number == nil, job.datasets == nil, case let producers = producers(for: job) else {
+                    continue
+                }
+                needs.versions.formUnion(dataset.versions.filter { $0.job.map(producers.contains) == true }.map(\.id))
+            }
+            return true
+        }
+        return needs
+    }
+}
