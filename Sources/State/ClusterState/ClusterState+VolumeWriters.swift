@@ -66,7 +66,7 @@ extension ClusterState {
         }
     }
 
-    private func isStopped(_ record: JobRecord) -> Bool {
+    func isStopped(_ record: JobRecord) -> Bool {
         service(record.id).map { $0.isRemoving || $0.bounds == .range(minimum: 0, maximum: 0) } ?? true
     }
 }

@@ -102,7 +102,7 @@ extension ClusterState {
             if job.specification.volumes.contains(where: { $0.name == VolumeMount.home }) {
                 try createHome(of: job.submitter, at: time)
             }
-            return propagateSiteRestriction(from: id, at: time)
+            return propagateSiteRestriction(of: [id], starting: id, at: time)
         case .volumeMeasured(let id, let number, let measurement):
             try requireReport(on: id, number: number, from: measurement.node)
             volumes.record(measurement, of: id)
@@ -112,6 +112,9 @@ extension ClusterState {
         case .repointVolumeStorage(let storage, let user, let time): return try repoint(storage, by: user, at: time)
         case .adoptVolume(let id, let number, let storage, let measurement, let user):
             return try adopt(VolumeFolderName(id, number: number), on: storage, measurement: measurement, by: user)
+        case .createHomeVolume(let user, let time): try createHome(of: user, at: time)
+        case .accessVolume(let access, let time): return try admit(access, at: time)
+        case .saveVolume(let access, let content, let time): try save(access, as: content, at: time)
         }
         return Acceptance()
     }
@@ -120,10 +123,10 @@ extension ClusterState {
         if let home = try volumes.createHome(of: user, at: time) { audit(created: home, by: user) }
     }
 
-    /// Propagates a job's site restriction to the volumes that it can write, to the jobs that mount them, and so on.
-    private mutating func propagateSiteRestriction(from first: JobID, at time: Timestamp) -> Acceptance {
+    /// Propagates the site restrictions of jobs to the volumes that they can write, to the jobs of those, and so on.
+    mutating func propagateSiteRestriction(of ids: [JobID], starting first: JobID?, at time: Timestamp) -> Acceptance {
         var acceptance = Acceptance()
-        var pending = [first]
+        var pending = ids
         while let id = pending.popLast() {
             guard let job = job(id), let sites = sites(of: job.specification, withVolumesOf: job.submitter) else {
                 continue

@@ -31,16 +31,25 @@ package enum VolumeCommand: SubsystemCommand {
     ///
     /// Requires state format 11.
     case adoptVolume(id: VolumeID, number: Int, storage: String, measurement: Volume.Measurement, by: UserID)
+    /// Creates a user's home volume before its first access from outside a job.
+    ///
+    /// Requires state format 11, like the next two.
+    case createHomeVolume(user: UserID, time: Timestamp)
+    /// Checks and audits an access to the files of a volume.
+    case accessVolume(access: VolumeAccess, time: Timestamp)
+    /// Adds the files that a node has copied from a volume as a version of a data set.
+    case saveVolume(access: VolumeAccess, content: DatasetContent, time: Timestamp)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setVolumeStorage, removeVolumeStorage, createVolume, resizeVolume, removeVolume, releaseVolume
         case useVolumes, volumeMeasured, volumeDeleted, repointVolumeStorage, adoptVolume
+        case createHomeVolume, accessVolume, saveVolume
     }
 
     package var requiredVersion: Int {
         switch self {
-        case .repointVolumeStorage, .adoptVolume: 11
+        case .repointVolumeStorage, .adoptVolume, .createHomeVolume, .accessVolume, .saveVolume: 11
         default: 10
         }
     }
@@ -51,6 +60,7 @@ package enum VolumeCommand: SubsystemCommand {
         case .removeVolume(_, _, let time), .releaseVolume(_, _, let time), .useVolumes(_, let time): time
         case .createVolume(let change, _), .resizeVolume(let change): change.time
         case .repointVolumeStorage(_, _, let time): time
+        case .createHomeVolume(_, let time), .accessVolume(_, let time), .saveVolume(_, _, let time): time
         case .adoptVolume(_, _, _, let measurement, _): measurement.time
         case .volumeMeasured, .volumeDeleted: nil
         }

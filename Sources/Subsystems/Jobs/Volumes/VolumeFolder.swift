@@ -1,25 +1,31 @@
-import ClusterState
+package import ClusterState
 import Containers
 import Glibc
 import JobModel
-import LinuxSystem
+package import LinuxSystem
 
 /// The folder of a volume on this node.
 ///
 /// Its functions block their thread, for as long as a file server does not answer.
-struct VolumeFolder: Sendable {
-    let volume: Volume
-    let storage: VolumeStorage
+package struct VolumeFolder: Sendable {
+    package let volume: Volume
+    package let storage: VolumeStorage
 
-    var path: String { volume.folder(on: storage) }
+    package init(volume: Volume, storage: VolumeStorage) {
+        self.volume = volume
+        self.storage = storage
+    }
 
-    /// The folder for the file journals of the volume's jobs, and for the files that rollbacks have set aside.
-    var recoveryPath: String { path + ".recovery" }
+    /// The folder's absolute path.
+    package var path: String { volume.folder(on: storage) }
+
+    /// The folder for the file journals of the volume's jobs, files that rollbacks have set aside, and uploads.
+    package var recoveryPath: String { path + ".recovery" }
 
     /// Creates the volume's folder.
     ///
     /// The storage's folder is never created, because its absence means that the storage is not mounted.
-    func create() throws {
+    package func create() throws {
         guard FileSystem.status(storage.path, followingLinks: true)?.kind == .folder else { throw missingError }
         try FileSystem.createFolder(storage.root, mode: 0o700)
         try requirePrivateRoot()
@@ -36,7 +42,7 @@ struct VolumeFolder: Sendable {
     /// Throws if the owner has an unrecorded folder from an earlier volume with the same name.
     ///
     /// This can happen after a backup was restored, and the job must not silently get an empty volume instead.
-    func requireNoPredecessor(except known: Set<VolumeFolderName>) throws {
+    package func requireNoPredecessor(except known: Set<VolumeFolderName>) throws {
         let ownerFolders = storage.folders(of: volume.id.owner)
         guard let old = ownerFolders.first(where: { $0.id == volume.id && !known.contains($0) }) else { return }
         throw ContainerError(
@@ -50,7 +56,7 @@ struct VolumeFolder: Sendable {
     /// Opens the folder.
     ///
     /// A missing folder is not recreated, because the job would mistake the empty folder for its data.
-    func open() throws -> PathDescriptor {
+    package func open() throws -> PathDescriptor {
         try requirePrivateRoot()
         guard FileSystem.exists(path) else { throw missingError }
         return try PathDescriptor(path)
