@@ -23,5 +23,6 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func callService(for call: JobID) throws -> [String] { throw UnexpectedCall() }
     func fetchDatasets(of job: JobID) throws { throw UnexpectedCall() }
     func datasetMounts(of job: JobID) throws -> [SuppliedMount] { throw UnexpectedCall() }
+    func imageLayout(of job: JobID) throws -> String { throw UnexpectedCall() }
     func storeDataset(_ folder: String, of key: ContainerKey) throws { throw UnexpectedCall() }
 }

@@ -68,6 +68,9 @@ extension JobSpecificationParser {
         // The readers of the job's own keys report top-level paths, so a copy collects their problems.
         var inner = self
         var step = JobStep(image: inner.shorthand(name, at: imageNode.position) ?? job.image)
+        if case .dataset = step.image {
+            inner.reader.report(imageNode.position, "image", "a step cannot use a data set; write a workflow")
+        }
         step.command = mapping["command"].flatMap { inner.command($0) } ?? []
         step.environment = mapping["env"].map { inner.environment($0) } ?? []
         step.workingDirectory = mapping["workingDirectory"].flatMap { inner.containerPath($0, "workingDirectory") }
@@ -82,14 +85,9 @@ extension JobSpecificationParser {
 
 extension JobStep {
     fileprivate var document: DocumentNode {
-        let name: String =
-            switch image {
-            case .ociFolder(let path, let tag), .ociArchive(let path, let tag): path + (tag.map { ":\($0)" } ?? "")
-            case .registry(let name), .rootArchive(let name), .rootFolder(let name): name
-            }
         let variables = DocumentNode.mapping(environment.map { ($0.name, .text($0.value)) })
         let pairs: [(String, DocumentNode?)] = [
-            ("image", .text(name)), ("command", command.isEmpty ? nil : .texts(command)),
+            ("image", .text(image.name)), ("command", command.isEmpty ? nil : .texts(command)),
             ("env", environment.isEmpty ? nil : variables),
             ("workingDirectory", workingDirectory.map(DocumentNode.text)),
             ("ignoreError", ignoresError ? .flag(true) : nil),

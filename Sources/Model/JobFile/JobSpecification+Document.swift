@@ -48,6 +48,7 @@ extension JobSpecification {
         case .rootFolder(let path): .mapping([("rootfs", .text(path))])
         case .rootArchive(let path): .mapping([("rootfsArchive", .text(path)), digest])
         case .registry(let reference): .mapping([("registry", .text(reference))])
+        case .dataset(let reference): .mapping([("dataset", .text(reference.description))])
         }
     }
 }

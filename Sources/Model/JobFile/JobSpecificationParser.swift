@@ -99,7 +99,7 @@ extension JobSpecificationParser {
         return kind
     }
 
-    private static let imageKinds = ["ociLayout", "ociArchive", "rootfs", "rootfsArchive", "registry"]
+    private static let imageKinds = ["ociLayout", "ociArchive", "rootfs", "rootfsArchive", "registry", "dataset"]
 
     mutating func image(_ root: DocumentMapping) {
         guard job.hasContainer, root["steps"] == nil else { return }
@@ -135,6 +135,11 @@ extension JobSpecificationParser {
             guard let text = reader.text(value, path: "image.registry") else { return nil }
             return .registry(reference: RegistryReference.skopeoReference(text) ?? "docker://\(text)")
         }
+        if kind == "dataset" {
+            return reader.text(value, path: "image.dataset").flatMap {
+                datasetImage($0, at: value.position, "image.dataset")
+            }
+        }
         guard let path = nodePath(value, "image.\(kind)") else { return nil }
         switch kind {
         case "ociLayout": return .ociFolder(path: path, reference: reference)
@@ -144,12 +149,25 @@ extension JobSpecificationParser {
         }
     }
 
+    private mutating func datasetImage(
+        _ text: String,
+        at place: SourcePosition,
+        _ path: String
+    ) -> JobSpecification.ImageSource? {
+        if let reference = DatasetReference(text: text) { return .dataset(reference) }
+        reader.report(place, path, DatasetReference.syntax)
+        return nil
+    }
+
     private static let archiveExtensions = [".tar", ".tar.gz", ".tgz"]
 
-    /// Reads the short form of `image`: a registry name or a path.
+    /// Reads the short form of `image`: a registry name, a data set or a path.
     ///
     /// A path is a SIF file or an OCI archive if it has such an extension, and otherwise an OCI folder.
     mutating func shorthand(_ text: String, at place: SourcePosition) -> JobSpecification.ImageSource? {
+        if case let prefix = JobSpecification.ImageSource.datasetPrefix, text.hasPrefix(prefix) {
+            return datasetImage(String(text.trimmingPrefix(prefix)), at: place, "image")
+        }
         let isPath =
             text.hasPrefix("/") || text.hasPrefix("./") || text.hasPrefix("../") || text.hasPrefix("~/") || text == "."
             || (!text.contains("://") && JobSpecification.ImageSource.rootArchive(path: text).isSIF)

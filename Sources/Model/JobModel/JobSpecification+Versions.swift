@@ -51,6 +51,7 @@ extension JobSpecification {
         if usesProjectKeys { return 11 }
         if checkpoint.onConflict != nil { return 11 }
         if hasBareDeadline { return 11 }
+        if imageDataset != nil { return 11 }
         if steps != nil { return JobStep.stateVersion }
         if files.readsPublicBucket || files.trigger?.isDICOMweb == true { return 11 }
         if constraints.excludedNodes != nil { return 11 }
@@ -83,7 +84,7 @@ extension JobSpecification.ImageSource {
         switch self {
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path):
             [".sif", ".simg"].contains(where: path.lowercased().hasSuffix)
-        case .rootFolder, .registry: false
+        case .rootFolder, .registry, .dataset: false
         }
     }
 }

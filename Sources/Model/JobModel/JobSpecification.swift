@@ -142,6 +142,10 @@ extension JobSpecification {
         case rootArchive(path: String)
         /// A reference that skopeo understands, for example `docker://alpine:3.20`.
         case registry(reference: String)
+        /// A version of a data set that holds an OCI image layout.
+        ///
+        /// Stored since state format 11.
+        case dataset(DatasetReference)
     }
 
     /// One variable of a container's environment.
@@ -305,7 +309,7 @@ extension JobSpecification {
             case _ where files.imageDigest != nil || runsOnNodeFiles: []
             case .rootFolder(let path), .rootArchive(let path), .ociFolder(let path, _), .ociArchive(let path, _):
                 [path]
-            case .registry: []
+            case .registry, .dataset: []
             }
         }
         return imagePaths + mounts.map(\.source)

@@ -35,7 +35,7 @@ package struct SiteRanking: Sendable {
     package init?(for job: JobRecord, in state: ClusterState, now: Timestamp) {
         var inputs: [DatasetVersionID]? = job.datasets?.inputs
         // The dry run of a submission chooses a node before the job's data set versions are pinned.
-        if inputs == nil, job.specification.datasets != nil {
+        if inputs == nil, !job.specification.datasetReferences.isEmpty {
             inputs = try? state.pins(of: job.specification, for: job.submitter, at: now).inputs
         }
         let versions: [DatasetVersion] = Set(inputs ?? []).compactMap { state.datasets[$0] }

@@ -25,6 +25,8 @@ package enum AccessCommand: SubsystemCommand {
     /// Allows images from a registry or path, replacing any earlier rule for that scope.
     case setImageRule(ImageRule, by: UserID, time: Timestamp)
     case removeImageRule(scope: String, by: UserID, time: Timestamp)
+    /// Names the data set that images are scanned with, or ends the scans.
+    case setAdvisories(DatasetID?, by: UserID, time: Timestamp)
     /// Grants or withdraws a user's permission to add their own nodes to the cluster.
     case setOwnerRule(OwnerRule, isAllowed: Bool, by: UserID, time: Timestamp)
     case setRequestRate(perSecond: Int, by: UserID, time: Timestamp)
@@ -40,13 +42,15 @@ package enum AccessCommand: SubsystemCommand {
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setRecordRetention, setOwnerRule, setWorkspaceTemplate, removeWorkspaceTemplate
         case setGates, allowPath, withdrawPath, setAccount, setAddress, allowVoters, setScripts, setClaim
-        case setImageRule, removeImageRule, setRequestRate
+        case setImageRule, removeImageRule, setRequestRate, setAdvisories
     }
 
     package var requiredVersion: Int {
         switch self {
         case .setGates(let settings, _, _, _, _): settings.map(\.requiredVersion).max() ?? 8
-        case .setClaim, .setImageRule, .removeImageRule, .setRequestRate, .setRecordRetention, .setOwnerRule: 10
+        case .setImageRule(let rule, _, _): rule.isForDatasets ? 11 : 10
+        case .setAdvisories: 11
+        case .setClaim, .removeImageRule, .setRequestRate, .setRecordRetention, .setOwnerRule: 10
         case .setWorkspaceTemplate, .removeWorkspaceTemplate: 10
         case .setScripts(let rules, _, _): rules.restores == nil ? 9 : 11
         default: 8
@@ -60,7 +64,7 @@ package enum AccessCommand: SubsystemCommand {
         case .setGates(_, _, _, let time, _), .allowPath(_, _, let time), .withdrawPath(_, _, _, let time),
             .setAccount(_, _, _, let time), .setAddress(_, _, _, let time), .allowVoters(_, _, let time),
             .setScripts(_, _, let time), .setClaim(_, _, _, let time), .setImageRule(_, _, let time),
-            .removeImageRule(_, _, let time), .setRequestRate(_, _, let time):
+            .removeImageRule(_, _, let time), .setRequestRate(_, _, let time), .setAdvisories(_, _, let time):
             time
         }
     }

@@ -66,6 +66,10 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     /// The image rules, sorted by scope; nil, and so not encoded, while there are none.
     var images: [ImageRule]?
+    /// The data set with the advisories that images are scanned with; nil if they are not scanned.
+    ///
+    /// Stored since state format 11.
+    package internal(set) var advisories: DatasetID?
     /// The rules for user-owned nodes, sorted by user; nil, and so not encoded, while there are none.
     var owners: [OwnerRule]?
     /// The work space templates, sorted by name; nil, and so not encoded, while there are none.
@@ -139,6 +143,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             audit.add(try set(rule, isAllowed: isAllowed), by: by.rawValue, at: time)
         case .setImageRule(let rule, let by, let time):
             audit.add(try set(rule), by: by.rawValue, at: time)
+        case .setAdvisories(let name, let by, let time): audit.add(setAdvisories(name), by: by.rawValue, at: time)
         case .removeImageRule(let scope, let by, let time):
             audit.add(try removeImageRule(scope), by: by.rawValue, at: time)
         case .setWorkspaceTemplate(let template, let by, let time):

@@ -4,11 +4,17 @@ import StateCore
 /// A source of images that administrators trust; once there is a rule, jobs can use no other source.
 package struct ImageRule: Sendable, Codable, Hashable {
     /// `HOST[:PORT][/PATH]` of a registry, or an absolute path on the nodes; it covers everything below it.
+    ///
+    /// The scopes `builds`, `dataset://NAME` and `dataset://*` cover images that are stored as data sets.
     package let scope: String
     /// The public key that must have signed each image: a sigstore key in PEM, or OpenPGP keys in ASCII armor.
     package let key: String?
     /// The base URL of the OpenPGP signatures; nil uses the location in each node's `registries.d` configuration.
     package let signatures: String?
+    /// The least severity that a scan must not have found; nil if the rule needs no scan.
+    ///
+    /// Stored since state format 11.
+    package var refusedSeverity: ImageScan.Severity?
 
     /// Creates a rule without validating it; `AccessPolicy` validates it when it is added.
     package init(_ scope: String, key: String? = nil, signatures: String? = nil) {
@@ -25,14 +31,19 @@ package struct ImageRule: Sendable, Codable, Hashable {
     fileprivate func covers(_ image: JobSpecification.ImageSource) -> Bool {
         switch image {
         case .registry(let reference):
-            guard !isPath, let name = RegistryName(reference) else { return false }
+            guard !isPath, !isForDatasets, let name = RegistryName(reference) else { return false }
             return NodePath(scope).contains(NodePath("\(name.domain.lowercased())/\(name.repository)"))
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootFolder(let path), .rootArchive(let path):
             return isPath && NodePath(scope).contains(NodePath(path))
+        case .dataset: return false
         }
     }
 
     fileprivate func check() throws(Refusal) {
+        if isForDatasets { return try checkDatasetScope() }
+        guard refusedSeverity == nil else {
+            throw Refusal(.invalid, "Only images in data sets are scanned. Leave --refuse out.")
+        }
         let name = RegistryName("docker://\(scope)/x/image")
         let isRegistry =
             name.map { "\($0.domain)/\($0.repository)" } == "\(scope.lowercased())/x/image"
@@ -85,19 +96,16 @@ extension AccessPolicy {
     package var imageRules: [ImageRule] { images ?? [] }
 
     /// The most specific rule that allows a job's image; nil when no rule is needed.
-    package func imageRule(for job: JobSpecification) throws(AccessDenial) -> ImageRule? {
+    ///
+    /// `isBuilt` says whether a build job made the image. Its scan is not checked here.
+    package func imageRule(for job: JobSpecification, isBuilt: Bool = false) throws(AccessDenial) -> ImageRule? {
         // A separate setting governs jobs on the host's root file system, and a function backed by a service has no
         // container.
-        guard let images, !job.runsOnNodeFiles, job.hasContainer else { return nil }
+        guard let images, !job.runsOnNodeFiles, job.hasContainer, !job.scansImage else { return nil }
+        if let name = job.imageDataset?.name, let rule = rule(forImageIn: name, isBuilt: isBuilt) { return rule }
         let isUpload = job.files.imageDigest != nil
         if !isUpload, let rule = images.last(where: { $0.covers(job.image) }) { return rule }
-        let image =
-            switch job.image {
-            case _ where isUpload: "An uploaded image"
-            case .registry(let place), .ociFolder(let place, _), .ociArchive(let place, _), .rootFolder(let place),
-                .rootArchive(let place):
-                "The image \(place)"
-            }
+        let image = isUpload ? "An uploaded image" : "The image \(job.image.name)"
         let scopes = images.prefix(10).map(\.scope).joined(separator: ", ") + (images.count > 10 ? " and others" : "")
         throw AccessDenial(
             "\(image) matches no image rule; the rules allow only \(scopes).",
@@ -106,11 +114,13 @@ extension AccessPolicy {
     }
 
     /// Throws unless the rules allow the image of each step of a job.
+    ///
+    /// An image in a data set may not exist yet, so it passes as built here, and is checked again when it is pinned.
     package func checkImages(of job: JobSpecification) throws(AccessDenial) {
         var step = job
         for image in job.images {
             step.image = image
-            _ = try imageRule(for: step)
+            _ = try imageRule(for: step, isBuilt: true)
         }
     }
 
@@ -121,7 +131,8 @@ extension AccessPolicy {
             throw Refusal(.exhausted, "There are \(Self.imageRuleLimit) image rules; replace several by a wider one.")
         }
         images = (others + [rule]).sorted { $0.scope < $1.scope }
-        return "Images from \(rule.scope) are allowed\(rule.key == nil ? "" : " if they are signed")."
+        let scan = rule.refusedSeverity.map { " if their scan has no finding from \($0) upwards" } ?? ""
+        return "Images from \(rule.scope) are allowed\(rule.key == nil ? scan : " if they are signed")."
     }
 
     mutating func removeImageRule(_ scope: String) throws(Refusal) -> String {

@@ -1,4 +1,4 @@
-package import ClusterModel
+package import JobModel
 package import StateCore
 
 /// The commands that change the catalog of data sets.
@@ -10,7 +10,13 @@ package indirect enum DatasetCommand: SubsystemCommand {
     /// Adds a version, unless the newest usable one has the same content.
     case addDatasetVersion(NewDatasetVersion, name: DatasetID, by: UserID, time: Timestamp)
     /// Adds a job's output as a version before the job ends; the job's node stores the first replica.
-    case addDatasetOutput(DatasetContent, job: JobID, incarnation: Incarnation, time: Timestamp)
+    case addDatasetOutput(
+        DatasetContent,
+        job: JobID,
+        incarnation: Incarnation,
+        time: Timestamp,
+        image: ImageFacts? = nil
+    )
     /// Makes a change that only the owner or an administrator may make.
     case manageDataset(DatasetChange, name: DatasetID, by: UserID, isAdministrator: Bool, time: Timestamp)
     /// Checks and audits a download.
@@ -33,16 +39,21 @@ package indirect enum DatasetCommand: SubsystemCommand {
     ///
     /// Requires state format 11.
     case pruneDatasets(DatasetPruning, time: Timestamp)
+    /// The node of a scan job reports its result, or the leader reports that it could not submit one.
+    ///
+    /// Requires state format 11.
+    case recordImageScan(ImageScan, of: DatasetVersionID)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case createDataset, addDatasetVersion, addDatasetOutput, manageDataset, readDataset, expireDatasetGrants
         case placeDataset, holdDataset, reportImage, finishWithdrawalMail, adoptDatasetVersion, pruneDatasets
+        case recordImageScan
     }
 
     package var requiredVersion: Int {
         switch self {
-        case .adoptDatasetVersion, .pruneDatasets: 11
+        case .adoptDatasetVersion, .pruneDatasets, .recordImageScan: 11
         case .createDataset(let dataset, _) where dataset.name.isPersonal: 11
         default: 10
         }
@@ -51,8 +62,9 @@ package indirect enum DatasetCommand: SubsystemCommand {
     package var time: Timestamp? {
         switch self {
         case .createDataset(let dataset, _): dataset.created
+        case .recordImageScan(let scan, _): scan.time
         case .adoptDatasetVersion(_, _, _, let time), .pruneDatasets(_, let time): time
-        case .addDatasetVersion(_, _, _, let time), .addDatasetOutput(_, _, _, let time),
+        case .addDatasetVersion(_, _, _, let time), .addDatasetOutput(_, _, _, let time, _),
             .manageDataset(_, _, _, _, let time), .readDataset(_, _, let time), .expireDatasetGrants(let time):
             time
         case .placeDataset, .holdDataset, .reportImage, .finishWithdrawalMail: nil
@@ -63,6 +75,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     package var isUserRequest: Bool {
         switch self {
         case .createDataset, .addDatasetVersion, .manageDataset, .readDataset, .adoptDatasetVersion: true
+        case .recordImageScan: false
         case .addDatasetOutput, .expireDatasetGrants, .placeDataset, .holdDataset, .reportImage, .finishWithdrawalMail,
             .pruneDatasets:
             false
@@ -76,6 +89,8 @@ package struct NewDatasetVersion: Sendable, Codable, Equatable {
     package var holder: NodeID
     /// An earlier version of the same data set whose files, inputs and restrictions this one inherits.
     package var base: Int?
+    /// Set if the files are an image; ignored before state format 11.
+    package var image: ImageFacts?
 
     package init(_ content: DatasetContent, holder: NodeID, base: Int? = nil) {
         self.content = content

@@ -79,6 +79,8 @@ extension DatasetTable {
         let id = DatasetVersionID(name, number)
         var version = DatasetVersion(id: id, content: noted.content, creator: noted.creator, created: noted.created)
         version.job = noted.job
+        // A scan is left out, because it names its advisories by a version number that may have been used again.
+        version.image = noted.image.map { ImageFacts(digest: $0.digest, build: $0.build) }
         version.inputs = Set(inputs(of: note)).subtracting([id]).sorted()
         version.restrictions = noted.restrictions
         version.holders = Set(holders).sorted()

@@ -67,6 +67,10 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package internal(set) var used: Timestamp?
     package internal(set) var withdrawal: Withdrawal?
     package internal(set) var removed: Timestamp?
+    /// Set if the files are an OCI layout with one image.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package internal(set) var image: ImageFacts?
 
     /// Whether it was withdrawn itself, as opposed to being derived from a withdrawn version.
     package var isWithdrawn: Bool { withdrawal?.source == id }

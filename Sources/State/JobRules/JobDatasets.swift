@@ -9,7 +9,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
         var sentence: String
     }
 
-    /// The version for each entry of the specification's `datasets`; empty if access was denied before pinning.
+    /// The version for each of the specification's `datasetReferences`; empty if access was denied before pinning.
     package var inputs: [DatasetVersionID]
     /// The data set versions that the job has written.
     package var outputs: [DatasetVersionID] = []
@@ -39,10 +39,18 @@ extension JobRecord {
         return uses.isEmpty ? specification.datasets : uses
     }
 
+    /// The version that holds the job's image; nil if that is no data set, or until it is pinned.
+    package var imageVersion: DatasetVersionID? { specification.imageDataset == nil ? nil : datasets?.inputs.last }
+
+    /// The job's image, with the pinned version number filled in if it is a data set.
+    package var pinnedImage: JobSpecification.ImageSource {
+        imageVersion.map { .dataset(DatasetReference($0.name, $0.number)) } ?? specification.image
+    }
+
     /// Whether this is a service instance that waits for usable data.
     ///
     /// It waits instead of failing, because the service would only start another instance.
-    var awaitsDatasets: Bool { datasets == nil && specification.datasets != nil && instance != nil }
+    var awaitsDatasets: Bool { datasets == nil && instance != nil && !specification.datasetReferences.isEmpty }
 }
 
 extension JobTable {

@@ -139,6 +139,8 @@ package enum StateFeature: Sendable {
     case userDatabases
     /// Only voters and standbys have the log, and every other node has a view of the state.
     case workerViews
+    /// A version of a data set records whether it holds an image.
+    case imageFacts
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -164,6 +166,7 @@ package enum StateFeature: Sendable {
             .sharedDeadlines:
             11
         case .activeRunCounts, .workEstimates: 11
+        case .imageFacts: 11
         }
     }
 

@@ -15,12 +15,18 @@ extension FileService: JobSupplier {
 
     func imageAccess(for job: JobRecord?) async -> ImageAccess {
         var access = ImageAccess()
-        let policy = await replica.state.access
+        let state = await replica.state
+        let policy = state.access
         guard let job else {
             if !policy.imageRules.isEmpty { access.denial = .unknownImage }
             return access
         }
-        do { access.rule = try policy.imageRule(for: job.specification) } catch { access.denial = error }
+        do { access.rule = try state.imageRule(for: job.specification, version: job.imageVersion) } catch {
+            access.denial = error
+        }
+        if let id = job.imageVersion, let image = state.datasets[id]?.image {
+            access.dataset = DatasetImage(image.digest, in: id.name)
+        }
         let files = job.specification.files
         access.user = job.submitter
         access.pull = files.pull ?? .newer

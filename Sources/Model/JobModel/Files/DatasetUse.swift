@@ -29,5 +29,5 @@ extension JobSpecification {
     }
 
     /// Whether it reads or writes a data set.
-    package var usesDatasets: Bool { datasets != nil || outputDataset != nil }
+    package var usesDatasets: Bool { datasets != nil || outputDataset != nil || imageDataset != nil }
 }

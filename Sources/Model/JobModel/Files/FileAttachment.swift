@@ -22,7 +22,7 @@ extension JobSpecification {
         guard steps == nil else { return needs }
         switch image {
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootArchive(let path): needs.append((.image, path))
-        case .rootFolder, .registry: break
+        case .rootFolder, .registry, .dataset: break
         }
         return needs
     }

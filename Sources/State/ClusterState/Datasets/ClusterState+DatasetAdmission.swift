@@ -40,9 +40,9 @@ extension ClusterState {
                 continue
             }
             // The job starts later, so it may name a version that does not exist yet.
-            for use in job.datasets ?? [] {
-                let dataset = try state.dataset(use.reference.name, for: user, to: .read, at: time)
-                if let number = use.reference.number, number <= dataset.lastNumber {
+            for reference in job.datasetReferences {
+                let dataset = try state.dataset(reference.name, for: user, to: .read, at: time)
+                if let number = reference.number, number <= dataset.lastNumber {
                     _ = try dataset.usableVersion(number)
                 }
             }
@@ -60,11 +60,12 @@ extension ClusterState {
         at time: Timestamp
     ) throws(Refusal) -> (inputs: [DatasetVersionID], sites: [SiteID]?) {
         var inputs: [DatasetVersionID] = []
-        for use in job.datasets ?? [] {
-            let dataset = try dataset(use.reference.name, for: user, to: .read, at: time)
+        for reference in job.datasetReferences {
+            let dataset = try dataset(reference.name, for: user, to: .read, at: time)
             let written = producers.isEmpty ? nil : dataset.versions.last { $0.job.map(producers.contains) == true }
-            inputs.append(try dataset.usableVersion(use.reference.number ?? written?.id.number).id)
+            inputs.append(try dataset.usableVersion(reference.number ?? written?.id.number).id)
         }
+        if job.imageDataset != nil, let image = inputs.last { try requireImage(image, for: job) }
         let sites = allowedSites(of: job, for: user, reading: inputs)
         guard sites != [] else {
             throw Refusal(
@@ -96,7 +97,7 @@ extension ClusterState {
     ///
     /// The user needs access to each of those data sets, even if they own the job.
     package func refusal(ofDataOf job: JobRecord, to user: UserID, at time: Timestamp) -> Refusal? {
-        var names: [DatasetID] = job.specification.datasets?.map(\.reference.name) ?? []
+        var names: [DatasetID] = job.specification.datasetReferences.map(\.name)
         if let output = job.specification.outputDataset, user != job.submitter { names.append(output) }
         let inputs = job.datasets?.inputs ?? []
         return refusal(ofJob: job.specification.name, using: names, inputs: inputs, to: user, at: time)

@@ -41,6 +41,9 @@ extension ClusterState {
         var pending = acceptance.changed + jobsAffected(by: command)
         while !pending.isEmpty {
             var round = Acceptance()
+            if !pending.filter({ recordMissingScan(of: $0, at: time) }).isEmpty {
+                pending += jobs(in: .usingDatasets).map(\.id)
+            }
             for id in pending { reconcileDatasetAccess(id, at: time, into: &round) }
             // A job that fails here can unblock dependent jobs, which the next round reviews.
             jobTable.propagateChanges(&round, at: time, in: context)
@@ -53,7 +56,8 @@ extension ClusterState {
     /// The jobs for which a command may matter although it does not name them.
     private func jobsAffected(by command: Command) -> [JobID] {
         switch command {
-        case .dataset(.manageDataset), .dataset(.expireDatasetGrants), .share, .user:
+        case .dataset(.manageDataset), .dataset(.expireDatasetGrants), .share, .user, .dataset(.recordImageScan),
+            .access(.setImageRule), .access(.removeImageRule), .access(.setAdvisories):
             jobs(in: .usingDatasets).map(\.id)
         case .dataset(.createDataset), .dataset(.addDatasetVersion), .dataset(.addDatasetOutput),
             .dataset(.adoptDatasetVersion):
@@ -73,6 +77,7 @@ extension ClusterState {
         } catch {
             jobTable.deny(job, because: error, at: time, in: context, into: &acceptance)
         }
+        updateScanLock(of: id, at: time, into: &acceptance)
         recordUse(by: job, at: time, into: &acceptance)
     }
 
@@ -113,7 +118,8 @@ extension ClusterState {
             jobTable.updateDatasets(of: job.id) { $0.firstUse = time }
         }
         guard job.state.isFinal else { return }
-        for id in pinned.inputs { datasets.markUsed(id, at: time) }
+        // A scan is no use, or daily advisories would keep every image for ever.
+        for id in pinned.inputs where !job.specification.scansImage { datasets.markUsed(id, at: time) }
         acceptance.provenance.append(ProvenanceRecord(job))
         jobTable.updateDatasets(of: job.id) { $0.isRecorded = true }
     }
@@ -137,10 +143,7 @@ extension ProvenanceRecord {
         inputs = Set(pinned?.inputs ?? []).sorted()
         outputs = pinned?.outputs ?? []
         imageDigests = pinned?.imageDigests ?? []
-        switch specification.image {
-        case .registry(let text), .rootFolder(let text), .rootArchive(let text): image = text
-        case .ociFolder(let path, let tag), .ociArchive(let path, let tag): image = path + (tag.map { ":\($0)" } ?? "")
-        }
+        image = job.pinnedImage.name
         command = Self.shortened(specification.command + specification.arguments)
         var places: [String] = specification.mounts.filter { !$0.isReadOnly }.map(\.source)
         places += job.writtenVolumes.map { "volume:\($0)" }

@@ -13,7 +13,7 @@ extension ClusterState {
         visit(.usingDatasets) { job in
             needs.versions.formUnion(job.datasets?.inputs ?? [])
             if let output = job.specification.outputDataset { needs.names.insert(output) }
-            for reference in job.specification.datasets?.map(\.reference) ?? [] {
+            for reference in job.specification.datasetReferences {
                 guard reference.name.isPersonal, let dataset = datasets[reference.name] else { continue }
                 needs.names.insert(dataset.name)
                 if let number = reference.number ?? dataset.newestUsable?.id.number {

@@ -17,7 +17,9 @@ extension ClusterState {
             case .account(let name): return shares.account(name)?.hasMember(user) == true
             }
         }
-        return held.contains { $0.access == .write } ? .write : held.first?.access
+        // Scans run as the users whose images they examine.
+        let common: DatasetAccess? = dataset.name == access.advisories ? .read : nil
+        return held.contains { $0.access == .write } ? .write : held.first?.access ?? common
     }
 
     /// A data set, if the user has this access to it.
@@ -76,11 +78,15 @@ extension ClusterState {
             let dataset = try dataset(name, for: user, to: .write, at: time)
             if let newest = dataset.newestUsable, newest.content == new.content, !newest.holders.isEmpty {
                 table.markUsed(newest.id, at: time)
-                break
+            } else {
+                log([try versionAddedEvent(table.add(new, to: dataset, by: user, at: time))], by: user, at: time)
             }
-            log([try versionAddedEvent(table.add(new, to: dataset, by: user, at: time))], by: user, at: time)
-        case .addDatasetOutput(let content, let id, let incarnation, let time):
-            try addOutput(content, of: id, incarnation, to: &table, at: time)
+            // An unchanged version may be from before images were recognized.
+            if has(.imageFacts), let image = new.image, let newest = table[name]?.newestUsable {
+                table.describe(newest.id, as: image)
+            }
+        case .addDatasetOutput(let content, let id, let incarnation, let time, let image):
+            try addOutput(content, image, of: id, incarnation, to: &table, at: time)
             acceptance.changed = [id]
         case .manageDataset(let change, let name, let user, let isAdministrator, let time):
             let events = try execute(change, on: name, in: &table, by: user, isAdministrator, at: time)
@@ -106,6 +112,7 @@ extension ClusterState {
             let followers = jobs(in: .blockQueue(id)).filter { $0.datasets?.imageDigests.isEmpty == true }
             acceptance.changed = ([id] + followers.map(\.id)).sorted()
             for id in acceptance.changed { jobTable.updateDatasets(of: id) { $0.imageDigests.append(digest) } }
+        case .recordImageScan(let scan, let id): try record(scan, of: id, in: &table)
         case .finishWithdrawalMail(let mail): table.pendingMails.removeAll { $0 == mail }
         case .adoptDatasetVersion(let note, let holders, let user, let time):
             log([try versionAddedEvent(table.adopt(note, holders: holders))], by: user, at: time)
@@ -139,6 +146,7 @@ extension ClusterState {
 
     private mutating func addOutput(
         _ content: DatasetContent,
+        _ image: ImageFacts?,
         of id: JobID,
         _ incarnation: Incarnation,
         to table: inout DatasetTable,
@@ -158,6 +166,7 @@ extension ClusterState {
             at: time,
             producer: (id, pinned.inputs, job.specification.allowedSites)
         )
+        if has(.imageFacts), let image { table.describe(version.id, as: image) }
         let event = try versionAddedEvent(version)
         auditLog.add(event.message, reason: event.reason, by: job.submitter, at: time, in: AuditSubject(job))
         jobTable.updateDatasets(of: id) { $0.outputs.append(version.id) }

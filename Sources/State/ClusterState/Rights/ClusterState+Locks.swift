@@ -45,7 +45,8 @@ extension ClusterState {
         }
         if shares.account(job.shareAccount)?.excludes(job.submitter) == true { return .membershipEnded }
         let queue = job.specification.scheduling.queue.flatMap(shares.queue)
-        return queue?.formerAccounts?.contains(job.shareAccount) == true ? .queueClosed : nil
+        if queue?.formerAccounts?.contains(job.shareAccount) == true { return .queueClosed }
+        return awaitsImageScan(job) ? .imageScan : nil
     }
 
     private func admissionTime(of job: JobRecord) -> Timestamp {

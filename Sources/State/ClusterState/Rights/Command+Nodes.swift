@@ -40,7 +40,8 @@ extension Command {
         case .gang(.memberReady(let job, _, _, _)): .job(job)
         case .memory(.reportMemoryShortage(let job, _, _, _)): .job(job)
         case .migration(let command): command.senderRequirement
-        case .dataset(.addDatasetOutput(_, let job, _, _)), .dataset(.reportImage(let job, _)): .job(job)
+        case .dataset(.addDatasetOutput(_, let job, _, _, _)), .dataset(.reportImage(let job, _)): .job(job)
+        case .dataset(.recordImageScan(let scan, _)): scan.job.map(SenderRequirement.job)
         case .dataset(.holdDataset(_, let node, _)): .itself(node)
         // Applying these commands ignores the tasks of other nodes.
         case .flow(.leaseTasks(_, _, let node, _)), .flow(.reportTasks(_, let node, _)): .itself(node)

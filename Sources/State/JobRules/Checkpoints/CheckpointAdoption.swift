@@ -101,7 +101,7 @@ extension JobChange {
                 "It ran again before checkpoint \(newest.generation) was adopted. Check its mounted files."
             )
         }
-        if record.specification.datasets != nil, record.datasets?.firstUse ?? time > newest.taken {
+        if !record.specification.datasetReferences.isEmpty, record.datasets?.firstUse ?? time > newest.taken {
             try warnAboutFiles("Checkpoint \(newest.generation) may have read other versions of its data sets.")
         }
         try requestRestore(newest.generation, by: user)

@@ -88,6 +88,8 @@ package struct RunHistory: Sendable, Codable, Equatable {
             switch job.image {
             case .ociFolder(let path, let tag), .ociArchive(let path, let tag): "\(path):\(tag ?? "")"
             case .rootFolder(let name), .rootArchive(let name), .registry(let name): name
+            // Without the version, as a tag stands for all images that it has named.
+            case .dataset(let reference): JobSpecification.ImageSource.dataset(DatasetReference(reference.name)).name
             }
         let parts = [baseName(of: job), image, job.workingDirectory ?? "", "\(job.memberCount)"]
         let commands = job.steps?.flatMap(\.command) ?? job.command

@@ -12,6 +12,8 @@ package enum AccessLock: String, Sendable, Codable {
     case membershipEnded
     /// The job's account may no longer use the job's queue.
     case queueClosed
+    /// An image rule needs a scan of the job's image, which has not ended.
+    case imageScan
 }
 
 extension JobRecord {
@@ -32,6 +34,8 @@ extension JobRecord {
         case nil: return nil
         case .ownerDisabled: return "Its owner \(submitter) is disabled. \(enableRemedy)"
         case .ownerRevoked: return "Its owner \(submitter) was revoked. \(enableRemedy)"
+        case .imageScan:
+            return "Waits for the scan of its image; see `godwit image show \(imageVersion?.description ?? "")`."
         case .queueClosed:
             let ownerRemedy = isApplied ? "Apply it again" : "Use `godwit job update --queue`"
             return "Its queue is no longer for account '\(shareAccount)'. \(ownerRemedy) to choose another queue."
@@ -66,7 +70,10 @@ extension JobTable {
         if let sentence = change.record.lockMessage {
             change.emitAndUnassign(JobEvent(.suspended, reason: Reason(.held), sentence))
         } else {
-            change.emitAndUnassign(JobEvent(.admitted, code: "released", "Its owner may run it again."))
+            let sentence =
+                record.lock == .imageScan
+                ? "It no longer waits for a scan of its image." : "Its owner may run it again."
+            change.emitAndUnassign(JobEvent(.admitted, code: "released", sentence))
         }
         store(change, into: &acceptance)
     }

@@ -65,6 +65,7 @@ struct CheckpointArchiveHandler: Sendable {
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
         var specification = try await secrets.decrypted(job).standalone
         specification.datasets = job.pinnedDatasets
+        specification.image = job.pinnedImage
         let archive: any OutgoingArchive
         do {
             archive = try await checkpoints.store.export(
@@ -162,7 +163,7 @@ struct CheckpointArchiveHandler: Sendable {
         if request.hasInto {
             let target = try await lookup.authorizedJob(request.into, call)
             let existing = target.specification
-            guard existing.image == specification.image, existing.command == specification.command else {
+            guard target.pinnedImage == specification.image, existing.command == specification.command else {
                 throw RPCFailure(
                     .conflict,
                     "the checkpoint is of '\(description.name)', whose image or command differs from that of '\(existing.name)'; "

@@ -47,7 +47,7 @@ extension ServiceView {
                 wire.createdBy = version.by.rawValue
                 wire.createdUnixSeconds = version.created.seconds
                 wire.failure = version.failure?.message ?? ""
-                wire.image = state.job(version.template)?.specification.pinnedImageText ?? ""
+                wire.image = state.job(version.template)?.pinnedImageText ?? ""
                 switch version.cause {
                 case .applied: wire.cause = "applied"
                 case .restarted: wire.cause = "restarted"
@@ -127,12 +127,13 @@ extension ServiceView {
     }
 }
 
-extension JobSpecification {
+extension JobRecord {
     fileprivate var pinnedImageText: String {
-        switch image {
+        switch pinnedImage {
+        case .dataset: pinnedImage.name
         case .registry(let reference): String(reference.trimmingPrefix("docker://"))
         case .ociFolder(let path, _), .ociArchive(let path, _), .rootFolder(let path), .rootArchive(let path):
-            path + (files.imageDigest.map { "@sha256:\($0)" } ?? "")
+            path + (specification.files.imageDigest.map { "@sha256:\($0)" } ?? "")
         }
     }
 }

@@ -248,8 +248,3 @@ package struct AdmissionChain: Sendable {
         return ""
     }
 }
-
-extension Reason.Code {
-    /// No image rule allows the job's image.
-    static let imageNotTrusted = Self(rawValue: "imageNotTrusted")
-}

@@ -12,14 +12,30 @@ import Transport
 extension ContentService: DatasetSupplier {
     package func fetchDatasets(of id: JobID) async throws {
         let job = try await files.record(id)
-        for (version, _) in try await inputs(of: job) {
-            if has(version), entry(of: version).hasTree || version.isInFolder { continue }
-            try await files.withInputProgress("data set \(version.id)", to: job) { progress in
-                try await fetch(version, for: id, progress, retries: TransferRetries())
-                guard case .storage(_, let login) = version.content.origin else { return }
-                try await cacheBucket(of: version, key: key(named: login, of: version, for: id), progress)
-            }
+        for (version, _) in try await inputs(of: job) { try await download(version, for: job) }
+    }
+
+    private func download(_ version: DatasetVersion, for job: JobRecord) async throws {
+        if has(version), entry(of: version).hasTree || version.isInFolder { return }
+        try await files.withInputProgress("data set \(version.id)", to: job) { progress in
+            try await fetch(version, for: job.id, progress, retries: TransferRetries())
+            guard case .storage(_, let login) = version.content.origin else { return }
+            try await cacheBucket(of: version, key: key(named: login, of: version, for: job.id), progress)
         }
+    }
+
+    package func imageLayout(of id: JobID) async throws -> String {
+        let job = try await files.record(id)
+        guard let pinned = job.imageVersion, let version = await replica.state.datasets[pinned], version.isUsable,
+            job.datasets?.denial == nil
+        else { throw Self.failure("It may no longer read its image") }
+        try await download(version, for: job)
+        let entry = entry(of: version)
+        entry.touch()
+        guard !entry.isDamaged else {
+            throw Self.failure("The only copy of the image \(version.id) is damaged; \(Self.damageRemedy)")
+        }
+        return entry.treePath
     }
 
     package func datasetMounts(of id: JobID) async throws -> [SuppliedMount] {
@@ -57,12 +73,15 @@ extension ContentService: DatasetSupplier {
             try await self.copy(missing, from: folder, into: target)
         }
         let content = DatasetContent(manifest)
+        let tree = store.entry(manifest.digest, of: name).treePath
+        let image = await onThread { StoredLayout(manifest, in: tree) }?.facts(writtenBy: job.specification)
         try await files.retryingDuringElections {
             let command = DatasetCommand.addDatasetOutput(
                 content,
                 job: key.job,
                 incarnation: key.incarnation,
-                time: now()
+                time: now(),
+                image: image
             )
             do {
                 if let refusal = try await replica.propose(.dataset(command)).refusal { throw refusal }

@@ -7,6 +7,8 @@ package protocol DatasetSupplier: Sendable {
     func fetchDatasets(of job: JobID) async throws
     /// Downloads the job's data sets if necessary, and opens them for mounting.
     func datasetMounts(of job: JobID) async throws -> [SuppliedMount]
+    /// Downloads the data set with the job's image if necessary, and returns its folder.
+    func imageLayout(of job: JobID) async throws -> String
     /// Stores a local folder as a version of the job's `output.dataset`; may be repeated.
     func storeDataset(_ folder: String, of key: ContainerKey) async throws
 }

@@ -58,7 +58,7 @@ struct SubmountHook: JobHook {
         }
         let job = plan.specification
         let hasReadOnlyMounts = job.mounts.contains(where: \.isReadOnly) || job.volumes.contains(where: \.isReadOnly)
-        if host?.usesPRoot == true, hasReadOnlyMounts || job.usesDatasets {
+        if host?.usesPRoot == true, hasReadOnlyMounts || job.datasets != nil {
             await context.warnAboutFiles(Self.metadataWarning)
         } else if host?.usesPRoot == true, !job.runsOnNodeFiles, record.arrayID == nil {
             await context.recordEvent(JobEvent(.warned, Self.imageMetadataNote))

@@ -20,6 +20,8 @@ package struct ImageAccess: Sendable {
     package var login: (name: String, value: @Sendable () async throws -> [UInt8])?
     /// The digest of an uploaded archive, and a function that returns its local path.
     package var upload: (digest: String, file: @Sendable () async throws -> String)?
+    /// The image, if it is stored as a data set.
+    package var dataset: DatasetImage?
     /// Fetches the image, or its pinned version, from another node; rethrows the given error if no node has it.
     package var fetchFromPeer: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?
     /// Queries a reference's digest more cheaply than skopeo; the second argument is the content of the auth file.

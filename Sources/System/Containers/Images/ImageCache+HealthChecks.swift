@@ -40,6 +40,6 @@ extension ImageCache {
     }
 
     private func healthCheckFile(_ key: ImageKey, _ source: JobSpecification.ImageSource) throws -> String {
-        "\(folder)/\(key)/health-\(try RunningDigest.of(text: Self.sourceName(of: source)))"
+        "\(folder)/\(key)/health-\(try RunningDigest.of(text: source.name))"
     }
 }

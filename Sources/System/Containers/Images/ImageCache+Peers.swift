@@ -20,7 +20,7 @@ extension ImageCache {
                 (try? PathGuard(configuration: configuration, securityContext: securityContext).open(path, for: .image))
                     != nil
             }
-        case .rootFolder: false
+        case .rootFolder, .dataset: false
         }
     }
 

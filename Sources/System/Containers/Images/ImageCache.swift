@@ -69,13 +69,14 @@ package actor ImageCache {
         access: ImageAccess = ImageAccess()
     ) async throws -> PreparedImage {
         if let denial = access.denial { throw ContainerError(.pathRefused, denial.reason, remedy: denial.remedy) }
+        if let key = access.dataset?.key, (pinned?.key ?? key) == key, let image = stored(key) { return image }
         do {
             let image = try await prepareLocally(source, pinned, securityContext, access)
             if access.needsHealthCheck { await fetchHealthCheck(of: image.key, from: source, access) }
             return image
         } catch let error as ContainerError where error.code == .imageMissing {
             switch source {
-            case .rootFolder: throw error
+            case .rootFolder, .dataset: throw error
             case .registry where pinned == nil && RegistryFault(error) == nil: throw error
             default: break
             }
@@ -121,7 +122,7 @@ package actor ImageCache {
         guard let pinned, image.key != pinned.key.origin else { return image }
         throw ContainerError(
             .imageMissing,
-            "The image \(pinned.key) is not on this node any more, and \(Self.sourceName(of: source)) now holds another one, \(image.key).",
+            "The image \(pinned.key) is not on this node any more, and \(source.name) now holds another one, \(image.key).",
             remedy: "Put the image back where it came from, or restart the job with the current image."
         )
     }
@@ -134,6 +135,7 @@ package actor ImageCache {
         let accessKey = [
             access.cacheScope, access.pull.rawValue,
             access.upload.map { "\(access.user?.rawValue ?? "") \($0.digest)" },
+            access.dataset?.digest,
             access.connectionRefusal == nil ? nil : access.user?.rawValue,
         ]
         var identity = Preparation(source: Array("\(source)".utf8), securityContext: securityContext, access: accessKey)
@@ -165,13 +167,15 @@ package actor ImageCache {
     ///   - limit: the target size of the cache.
     ///   - keeping: images of containers and checkpoints that exist.
     ///   - sparing: the minimum idle time; a job may not yet have recorded an image that it has just prepared.
+    ///   - discarding: images that are removed whatever the limit, unless they are in `keeping`.
     /// - Returns: the keys of the evicted images.
     /// - Throws: ``ContainerError`` when a folder cannot be removed.
     @discardableResult
     package func collectGarbage(
         limit: ByteCount,
         keeping: Set<ImageKey>,
-        sparing: Duration = .zero
+        sparing: Duration = .zero,
+        discarding: Set<ImageKey> = []
     ) throws -> [ImageKey] {
         let now = WallClock.now()
         var eviction = ImageEviction()
@@ -197,8 +201,9 @@ package actor ImageCache {
             let parts = Set([path] + ownBlobs + (image.layers ?? []).map(layers.path))
             unusedBlobs.subtract(ownBlobs)
             eviction.sizes[path] = image.layers == nil ? image.size : .zero
-            let isKept = used > now - sparing || keeping.contains(image.key)
-            eviction.entries.append(.init(parts: parts, lastUsed: used, isKept: isKept))
+            let isDiscarded = discarding.contains(image.key) && !keeping.contains(image.key)
+            let isKept = !isDiscarded && used > now - sparing || keeping.contains(image.key)
+            if !isDiscarded { eviction.entries.append(.init(parts: parts, lastUsed: used, isKept: isKept)) }
             // Each open view holds a file descriptor.
             if !isKept { stacks[image.key] = nil }
         }
@@ -333,15 +338,6 @@ package actor ImageCache {
     }
 
     // MARK: Error messages
-
-    static func sourceName(of source: JobSpecification.ImageSource) -> String {
-        switch source {
-        case .ociFolder(let path, let reference), .ociArchive(let path, let reference):
-            path + (reference.map { ":\($0)" } ?? "")
-        case .rootFolder(let path), .rootArchive(let path): path
-        case .registry(let reference): reference
-        }
-    }
 
     nonisolated func diskFullError(_ activity: String) -> ContainerError {
         ContainerError(

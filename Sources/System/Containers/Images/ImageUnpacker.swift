@@ -92,6 +92,7 @@ struct ImageUnpacker: Sendable {
                 try FileSystem.writeAtomically(image.key.rawValue, to: keyFile)
             }
             return image
+        case .dataset: return try await unpack(access.dataset, named: source.name)
         case .registry(let reference):
             // skopeo's other transports, such as `oci:`, name a local path after the colon, so check access to that
             // path.

@@ -80,8 +80,7 @@ package struct NodeFiles: Sendable {
 
     /// Returns the image that a job is pinned to, if it is in the cache.
     package func cachedImage(of job: JobRecord) async -> PreparedImage? {
-        if case .rootFolder = job.specification.image { return nil }
-        guard let pinned = jobImages.image(of: job.id) else { return nil }
+        guard job.specification.image.isSentToPeers, let pinned = jobImages.image(of: job.id) else { return nil }
         return await images.image(pinned.key)
     }
 
@@ -95,14 +94,14 @@ package struct NodeFiles: Sendable {
         return await images.has(job.image, under: securityContext, access)
     }
 
-    /// Returns a job's image for another node, and fetches it if necessary; nil for a root folder, which is not copied.
+    /// Returns a job's image for another node, and fetches it if necessary; nil if it is not sent to peers.
     package func imageForPeer(
         of job: JobRecord,
         under securityContext: SecurityContext?,
         access makeAccess: () async throws -> ImageAccess
     ) async throws -> PreparedImage? {
         let source = job.specification.image
-        if case .rootFolder = source { return nil }
+        guard source.isSentToPeers else { return nil }
         if let image = await cachedImage(of: job) { return image }
         try await requireResponsive(job.specification.imagePaths)
         var access = try await makeAccess()
@@ -111,6 +110,13 @@ package struct NodeFiles: Sendable {
         let image = try await images.prepare(source, under: securityContext, access: access)
         pin(image.pin, of: job.id, isStored: true)
         return image
+    }
+
+    /// Removes unpacked images, and returns whether a job still keeps one of them.
+    package func discardImages(_ keys: Set<ImageKey>) async throws -> Bool {
+        let pinned = jobImages.all
+        try await images.collectGarbage(limit: .bytes(.max), keeping: pinned, sparing: .seconds(60), discarding: keys)
+        return !keys.isDisjoint(with: pinned)
     }
 
     /// Throws if the file system of one of the paths does not answer.
@@ -122,6 +128,16 @@ package struct NodeFiles: Sendable {
                 "The file system of \(path) does not answer.",
                 remedy: "An administrator must check its server."
             )
+        }
+    }
+}
+
+extension JobSpecification.ImageSource {
+    /// A root folder is used in place, and a data set has transfers of its own, which check grants and sites.
+    fileprivate var isSentToPeers: Bool {
+        switch self {
+        case .rootFolder, .dataset: false
+        case .ociFolder, .ociArchive, .rootArchive, .registry: true
         }
     }
 }

@@ -18,9 +18,16 @@ extension SystemContainerHost {
         return image
     }
 
+    /// The credentials, rules and sources for the job's image.
+    func imageAccess(of job: JobID) async -> ImageAccess {
+        var access = await supplier.imageAccess(of: job)
+        access.dataset?.fetch = { [datasets] in try await datasets.imageLayout(of: job) }
+        return access
+    }
+
     /// Prepares exactly the pinned image, as a checkpoint requires.
     func prepareImage(_ plan: ContainerPlan, pinned: PinnedImage) async throws -> PreparedImage {
-        let access = await supplier.imageAccess(of: plan.key.job)
+        let access = await imageAccess(of: plan.key.job)
         let image = try await images.prepare(
             plan.specification.image,
             pinned: pinned,
@@ -37,9 +44,9 @@ extension SystemContainerHost {
     /// array on this node.
     func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         let owner = plan.array ?? plan.key.job
-        let access = await supplier.imageAccess(of: plan.key.job)
-        // The pin of a job with steps may be that of another step.
-        if plan.specification.steps == nil,
+        let access = await imageAccess(of: plan.key.job)
+        // The pin of a job with steps may be that of another step. A data set is pinned in the cluster's state.
+        if plan.specification.steps == nil, plan.specification.imageDataset == nil,
             let existingPin = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
             let image = await images.image(existingPin.key)
         {
@@ -50,9 +57,10 @@ extension SystemContainerHost {
             nodeFiles.pin(existingPin, of: plan.key.job, isStored: image.size > .zero)
             return image
         }
+        let wasCached = await images.isCached(access.dataset)
         let image = try await images.prepare(plan.specification.image, under: plan.securityContext, access: access)
         for job in [plan.key.job, owner] { nodeFiles.pin(image.pin, of: job, isStored: image.size > .zero) }
-        if image.size > .zero { await collectImages() }
+        if image.size > .zero, !wasCached { await collectImages() }
         return image
     }
 
