@@ -89,6 +89,7 @@ struct JobKeyTests {
         ],
         ["name": "a", "image": "/i", "nodes": 2, "hostNetwork": true, "devices": ["example.com/rdma=all"]],
         ["name": "a", "image": "/i", "nestedContainers": true],
+        ["name": "a", "image": "/i", "output": ["to": "/o", "prefix": "/w", "paths": ["/w/a/x", "/w/b/x"]]],
         ["name": "a", "image": "/i", "datasets": [["name": "ada~code@2", "to": "/work", "copy": true]]],
         ["name": "a", "image": "/i", "output": ["dataset": "model", "always": true]],
         ["name": "a", "image": "/i", "files": [["from": "/src", "to": "/src", "exclude": [".git", "*.log"]]]],

@@ -4,7 +4,7 @@ import Testing
 @testable import Containers
 
 struct OutputPlanTests {
-    private func plan(_ paths: [String]) throws -> OutputPlan {
+    private func plan(_ paths: [String], prefix: String? = nil) throws -> OutputPlan {
         let layer = "/tmp/godwit-output-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileSystem.removeAll(layer) }
         let files = [
@@ -16,7 +16,7 @@ struct OutputPlanTests {
             try FileSystem.replace("\(layer)/\(file)", with: "")
         }
         try FileSystem.link(layer + "/r/away", to: layer + "/r/one")
-        return try OutputPlan(paths: paths, layer: layer) { path in
+        return try OutputPlan(paths: paths, prefix: prefix, layer: layer) { path in
             FileSystem.status(layer + path).map { _ in path == "/" ? "" : path }
         }
     }
@@ -31,6 +31,11 @@ struct OutputPlanTests {
         let plan = try plan(paths)
         #expect(plan.items.map(\.name) == names)
         #expect(plan.missing.isEmpty && plan.warnings.isEmpty)
+    }
+
+    @Test func `With a prefix, names are relative to it`() throws {
+        let plan = try plan(["/r/one/m.pt", "/r/two/*/m.pt", "/r/a.*"], prefix: "/r")
+        #expect(plan.items.map(\.name) == ["one/m.pt", "two/deep/m.pt", "a.csv"])
     }
 
     @Test func `A path without matches is reported as missing`() throws {

@@ -55,7 +55,14 @@ extension JobKey {
                 "stores the job's output as `stdout` and `stderr` when it ends; each task or run gets a "
                     + "numbered folder"
             )
-            .field(\.files.output, read: { $0.output($1) }, write: { $0?.document }),
+            .custom { parser, root in
+                guard let node = root["output"] else { return }
+                let output = parser.output(node)
+                parser.job.files.output = output
+            } write: { job in
+                let document = job.files.output?.document
+                return job.outputPrefix.flatMap { document?.setting("prefix", to: .text($0)) } ?? document
+            },
         JobKey("output.to", "a folder on the node, or `s3://BUCKET/PREFIX`").help(
             "the destination; existing files are overwritten"
         ),
@@ -75,6 +82,8 @@ extension JobKey {
             ),
         JobKey("output.paths[].required", "`true` or `false`", default: "`false`").since(10)
             .help("the job fails if it is missing"),
+        JobKey("output.prefix", "absolute path in the container", default: "none").since(11)
+            .help("a folder that holds all `paths`; they are then stored under their paths relative to it"),
         JobKey("output.login", "a secret").help("a secret with the credentials for S3"),
         JobKey("pull", "`newer`, `always` or `missing`", default: "`newer`").since(9)
             .help(

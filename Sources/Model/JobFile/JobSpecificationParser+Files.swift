@@ -214,6 +214,11 @@ extension JobSpecificationParser {
             place = mapping["to"]
             paths = mapping["paths"]
             login = mapping["login"]
+            let prefix = mapping["prefix"].flatMap { containerPath($0, "output.prefix") }
+            job.outputPrefix = prefix
+            if prefix != nil, job.isMirrored {
+                reader.report(node.position, "output.prefix", "a mirrored job cannot have it; remove it")
+            }
             if let name = mapping["dataset"] {
                 guard let output = datasetOutput(name, in: mapping) else { return nil }
                 return adding(paths, to: output, at: node)
@@ -247,7 +252,12 @@ extension JobSpecificationParser {
         if listed.contains(where: \.isRequired) { output.requiredPaths = listed.filter(\.isRequired).map(\.path) }
         var names: Set = [JobOutput.streamNames.output[...], JobOutput.streamNames.errors[...]]
         let plain = output.paths.filter { !JobOutput.isPattern($0) }
-        for case let name? in plain.map({ $0.split(separator: "/").last }) where !names.insert(name).inserted {
+        let start = job.outputPrefix.map { $0 == "/" ? $0 : $0 + "/" }
+        if let start, let outside = output.paths.first(where: { !$0.utf8.starts(with: start.utf8) }) {
+            reader.report(node.position, "output.prefix", "\(outside) is not below it; name a folder above all paths")
+        }
+        let stored = plain.map { path in start.map { path.trimmingPrefix($0) } ?? path.split(separator: "/").last }
+        for case let name? in stored where !names.insert(name).inserted {
             reader.report(
                 paths?.position ?? node.position,
                 "output.paths",

@@ -15,6 +15,7 @@ package struct ContainerOutput: Sendable {
     /// `paths`.
     package func moveFiles(
         _ paths: [String],
+        prefix: String? = nil,
         withholding secrets: [String],
         to target: String,
         staging: [StagedOutput]? = nil
@@ -44,7 +45,7 @@ package struct ContainerOutput: Sendable {
             }
             plan =
                 try staging.map { try OutputPlan(staging: $0, layer: folder.upper, resolve: resolve) }
-                ?? OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
+                ?? OutputPlan(paths: paths, prefix: prefix, layer: folder.upper, resolve: resolve)
             // Ignore a failure, so that the output is stored even if the disk is too full to save the plan.
             bestEffort("save the output plan") {
                 try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)

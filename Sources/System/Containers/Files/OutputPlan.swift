@@ -36,22 +36,28 @@ package struct OutputPlan: Sendable, Codable, Equatable {
 
     /// Creates the plan for `output.paths`.
     ///
-    /// `resolve` follows the container's symlinks, and returns nil for a path that is not in `layer`.
-    package init(paths: [String], layer: String, resolve: (String) throws -> String?) throws {
+    /// `resolve` follows the container's symlinks, and returns nil for a path that is not in `layer`. With a
+    /// `prefix`, which is a folder above all paths, the names are relative to it.
+    package init(paths: [String], prefix: String? = nil, layer: String, resolve: (String) throws -> String?) throws {
+        let depth = prefix?.split(separator: "/").count
         var literalItems = [Item]()
         var matched = [Item]()
         for path in paths {
             let names = path.split(separator: "/").map(String.init)
             // Try the literal path first, because a file's name may contain a wildcard character.
             if let source = try resolve(path), !source.isEmpty {
-                literalItems.append(Item(source: source, name: names.last ?? ""))
+                let name = names.dropFirst(depth ?? max(0, names.count - 1)).joined(separator: "/")
+                literalItems.append(Item(source: source, name: name))
                 continue
             }
             let fixed = names.prefix { !JobOutput.isPattern($0) }
             var found: [Item] = []
             if fixed.count < names.count, let folder = try resolve("/" + fixed.joined(separator: "/")) {
                 found = try matches(of: Array(names[fixed.count...]), in: layer + folder).map {
-                    Item(source: "\(folder)/\($0)", name: $0)
+                    Item(
+                        source: "\(folder)/\($0)",
+                        name: (fixed.dropFirst(depth ?? fixed.count) + [$0]).joined(separator: "/")
+                    )
                 }
             }
             if found.isEmpty { missing.append(path) }

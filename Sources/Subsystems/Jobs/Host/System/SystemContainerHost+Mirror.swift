@@ -20,6 +20,7 @@ extension SystemContainerHost {
             try mirrored?.copyOut(paths, withholding: secrets, to: target)
                 ?? runtime.output(of: container).moveFiles(
                     paths,
+                    prefix: job.specification.outputPrefix,
                     withholding: secrets,
                     to: target,
                     staging: job.specification.files.stageOut
