@@ -238,8 +238,10 @@ static int fill_request(X509_REQ *request, EVP_PKEY *key, const char *uri) {
     STACK_OF(X509_EXTENSION) *extensions = sk_X509_EXTENSION_new_null();
     int done = name != NULL && extensions != NULL && sk_X509_EXTENSION_push(extensions, name) > 0;
     if (!done) X509_EXTENSION_free(name);
+    // Ed25519 takes no digest.
+    const EVP_MD *digest = EVP_PKEY_get_base_id(key) == NID_ED25519 ? NULL : EVP_sha256();
     done = done && X509_REQ_set_version(request, 0) == 1 && X509_REQ_set_pubkey(request, key) == 1
-        && X509_REQ_add_extensions(request, extensions) == 1 && X509_REQ_sign(request, key, EVP_sha256()) > 0;
+        && X509_REQ_add_extensions(request, extensions) == 1 && X509_REQ_sign(request, key, digest) > 0;
     sk_X509_EXTENSION_pop_free(extensions, X509_EXTENSION_free);
     return done;
 }

@@ -15,13 +15,19 @@ package struct Enrolment: Sendable {
     /// Connects to the agent at an address.
     package typealias Connect = @Sendable (_ address: String, TLSContext) async throws -> RPCClient
 
+    /// Where the new key comes from; a retry must use the same one.
+    private enum KeySource {
+        /// A file that keeps it until the certificate is stored.
+        case file(String)
+        case given(TokenKey)
+    }
+
     private let credential: IdentityBundle
     private let requestedIdentity: PeerIdentity
     /// The CA fingerprint from the invitation token; nil with a bootstrap certificate, whose bundle includes the CA.
     private let caFingerprint: String?
     private let deadline: Timestamp
-    /// The file that keeps the new key until the certificate is stored, because a retry must use the same key.
-    private let keyFile: String
+    private let keySource: KeySource
 
     /// How long enrolment with a token retries while no agent answers.
     private static let tokenTimeout = Duration.seconds(30)
@@ -38,7 +44,7 @@ package struct Enrolment: Sendable {
         credential = bundle
         caFingerprint = nil
         deadline = bundle.certificate.notAfter
-        keyFile = file + ".key"
+        keySource = .file(file + ".key")
         requestedIdentity = .node(cluster: cluster, site: site, node: name, role: .worker)
     }
 
@@ -46,11 +52,20 @@ package struct Enrolment: Sendable {
     ///
     /// `file` is where the identity will be stored.
     package init(_ token: InvitationToken, for identity: PeerIdentity, file: String) throws {
+        try self.init(token, for: identity, keySource: .file(file + ".key"))
+    }
+
+    /// Creates an enrolment with an invitation token that writes no file.
+    package init(_ token: InvitationToken, for identity: PeerIdentity, key: TokenKey) throws {
+        try self.init(token, for: identity, keySource: .given(key))
+    }
+
+    private init(_ token: InvitationToken, for identity: PeerIdentity, keySource: KeySource) throws {
         credential = try token.key.bundle(in: token.cluster)
         requestedIdentity = identity
         caFingerprint = token.caFingerprint
         deadline = WallClock.now() + Self.tokenTimeout
-        keyFile = file + ".key"
+        self.keySource = keySource
     }
 
     /// Asks the agents in turn until one answers, and hands the new identity to `store`.
@@ -66,9 +81,16 @@ package struct Enrolment: Sendable {
         guard !addresses.isEmpty else {
             throw RPCFailure(.invalid, "specify the agents to contact, with cluster.join or --join")
         }
-        var mayBeIssued = FileSystem.exists(keyFile)
-        defer { if !mayBeIssued { bestEffort("remove an unused key") { try FileSystem.removeAll(keyFile) } } }
-        let pending = try PendingCertificate(of: credential, for: requestedIdentity, keyFile: keyFile)
+        let keyFile: String? = if case .file(let path) = keySource { path } else { nil }
+        var mayBeIssued = keyFile.map { FileSystem.exists($0) } ?? false
+        defer {
+            if !mayBeIssued, let keyFile { bestEffort("remove an unused key") { try FileSystem.removeAll(keyFile) } }
+        }
+        let pending =
+            switch keySource {
+            case .file(let path): try PendingCertificate(of: credential, for: requestedIdentity, keyFile: path)
+            case .given(let key): try PendingCertificate(of: credential, for: requestedIdentity, key: key)
+            }
         let tls = try TLSContext(.client, credential)
         let began = ContinuousClock.now
         var backoff = Backoff(first: .milliseconds(100), maximum: .seconds(caFingerprint == nil ? 5 : 1))

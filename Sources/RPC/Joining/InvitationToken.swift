@@ -26,7 +26,7 @@ package struct InvitationToken: Sendable {
     package let addresses: [String]
     /// The fingerprint of the cluster's root CA, 64 hexadecimal digits.
     let caFingerprint: String
-    let key: TokenKey
+    package let key: TokenKey
 
     private static let prefix = "godwit1-"
     private static let limitBytes = 16 << 10
@@ -81,7 +81,7 @@ package struct InvitationToken: Sendable {
     /// Reads a token, or the whole line that `invite` printed.
     ///
     /// Line breaks within the token do not matter.
-    init(_ text: String) throws {
+    package init(_ text: String) throws {
         guard text.utf8.count <= Self.limitBytes, let start = text.firstRange(of: Self.prefix) else {
             throw RPCFailure(
                 .invalid,

@@ -124,6 +124,14 @@ package struct PendingCertificate: Sendable {
         request = try CertificateRequest(for: requestedIdentity, key: key).pem
     }
 
+    /// Creates a request for the identity `other` with a key that the caller can make again.
+    package init(of bundle: IdentityBundle, for other: PeerIdentity, key: TokenKey) throws {
+        oldBundle = bundle
+        requestedIdentity = other
+        self.key = key.key
+        request = try CertificateRequest(for: other, key: key.key).pem
+    }
+
     /// Verifies the issuer's reply and returns the new identity bundle.
     ///
     /// The certificate must match the requested identity and the new key, come from a trusted CA, and be valid now. A

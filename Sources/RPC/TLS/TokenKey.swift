@@ -10,7 +10,7 @@ package struct TokenKey: Sendable {
     package let secret: [UInt8]
     /// SHA-256 of the public key, 64 hexadecimal digits.
     package let hash: String
-    private let key: PrivateKey
+    let key: PrivateKey
 
     /// Creates the key from a token's secret.
     package init(secret: [UInt8]) throws {
