@@ -358,6 +358,8 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
 
     // MARK: Checkpoints
 
+    func endSSHConnections(of key: ContainerKey) {}
+
     func prepareCheckpoint(_ key: ContainerKey, specification: JobSpecification) async throws -> CheckpointFolders {
         try await perform(.prepareCheckpoint, key)
         return CheckpointFolders(root: "/memory/\(key)-checkpoint")

@@ -1,5 +1,5 @@
-# What install-criu and install-wireguard share: their arguments, and a package of Debian's newest suite, unpacked and not installed.
-# Who reads this has set `package`, `wanted` (the same for people), `root` and `usage`.
+# What the install-* scripts share: their arguments, and packages of Debian's newest suite, unpacked and not installed.
+# Who reads this has set `package` (one, or an array), `wanted` (the same for people), `root` and `usage`.
 
 readonly suite=sid me=${0##*/}
 force=no
@@ -156,7 +156,7 @@ CONF
         # apt accepts fewer characters in a file name than a file system.
         cp "$source" "$work/parts/godwit.${source##*.}"
         status=0
-        { apt update && apt install --yes --download-only "$package"; } || status=$?
+        { apt update && apt install --yes --download-only "${package[@]}"; } || status=$?
         ((status != 0)) || break
         { printf '%s\n' "From this source:"; cat "$source" "$work/log"; } >>"$work/failures"
     done

@@ -19,6 +19,7 @@
 #include <sys/eventfd.h>
 #include <sys/fsuid.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
@@ -108,6 +109,23 @@ void godwit_allow_all_processors(void) {
 }
 
 int godwit_set_subreaper(int on) { return prctl(PR_SET_CHILD_SUBREAPER, (unsigned long)on, 0, 0, 0); }
+
+int godwit_sealed_file(const char *name, const void *bytes, size_t count) {
+    // Kernels before 6.3 refuse MFD_EXEC and F_SEAL_EXEC, which keeps the mode from being changed.
+    enum { EXECUTABLE = 0x10, SEAL_MODE = 0x20 };
+    int file = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING | EXECUTABLE);
+    if (file < 0 && errno == EINVAL) file = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (file < 0) return -1;
+    int seals = F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE;
+    errno = ENOMEM;
+    if (write(file, bytes, count) == (ssize_t)count &&
+        (fcntl(file, F_ADD_SEALS, seals | SEAL_MODE) == 0 || fcntl(file, F_ADD_SEALS, seals) == 0))
+        return file;
+    int code = errno;
+    close(file);
+    errno = code;
+    return -1;
+}
 
 int godwit_boot_timer(void) { return timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK); }
 

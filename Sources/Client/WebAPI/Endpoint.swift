@@ -32,6 +32,7 @@ struct Endpoint: Sendable {
         /// JSON with status 202 while the operation is in progress; once it has ended, JSON or a file.
         case pending([any Message.Type])
         case redirect
+        case webSocket
     }
 
     let verb: HTTPMethod

@@ -6,6 +6,9 @@ internal import Waiting
 
 /// An extra process in a running container, as started by `job exec` or an interactive job.
 package struct ContainerCommand: Sendable {
+    /// Ends the name of an ssh server's folder.
+    fileprivate static let sshSuffix = "-ssh"
+
     /// The `runc exec` process, which forwards input, output and the exit code.
     package let program: AttachedProgram
     fileprivate let group: any ProcessGroup
@@ -34,19 +37,47 @@ package struct ContainerCommand: Sendable {
         for pid in (try? group.processes()) ?? [] where pid != first { try? ProcessControl.signal(SIGKILL, to: pid) }
     }
 
-    /// Kills every process in the command's session, and removes the command's files.
+    /// Ends the command's processes, and removes its files.
     package func terminate() {
         Self.terminate(folder, in: group)
         program.kill()
         interactiveContainer?.hangUp()
     }
 
+    /// An ssh server gets time to leave its detached processes to the job, also if the container is frozen at present.
     fileprivate static func terminate(_ folder: String, in group: any ProcessGroup) {
-        let session = session(folder)
-        for pid in (try? group.processes()) ?? [] where getsid(pid) == session {
+        guard let server = sshServer(folder, in: group) else { return kill(folder, in: group) }
+        try? ProcessControl.signal(SIGHUP, to: server)
+        Task(name: "ssh.end") {
+            _ = try? await waitUntil(within: .seconds(600), every: .milliseconds(100)) {
+                sshServer(folder, in: group) == nil
+            }
+            kill(folder, in: group)
+        }
+    }
+
+    private static func kill(_ folder: String, in group: any ProcessGroup) {
+        for pid in processes(of: folder, among: (try? group.processes()) ?? []) {
             try? ProcessControl.signal(SIGKILL, to: pid)
         }
         bestEffort("remove a command's folder") { try FileSystem.removeAll(folder) }
+    }
+
+    /// The processes of a command's session and, for an ssh server, which starts further sessions, its descendants.
+    fileprivate static func processes(of folder: String, among all: [Int32]) -> Set<Int32> {
+        guard let session = session(folder) else { return [] }
+        var found = Set(all.filter { getsid($0) == session })
+        var unvisited = folder.hasSuffix(sshSuffix) ? Array(found) : []
+        while let pid = unvisited.popLast() {
+            unvisited += ProcessTree.children(of: pid).filter { found.insert($0).inserted }
+        }
+        return found
+    }
+
+    /// The first process of a running ssh server; nil for another command.
+    fileprivate static func sshServer(_ folder: String, in group: any ProcessGroup) -> Int32? {
+        guard folder.hasSuffix(sshSuffix), let pid = session(folder) else { return nil }
+        return (try? group.processes())?.contains(pid) == true ? pid : nil
     }
 
     /// Reads the command's session ID, which is its PID because runc makes it a session leader.
@@ -94,7 +125,7 @@ extension ContainerRuntime {
     /// Starts a program in a container, with the user, environment and limits of its init process.
     ///
     /// Empty `arguments` start the main program of an interactive container. A program that cannot be started exits
-    /// with 255 and runc's message.
+    /// with 255 and runc's message. `SSHServer.command` starts the node's ssh server.
     package func run(_ arguments: [String], in id: ContainerID, terminal: TerminalSize?) throws -> ContainerCommand {
         let container = try existingFolder(of: id)
         let specification = try container.readSpecification()
@@ -122,9 +153,25 @@ extension ContainerRuntime {
         // A job without capabilities runs as a mapped Unix user, whose groups runc must not look up.
         if process.capabilities.bounding.isEmpty { process.user.additionalGids = nil }
         if terminal != nil, !process.env.contains(where: { $0.hasPrefix("TERM=") }) { process.env.append("TERM=xterm") }
-        let folder = "\(container.path)/command-\(UInt64.random(in: 0 ... .max))"
+        var folder = "\(container.path)/command-\(UInt64.random(in: 0 ... .max))"
+        var inherited: [Int32] = []
+        if arguments == SSHServer.command {
+            guard !container.hasForegroundEngine, terminal == nil else {
+                throw ContainerError(
+                    .settingInvalid,
+                    "The ssh server runs only under runc, not under Apptainer or PRoot, and only for `godwit ssh proxy`.",
+                    remedy: "Use `godwit job exec` with a program of the image."
+                )
+            }
+            let files = try SSHServerFiles.shared()
+            files.configure(&process)
+            inherited = files.descriptors
+            folder += ContainerCommand.sshSuffix
+        }
         let document = try JSONEncoder().encode(process)
-        let execArguments = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
+        let execArguments =
+            ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid"]
+            + (inherited.isEmpty ? [] : ["--preserve-fds", "\(inherited.count)"]) + [id.rawValue]
         var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + execArguments)
             .withStandardUmask
         let program = try withErrorContext("starting a program in the container") { () throws(SystemError) in
@@ -139,7 +186,12 @@ extension ContainerRuntime {
                     pidFile: folder + "/pid"
                 )
             }
-            return try AttachedProgram(command, terminal: terminal, isRaw: !container.hasForegroundEngine)
+            return try AttachedProgram(
+                command,
+                terminal: terminal,
+                isRaw: !container.hasForegroundEngine,
+                inherited: inherited
+            )
         }
         let interactiveContainer = arguments.isEmpty ? container : nil
         interactiveContainer?.signalInit(InitProcess.attachedSignal)
@@ -160,6 +212,17 @@ extension ContainerRuntime {
         try await container.waitForCommands(within: .seconds(5)) { _ in true }
     }
 
+    /// Ends the ssh connections, so that the last checkpoint of a container includes what was detached from them.
+    package func endSSHConnections(in id: ContainerID) async throws {
+        let container = try folder(of: id)
+        let group = try group(of: id)
+        try await waitUntil(within: .seconds(6), every: .milliseconds(20)) {
+            let servers = container.commands.compactMap { ContainerCommand.sshServer($0, in: group) }
+            for server in servers { try? ProcessControl.signal(SIGHUP, to: server) }
+            return servers.isEmpty
+        }
+    }
+
     /// Waits for commands that runc is still starting.
     ///
     /// A checkpoint would mistake them for processes of the job that have a socket to the outside.
@@ -174,8 +237,14 @@ extension ContainerRuntime {
 
     /// The container's processes, excluding `job exec` commands, which checkpoints omit.
     package func ownProcesses(of id: ContainerID) throws -> [Int32] {
-        let sessions = try folder(of: id).commands.compactMap(ContainerCommand.session)
-        return try group(of: id).processes().filter { sessions.isEmpty || !sessions.contains(getsid($0)) }
+        let all = try group(of: id).processes()
+        let commands = Set(try folder(of: id).commands.flatMap { ContainerCommand.processes(of: $0, among: all) })
+        return all.filter { !commands.contains($0) }
+    }
+
+    /// The processes of the container's `job exec` commands and ssh connections.
+    func commandProcesses(of id: ContainerID) throws -> [Int32] {
+        try folder(of: id).commands.flatMap { ContainerCommand.processes(of: $0, among: try group(of: id).processes()) }
     }
 
     /// Kills the `job exec` commands and the interactive program to which an earlier agent was attached.

@@ -6,8 +6,8 @@ package import LinuxSystem
 @safe package final class RunningDigest {
     /// The hash algorithm.
     ///
-    /// MD5 is used only as a checksum, where a protocol requires it.
-    package enum Algorithm { case sha256, md5 }
+    /// MD5 and SHA-1 are used only as checksums, where a protocol requires them.
+    package enum Algorithm { case sha256, md5, sha1 }
 
     private let context: OpaquePointer
 
@@ -15,7 +15,8 @@ package import LinuxSystem
     package init(_ algorithm: Algorithm = .sha256) throws(SystemError) {
         guard let context = unsafe EVP_MD_CTX_new() else { throw SystemError("begin", "a digest", code: ENOMEM) }
         unsafe self.context = context
-        guard unsafe EVP_DigestInit_ex(context, algorithm == .md5 ? EVP_md5() : EVP_sha256(), nil) == 1 else {
+        let kind = unsafe algorithm == .md5 ? EVP_md5() : algorithm == .sha1 ? EVP_sha1() : EVP_sha256()
+        guard unsafe EVP_DigestInit_ex(context, kind, nil) == 1 else {
             throw SystemError("begin", "a digest", code: ENOTSUP)
         }
     }

@@ -76,8 +76,14 @@ package final class AttachedProgram: Sendable {
     private let exitTask: Task<ProcessExit?, Never>
 
     /// Starts the child; `isRaw` passes every key through, for a program that creates its own terminal.
-    package init(_ command: ProgramCommand, terminal size: TerminalSize? = nil, isRaw: Bool = true) throws(SystemError)
-    {
+    ///
+    /// Without a terminal, the child also gets the descriptors `inherited`, from number 3 on.
+    package init(
+        _ command: ProgramCommand,
+        terminal size: TerminalSize? = nil,
+        isRaw: Bool = true,
+        inherited: [Int32] = []
+    ) throws(SystemError) {
         let pid: Int32
         if let size {
             let (primary, secondary) = try Self.terminal(size, isRaw: isRaw)
@@ -95,7 +101,8 @@ package final class AttachedProgram: Sendable {
                 command,
                 standardInput: inputPipe.reading.descriptor.rawValue,
                 standardOutput: outputPipe.writing.descriptor.rawValue,
-                standardError: errorPipe.writing.descriptor.rawValue
+                standardError: errorPipe.writing.descriptor.rawValue,
+                inherited: inherited
             )
             withExtendedLifetime((inputPipe, outputPipe, errorPipe)) {}
             output = outputPipe.reading

@@ -5,7 +5,7 @@ package enum BundledPrograms {
         .map { FileSystem.parent(of: FileSystem.parent(of: $0)) }
         .flatMap { FileSystem.exists($0 + "/lib/ld.so") && FileSystem.exists($0 + "/libexec/runc") ? $0 : nil }
 
-    /// The installation folders: the package's, then the one used by `install-criu` and `install-wireguard`.
+    /// The installation folders: the package's, then the one used by `install-criu` and its like.
     private static let installFolders = ["/usr/lib/godwit", "/opt/godwit"]
 
     /// The candidate paths of CRIU, in order of preference.
@@ -14,6 +14,8 @@ package enum BundledPrograms {
     /// The candidate paths of wireguard-go, in order of preference.
     static let wireGuard: [String] =
         (archive == nil ? installFolders : []).map { $0 + "/wireguard/bin/wireguard-go" } + ["wireguard-go"]
+    /// The candidate folders of the ssh server for containers, in order of preference.
+    package static let sshServer: [String] = (archive.map { [$0] } ?? installFolders).map { $0 + "/ssh/lib" }
 
     /// The shell for Godwit's own scripts.
     package static let shell = archive.map { $0 + "/libexec/sh" } ?? "/bin/sh"

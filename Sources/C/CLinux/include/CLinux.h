@@ -57,6 +57,9 @@ void godwit_allow_all_processors(void);
 /// prctl(PR_SET_CHILD_SUBREAPER).
 int godwit_set_subreaper(int on);
 
+/// An executable memfd_create(2) file with these bytes, which nobody can change any more.
+int godwit_sealed_file(const char *_Nonnull name, const void *_Nullable bytes, size_t count);
+
 /// timerfd_create(2) on CLOCK_BOOTTIME, which goes on while the machine is suspended; readable when the moment has come.
 int godwit_boot_timer(void);
 

@@ -101,6 +101,10 @@ struct OpenAPI {
                 "content": ["text/event-stream": ["schema": ["type": "string"], "x-data": reference(to: type)]],
             ]
         case .file(let mediaType): return ["description": "A download.", "content": .object([mediaType: [:]])]
+        case .webSocket:
+            return [
+                "description": "A WebSocket. Binary frames carry the bytes, and text frames are messages for the user."
+            ]
         case .redirect: return ["description": "A redirect for the browser."]
         }
     }

@@ -100,11 +100,12 @@ actor CheckpointShell {
         let key = subject.key
         switch effect {
         case .prepare:
-            begin(.requested, then: .prepared) { [self] in
+            begin(.requested, then: .prepared) { [self, request = core.request] in
                 // Check the store first, so that the job is not frozen in vain.
                 if let diskProblem = await checkpointStore.mountProblem() {
                     throw CopyProblem.unavailable(reason: diskProblem)
                 }
+                if request.stopsContainer { try await host.endSSHConnections(of: key) }
                 await keep(try await host.prepareCheckpoint(key, specification: subject.specification))
             }
         case .freeze:

@@ -6,6 +6,8 @@ package import Copies
 package protocol CheckpointHost: ContainerHost {
     /// Creates the folders for a dump, or throws if the container cannot be checkpointed; the container is not changed.
     func prepareCheckpoint(_ key: ContainerKey, specification: JobSpecification) async throws -> CheckpointFolders
+    /// Ends the container's ssh connections, before a checkpoint after which the container stops.
+    func endSSHConnections(of key: ContainerKey) async throws
     /// Freezes the container, and returns when all its processes have stopped.
     func freeze(_ key: ContainerKey) async throws
     func thaw(_ key: ContainerKey) async throws

@@ -12,6 +12,8 @@ struct BlockerSearch {
     let refusesStopped: Bool
     /// The peer of each Unix socket in the container's network namespace, by inode; nil if unavailable.
     let peers: [UInt32: UInt32]?
+    /// The sockets of `job exec` commands and ssh connections, to which the job may be connected.
+    let commandSockets: [TCPSocket]
 
     func run() -> [CheckpointBlocker] {
         var blockers: [CheckpointBlocker] = []
@@ -82,12 +84,13 @@ struct BlockerSearch {
     /// Finds a TCP connection that could not be restored.
     private func tcpBlocker(_ sockets: [UInt64: Int32]) -> CheckpointBlocker? {
         let all = Self.tcpSockets(among: sockets)
-        let inner = TCPSocket.selfContained(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)
+        let ends = all.map(\.socket) + commandSockets
+        let inner = TCPSocket.selfContained(of: ends, hasOwnNetwork: specification.hasOwnNetwork)
         // In a portable container CRIU is unprivileged, so it cannot preserve even internal connections.
         guard let found = all.first(where: { specification.isPortable || !inner.contains($0.socket) }) else {
             return nil
         }
-        let isPaired = TCPSocket.selfContained(of: all.map(\.socket), hasOwnNetwork: true).contains(found.socket)
+        let isPaired = TCPSocket.selfContained(of: ends, hasOwnNetwork: true).contains(found.socket)
         let usesNodeAddress = isPaired && !specification.isPortable
         return CheckpointBlocker(
             kind: .establishedTCP,

@@ -23,7 +23,8 @@ extension ContainerRuntime {
             tcpEstablished: tcpEstablished,
             specification: specification,
             refusesStopped: try !isPortable(id) && cgroup(of: id).freezerBlocksPtrace,
-            peers: peers ?? nil
+            peers: peers ?? nil,
+            commandSockets: commandSockets(of: id)
         )
         let hadStartingCommand = try hasStartingCommand(in: id)
         let blockers = search.run()
@@ -232,7 +233,7 @@ extension ContainerRuntime {
             let dumping: Duration
             do {
                 dumping = try await dumper.finish()
-                try await verifyDumpedConnections(after: options, container, wasLocked: criuLocksNetwork)
+                try await verifyDumpedConnections(of: id, after: options, container, wasLocked: criuLocksNetwork)
                 try requireNoRemappedLinks("\(options.folder)/images", of: id)
             } catch {
                 _ = try? await layer

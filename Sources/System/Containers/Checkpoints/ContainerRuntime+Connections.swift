@@ -12,6 +12,14 @@ extension ContainerRuntime {
         BlockerSearch.tcpSockets(of: (try? ownProcesses(of: id)) ?? [])
     }
 
+    /// The connected sockets of `job exec` commands and ssh connections.
+    ///
+    /// A connection between these and the job, as of `ssh -L`, counts as one within the container. After a restore the
+    /// job finds it reset, as if the client had gone.
+    func commandSockets(of id: ContainerID) -> [TCPSocket] {
+        BlockerSearch.tcpSockets(of: (try? commandProcesses(of: id)) ?? [])
+    }
+
     /// The connected sockets in a dump.
     static func tcpSockets(in images: String) -> [TCPSocket] {
         (try? OpenFiles(FileSystem.read("\(images)/files.img", limit: 256 << 20)))?.tcpSockets ?? []
@@ -22,13 +30,15 @@ extension ContainerRuntime {
     /// If runc created the namespace, the bridge buffers frames instead, but it cannot block connections within the
     /// container.
     func needsCRIULock(_ id: ContainerID, _ specification: RuntimeSpecification) -> Bool {
-        !specification.makesNetwork || !TCPSocket.selfContained(of: tcpSockets(of: id), hasOwnNetwork: true).isEmpty
+        !specification.makesNetwork
+            || !TCPSocket.selfContained(of: tcpSockets(of: id) + commandSockets(of: id), hasOwnNetwork: true).isEmpty
     }
 
     /// Rejects a dump with a connection that cannot be restored, and removes the iptables rules of a post-copy dump.
     ///
     /// The program may have opened such a connection after the check that precedes the dump.
     func verifyDumpedConnections(
+        of id: ContainerID,
         after options: CheckpointOptions,
         _ specification: RuntimeSpecification,
         wasLocked: Bool
@@ -36,7 +46,8 @@ extension ContainerRuntime {
         guard !options.tcpEstablished else { return }
         let sockets = Self.tcpSockets(in: "\(options.folder)/images")
         if options.frozenMemory != nil, !specification.hasOwnNetwork { await unlock(sockets) }
-        let kept = wasLocked ? TCPSocket.selfContained(of: sockets, hasOwnNetwork: specification.hasOwnNetwork) : []
+        let ends = sockets + commandSockets(of: id)
+        let kept = wasLocked ? TCPSocket.selfContained(of: ends, hasOwnNetwork: specification.hasOwnNetwork) : []
         guard !kept.isSuperset(of: sockets) else { return }
         throw ContainerError(
             .checkpointObstructed,

@@ -31,6 +31,10 @@ extension SystemContainerHost: CheckpointHost {
         return folders
     }
 
+    package func endSSHConnections(of key: ContainerKey) async throws {
+        try await runtime.endSSHConnections(in: id(key))
+    }
+
     package func makeRestoreFolders(_ key: ContainerKey) async throws -> CheckpointFolders {
         try makeFolders(key, "restore")
     }

@@ -41,6 +41,7 @@ extension SystemContainerHost: MigrationHost {
         let folders = try makeFolders(key, "migration")
         do {
             try await precopyStreams(of: key, into: folders)
+            try await endSSHConnections(of: key)
             try await runtime.waitForCommands(in: id(key))
             try await runtime.requireCheckpointable(
                 id(key),
