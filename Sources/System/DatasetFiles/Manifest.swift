@@ -32,6 +32,17 @@ package struct Manifest: Sendable {
         /// Whether the entry is a regular file.
         package var isFile: Bool { kind == .file || kind == .executable }
 
+        /// Whether it is a link whose target is absolute, or leaves the tree with `..`.
+        package var leadsOut: Bool {
+            guard kind == .link else { return false }
+            let slash = UInt8(ascii: "/")
+            var depth = path.utf8.count { $0 == slash }
+            for name in content.utf8.split(separator: slash) where !name.elementsEqual(".".utf8) && depth >= 0 {
+                depth += name.elementsEqual("..".utf8) ? -1 : 1
+            }
+            return depth < 0 || content.utf8.first == slash
+        }
+
         /// Whether two entries have the same metadata, ignoring file digests.
         package func isListed(as other: Entry) -> Bool {
             kind == other.kind && size == other.size && stamp == other.stamp && path == other.path

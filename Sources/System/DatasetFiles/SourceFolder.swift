@@ -17,13 +17,26 @@ package final class SourceFolder: Sendable {
     /// The folder of the last file, which the next one usually shares.
     private let parent = Mutex(Parent())
 
-    package init(_ root: PathDescriptor) { self.root = root }
+    /// Whether a file that has grown since it was listed, such as a log, is read up to its listed size.
+    private let allowsGrowth: Bool
+
+    package init(_ root: PathDescriptor, allowsGrowth: Bool = false) {
+        self.root = root
+        self.allowsGrowth = allowsGrowth
+    }
 
     /// Lists all entries in manifest order, with modification times but without digests.
-    package func list(refusingMounts: Bool = false) throws -> [Manifest.Entry] {
+    ///
+    /// `isIncluded` gets each path in depth-first order; a folder that it refuses is not opened.
+    package func list(
+        refusingMounts: Bool = false,
+        where isIncluded: (String, OpenFolder.Entry) throws -> Bool = { _, _ in true }
+    ) throws -> [Manifest.Entry] {
         var entries: [Manifest.Entry] = []
         let device = refusingMounts ? root.status?.device : nil
-        try ContentError.redactingPath("") { try list(OpenFolder(root), at: "", depth: 0, on: device, into: &entries) }
+        try ContentError.redactingPath("") {
+            try list(OpenFolder(root), at: "", depth: 0, on: device, isIncluded, into: &entries)
+        }
         return Manifest.sorted(entries)
     }
 
@@ -58,7 +71,8 @@ package final class SourceFolder: Sendable {
         let number = try inParent(of: entry.path) { try Self.open($1, in: $0, O_NONBLOCK | O_NOCTTY).release() }
         let file = OwnedDescriptor(owning: number)
         var status = stat()
-        guard unsafe fstat(number, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size == entry.size
+        guard unsafe fstat(number, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
+            status.st_size == entry.size || allowsGrowth && status.st_size > entry.size
         else { throw ContentError("a file has changed since it was listed", path: entry.path) }
         return file
     }
@@ -68,6 +82,7 @@ package final class SourceFolder: Sendable {
         at prefix: String,
         depth: Int,
         on device: UInt64?,
+        _ isIncluded: (String, OpenFolder.Entry) throws -> Bool,
         into all: inout [Manifest.Entry]
     ) throws {
         guard depth <= Self.depthLimit else { throw ContentError("folders have at most 100 levels", path: prefix) }
@@ -76,7 +91,7 @@ package final class SourceFolder: Sendable {
             if error.code == E2BIG { throw Manifest.tooLargeError }
             throw error
         }
-        for entry in found {
+        for entry in found where try isIncluded(prefix + entry.displayName, entry) {
             guard let name = entry.name else {
                 throw ContentError("a name is not UTF-8; rename it", path: "./\(prefix)")
             }
@@ -97,14 +112,22 @@ package final class SourceFolder: Sendable {
                 }
                 all.append(.init(.folder, path: path))
                 try ContentError.redactingPath(path) {
-                    try list(OpenFolder(name, in: folder), at: path + "/", depth: depth + 1, on: device, into: &all)
+                    try list(
+                        OpenFolder(name, in: folder),
+                        at: path + "/",
+                        depth: depth + 1,
+                        on: device,
+                        isIncluded,
+                        into: &all
+                    )
                 }
             case .other: throw ContentError("a data set cannot hold a device, pipe or socket; remove it", path: path)
             }
         }
     }
 
-    private func inParent<Value: Sendable>(of path: String, _ body: (Int32, String) throws -> Value) throws -> Value {
+    /// Runs `body` with the open folder of a path, which is reached without links, and the last component.
+    func inParent<Value: Sendable>(of path: String, _ body: (Int32, String) throws -> Value) throws -> Value {
         let (folder, name) = Manifest.split(path)
         let folderPath = Array((folder ?? "").utf8)
         return try parent.withLock { parent in

@@ -1,0 +1,212 @@
+internal import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// The files that a fetch would replace although no fetch wrote them as they are.
+package struct FetchConflict: Error, CustomStringConvertible {
+    /// The paths within the target.
+    package let paths: [String]
+
+    package var description: String { "the results would replace your own files or changes: \(shortList(paths))" }
+}
+
+/// Merges a version into a user's folder, which may hold other files.
+///
+/// Files are downloaded beside the ``FetchRecord``, and renamed when all are verified. No link in the folder is followed.
+package final class FetchTarget {
+    /// An entry to write, and what was in its place when the fetch was planned.
+    private struct Change {
+        let index: Int
+        let before: FileSystem.Status?
+    }
+
+    private static let lockSeconds = 60
+
+    private let root: PathDescriptor
+    private let folder: SourceFolder
+    private let manifest: Manifest
+    /// The folder of the record, locked against other fetches.
+    private let lock: OwnedDescriptor
+    private var record: FetchRecord
+    private var changes: [Change] = []
+    private var staging: TargetFolder?
+
+    /// How many files and links are already as the version has them.
+    package private(set) var unchangedCount = 0
+    /// A note about the entries that are never written.
+    package private(set) var warning: String?
+
+    /// Compares the version with the folder, which is created if it is missing.
+    ///
+    /// - Throws: ``FetchConflict`` unless `overwrites` is set, or ``ContentError``.
+    package init(_ path: String, manifest: Manifest, overwrites: Bool) throws {
+        let isNew = !FileSystem.exists(path)
+        try FileSystem.createFolder(path)
+        root = try PathDescriptor(path)
+        folder = SourceFolder(root)
+        self.manifest = manifest
+        lock = try Self.lock(root, named: path)
+        record = FetchRecord(in: "/proc/self/fd/\(lock.rawValue)")
+        if isNew { record.folders.insert("") }
+        try plan(overwrites: overwrites)
+    }
+
+    private var recordFolder: String { "/proc/self/fd/\(lock.rawValue)" }
+
+    /// How many files and links are written.
+    package var writtenCount: Int { changes.count { manifest.entries[$0.index].kind != .folder } }
+
+    /// Returns the files to download, without those of an interrupted fetch, and the writer that takes them.
+    package func prepare() throws -> (missing: Selection, writer: ContentWriter) {
+        // Staged files are numbered, so that nothing of the version's tree is made before it is complete.
+        let files = changes.map(\.index).filter { manifest.entries[$0].isFile }
+        let staged = try Manifest(
+            entries: files.map { index in
+                var entry = manifest.entries[index]
+                entry.path = Self.stagedName(index)
+                return entry
+            }
+        )
+        let name = "part-\(staged.digest.prefix(12))"
+        for other in try FileSystem.list(recordFolder) where other.hasPrefix("part-") {
+            let path = "\(recordFolder)/\(other)"
+            if other != name || FileSystem.status(path)?.kind != .folder { try FileSystem.removeAll(path) }
+        }
+        let target = TargetFolder(root: "\(recordFolder)/\(name)", manifest: staged)
+        guard unsafe mkdir(target.root, 0o777) == 0 || errno == EEXIST else {
+            throw SystemError.last("create", FetchRecord.folderName)
+        }
+        staging = target
+        let missing = try target.prepare()
+        let selection = Selection(indices: missing.indices.map { files[$0] }, offset: missing.offset)
+        return (selection, ContentWriter(missing, into: target))
+    }
+
+    /// Moves the downloaded files into place.
+    package func finish() throws {
+        guard let staging else { return }
+        // The staging folder shows what the user's umask allows.
+        let allowedMode = FileSystem.status(staging.root)?.mode ?? 0o700
+        let result = Result {
+            for change in changes {
+                let entry = manifest.entries[change.index]
+                let staged = "\(staging.root)/\(Self.stagedName(change.index))"
+                try inPlace(of: entry) { try put(entry, from: staged, at: $0, over: change.before, allowedMode) }
+                if entry.kind == .folder {
+                    record.files[entry.path] = nil
+                    record.folders.insert(entry.path)
+                } else if change.before == nil || record.files[entry.path] != nil {
+                    // A file of the user that is overwritten stays theirs, and so part of their project.
+                    record.files[entry.path] = entry.content
+                }
+            }
+        }
+        record.files = record.files.filter { FileSystem.status("\(root.path)/\($0.key)") != nil }
+        record.folders = record.folders.filter { FileSystem.status("\(root.path)/\($0)") != nil }
+        try record.write(in: recordFolder)
+        try result.get()
+        try FileSystem.removeAll(staging.root)
+    }
+
+    private func plan(overwrites: Bool) throws {
+        var conflicts: [String] = []
+        var skipped: [String] = []
+        var skippedFolders: Set<String> = []
+        var newFolders: Set<String> = []
+        for (index, entry) in manifest.entries.enumerated() {
+            let (parent, name) = Manifest.split(entry.path)
+            let isInSkipped = parent.map(skippedFolders.contains) == true
+            // git runs programs that files in `.git` name.
+            if isInSkipped || [".git", FetchRecord.folderName].contains(name.lowercased()) || entry.leadsOut {
+                if !isInSkipped { skipped.append(entry.path) }
+                skippedFolders.insert(entry.path)
+                continue
+            }
+            let status =
+                parent.map(newFolders.contains) == true ? nil : try inPlace(of: entry) { FileSystem.status($0) }
+            if status?.kind == .folder {
+                if entry.kind == .folder { continue }
+                throw ContentError("the results have a file where you have a folder; move it away", path: entry.path)
+            }
+            if let status {
+                let content = content(of: entry, status)
+                if content == entry.content, (status.kind == .file) == entry.isFile {
+                    unchangedCount += 1
+                    continue
+                }
+                if content == nil || content != record.files[entry.path] { conflicts.append(entry.path) }
+            }
+            if entry.kind == .folder { newFolders.insert(entry.path) }
+            changes.append(Change(index: index, before: status))
+        }
+        guard conflicts.isEmpty || overwrites else { throw FetchConflict(paths: conflicts) }
+        if !skipped.isEmpty { warning = "\(shortList(skipped)): .git, .godwit and links that lead out are not fetched" }
+    }
+
+    /// The digest or link target of what is in an entry's place; nil if it has none that can be read.
+    private func content(of entry: Manifest.Entry, _ status: FileSystem.Status) -> String? {
+        if status.kind == .symbolicLink { return try? inPlace(of: entry) { FileSystem.linkTarget($0) } }
+        let local = Manifest.Entry(.file, path: entry.path, size: status.size.rawValue)
+        return status.kind == .file ? try? folder.hashed([local]) { _ in }[0].content : nil
+    }
+
+    private func inPlace<Value: Sendable>(of entry: Manifest.Entry, _ body: (String) throws -> Value) throws -> Value {
+        try ContentError.redactingPath(entry.path) {
+            try folder.inParent(of: entry.path) { try body("/proc/self/fd/\($0)/\($1)") }
+        }
+    }
+
+    private func put(
+        _ entry: Manifest.Entry,
+        from staged: String,
+        at place: String,
+        over before: FileSystem.Status?,
+        _ allowedMode: UInt32
+    ) throws {
+        let status = FileSystem.status(place)
+        if status?.kind == .folder, entry.kind == .folder { return }
+        guard status == before else {
+            throw ContentError("it has changed during the download; fetch again", path: entry.path)
+        }
+        guard entry.isFile else {
+            _ = unsafe unlink(place)
+            let result = entry.kind == .folder ? unsafe mkdir(place, 0o777) : unsafe symlink(entry.content, place)
+            guard result == 0 else { throw SystemError.last("create", place) }
+            return
+        }
+        let mode = allowedMode & (entry.kind == .executable ? 0o777 : 0o666)
+        _ = unsafe chmod(staged, mode)
+        if unsafe rename(staged, place) == 0 { return }
+        guard errno == EXDEV else { throw SystemError.last("replace", place) }
+        // The folder is a mount point.
+        let copy = "\(FileSystem.parent(of: place))/.godwit-\(UInt64.random(in: 0 ... .max))"
+        defer { _ = unsafe unlink(copy) }
+        let file = try FileSystem.create(copy, mode: mode)
+        try OwnedDescriptor(opening: staged, O_RDONLY).copy(to: file, path: place)
+        try FileSystem.move(copy, to: place, durably: false)
+    }
+
+    /// A name that sorts as its index does.
+    private static func stagedName(_ index: Int) -> String { "\(Manifest.entryLimit + index)" }
+
+    private static func lock(_ root: PathDescriptor, named name: String) throws -> OwnedDescriptor {
+        let shown = "\(name)/\(FetchRecord.folderName)"
+        let path = "\(root.path)/\(FetchRecord.folderName)"
+        guard unsafe mkdir(path, 0o700) == 0 || errno == EEXIST else { throw SystemError.last("create", shown) }
+        guard FileSystem.status(path)?.kind == .folder else { throw ContentError("\(shown) is no folder; remove it") }
+        let folder = try ContentError.redactingPath(shown) {
+            try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+        }
+        var waits = 0
+        // Some network file systems cannot lock a folder, and answer with another error.
+        while flock(folder.rawValue, LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK {
+            guard waits < lockSeconds * 10 else { throw ContentError("another fetch writes to \(name); wait for it") }
+            waits += 1
+            usleep(100_000)
+        }
+        if case let ignore = "/proc/self/fd/\(folder.rawValue)/.gitignore", FileSystem.status(ignore) == nil {
+            try FileSystem.create(ignore, mode: 0o644).write(Array("*\n".utf8))
+        }
+        return folder
+    }
+}

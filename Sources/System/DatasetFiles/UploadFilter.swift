@@ -1,0 +1,170 @@
+internal import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// Which files of a folder are uploaded; `except` holds lines of a `.gitignore` file.
+package enum UploadRules: Sendable, Equatable {
+    /// Honours `.gitignore` and `.godwitignore`, and leaves out repositories, secrets, environments and fetched files.
+    case project(except: [String])
+    /// Like a project, but with `.dockerignore` in place of `.gitignore`; `file` is the Dockerfile's relative path.
+    case buildContext(file: String)
+    /// Leaves out nothing else, but warns about repositories, secrets and environments.
+    case everything(except: [String])
+
+    /// Whether the folder is one that people work in, so that what cannot be uploaded is skipped with a warning.
+    var isWorkingFolder: Bool { if case .everything = self { false } else { true } }
+}
+
+/// Applies ``UploadRules`` during a depth-first walk, and notes what the user should be told.
+final class UploadFilter {
+    /// The patterns of one file, which apply to the path without its first `depth` components.
+    private struct Layer {
+        let depth: Int
+        let patterns: PathPatterns
+    }
+
+    private let root: String
+    private let rules: UploadRules
+    /// The path from the top of the repository to the root.
+    private var outerNames: [PathPatterns.Name] = []
+    /// The files of the folders that are being walked, the weakest first.
+    private var gitLayers: [Layer] = []
+    private var ownLayers: [Layer] = []
+    private var extraPatterns: PathPatterns?
+    private var dockerPatterns: PathPatterns?
+    /// The depth of the enclosing folder that `.godwitignore` includes with `!`.
+    private var includedDepth: Int?
+    private var recorded = FetchRecord()
+
+    /// What a fetch wrote at the included paths; those that still have this content are left out later.
+    private(set) var fetched: [String: String] = [:]
+    /// The folders that are left out unless they keep a file.
+    private(set) var optionalFolders: Set<String> = []
+    /// The repositories, `.env` files and virtual environments that are uploaded, or the `.env` files that are not.
+    private(set) var notablePaths: [String] = []
+    /// The sockets, pipes and devices that are left out.
+    private(set) var specialPaths: [String] = []
+
+    init(_ root: PathDescriptor, rules: UploadRules) throws {
+        self.root = root.path
+        self.rules = rules
+        switch rules {
+        case .project(let lines), .everything(let lines):
+            extraPatterns = PathPatterns(git: Array(lines.joined(separator: "\n").utf8))
+        case .buildContext(let file):
+            let text = try [file + ".dockerignore", ".containerignore", ".dockerignore"].compactMap {
+                try Self.read("\(root.path)/\($0)", named: $0, followingLinks: true)
+            }
+            let kept = "\n!\(file)\n!\(file).dockerignore\n!.containerignore\n!.dockerignore"
+            dockerPatterns = PathPatterns(docker: (text.first ?? []) + kept.utf8)
+        }
+        if case .project = rules, let path = root.realPath { try readRepository(around: path) }
+        try enter("", depth: outerNames.count)
+    }
+
+    /// Decides about an entry, after its folder and before its content.
+    func includes(_ path: String, _ status: FileSystem.Status) throws -> Bool {
+        let isFolder = status.kind == .folder
+        let own = PathPatterns.names(of: path)
+        let isExtra = extraPatterns?.excludes(own[...], isFolder: isFolder) == true
+        guard rules.isWorkingFolder else {
+            if !isExtra, isUsuallyLeftOut(path, isFolder: isFolder) { notablePaths.append(path) }
+            return !isExtra
+        }
+        let name = Manifest.split(path).name
+        guard name != FetchRecord.folderName else { return false }
+        let names = outerNames + own
+        while gitLayers.last?.depth ?? -1 >= names.count { gitLayers.removeLast() }
+        while ownLayers.last?.depth ?? -1 >= names.count { ownLayers.removeLast() }
+        if includedDepth ?? -1 >= names.count { includedDepth = nil }
+        if let isExcluded = Self.excludes(names, isFolder: isFolder, by: ownLayers) {
+            guard !isExcluded else { return false }
+            includedDepth = includedDepth ?? names.count
+        } else {
+            guard !isExtra, Self.excludes(names, isFolder: isFolder, by: gitLayers) != true else { return false }
+            if let dockerPatterns, dockerPatterns.excludes(own[...], isFolder: isFolder) == true {
+                guard isFolder, dockerPatterns.mayInclude(below: own) else { return false }
+                optionalFolders.insert(path)
+            }
+            if isUsuallyLeftOut(path, isFolder: isFolder) {
+                if !isFolder, name != ".git" { notablePaths.append(path) }
+                return false
+            }
+        }
+        if status.kind == .other { specialPaths.append(path) }
+        if isFolder { try enter(path, depth: names.count) }
+        if includedDepth == nil {
+            if isFolder, recorded.folders.contains(path) { optionalFolders.insert(path) }
+            if !isFolder, let content = recorded.files[path] { fetched[path] = content }
+        }
+        return status.kind != .other
+    }
+
+    /// A note about the ``notablePaths`` that are uploaded.
+    func warning(about path: String, remedy: String) -> String? {
+        notablePaths.isEmpty
+            ? nil : "the upload of \(path) includes \(shortList(notablePaths)); \(remedy) leaves files out"
+    }
+
+    private func isUsuallyLeftOut(_ path: String, isFolder: Bool) -> Bool {
+        let name = Manifest.split(path).name
+        if [".git", ".env", FetchRecord.folderName].contains(name) || name.hasPrefix(".env.") { return true }
+        return isFolder && ["pyvenv.cfg", "conda-meta"].contains { FileSystem.status("\(root)/\(path)/\($0)") != nil }
+    }
+
+    private static func excludes(_ names: [PathPatterns.Name], isFolder: Bool, by layers: [Layer]) -> Bool? {
+        for layer in layers.reversed() {
+            if let verdict = layer.patterns.excludes(names[layer.depth...], isFolder: isFolder) { return verdict }
+        }
+        return nil
+    }
+
+    private func enter(_ folder: String, depth: Int) throws {
+        guard rules.isWorkingFolder else { return }
+        let prefix = folder.isEmpty ? "" : folder + "/"
+        func layer(_ name: String, followingLinks: Bool) throws -> [Layer] {
+            let text = try Self.read("\(root)/\(prefix)\(name)", named: prefix + name, followingLinks: followingLinks)
+            return text.map { [Layer(depth: depth, patterns: PathPatterns(git: $0))] } ?? []
+        }
+        ownLayers += try layer(".godwitignore", followingLinks: true)
+        // git does not follow a link of this name.
+        if case .project = rules { gitLayers += try layer(".gitignore", followingLinks: false) }
+        let record = FetchRecord(in: "\(root)/\(prefix)\(FetchRecord.folderName)")
+        for (path, content) in record.files { recorded.files[prefix + path] = content }
+        for path in record.folders { recorded.folders.insert(path.isEmpty ? folder : prefix + path) }
+    }
+
+    /// Reads the rules of the git repository that holds the root, unless they ignore the root itself.
+    private func readRepository(around path: String) throws {
+        let names = PathPatterns.names(of: path)
+        func folder(_ depth: Int) -> String {
+            String(decoding: names[..<depth].flatMap { [UInt8(ascii: "/")] + $0 }, as: UTF8.self)
+        }
+        guard let top = (0...names.count).last(where: { FileSystem.status(folder($0) + "/.git") != nil }) else {
+            return
+        }
+        var layers: [Layer] = []
+        func add(_ file: String, depth: Int) throws {
+            guard let text = try Self.read(file, named: file, followingLinks: false) else { return }
+            layers.append(Layer(depth: depth - top, patterns: PathPatterns(git: text)))
+        }
+        try add(folder(top) + "/.git/info/exclude", depth: top)
+        for depth in top..<names.count {
+            try add(folder(depth) + "/.gitignore", depth: depth)
+            if Self.excludes(Array(names[top...depth]), isFolder: true, by: layers) == true { return }
+        }
+        gitLayers = layers
+        outerNames = Array(names[top...])
+    }
+
+    /// Reads a file of patterns; nil if there is none.
+    private static func read(_ path: String, named name: String, followingLinks: Bool) throws -> [UInt8]? {
+        guard FileSystem.status(path, followingLinks: followingLinks)?.kind == .file else { return nil }
+        do { return try FileSystem.read(path) } catch {
+            throw ContentError(
+                error.code == EFBIG ? "it is larger than 1 MiB; shorten it" : "it cannot be read (\(error.reason))",
+                path: name
+            )
+        }
+    }
+}
