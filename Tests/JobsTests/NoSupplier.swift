@@ -21,7 +21,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     }
     func storeResult(_ folder: String, of call: JobID) throws -> [String] { throw UnexpectedCall() }
     func callService(for call: JobID) throws -> [String] { throw UnexpectedCall() }
-    func fetchDatasets(of job: JobID) throws { throw UnexpectedCall() }
+    func datasetCopies(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }
     func datasetMounts(of job: JobID) throws -> [SuppliedMount] { throw UnexpectedCall() }
     func imageLayout(of job: JobID) throws -> String { throw UnexpectedCall() }
     func storeDataset(_ folder: String, of key: ContainerKey) throws { throw UnexpectedCall() }

@@ -110,7 +110,7 @@ struct ContentServiceTests {
             let reader = workers[1]
             let job = try await reader.runJob(with: #""datasets": [{"name": "scans", "to": "/data"}]"#)
             let service = reader.fileServices.content
-            try await service.fetchDatasets(of: job.id)
+            _ = try await service.datasetCopies(of: job.id)
             try await leader.replica.propose(
                 .job(.requestCancel(job: job.id, grace: .zero, by: job.submitter, time: WallClock.now()))
             )

@@ -60,7 +60,7 @@ extension ClusterState {
             .access(.setImageRule), .access(.removeImageRule), .access(.setAdvisories):
             jobs(in: .usingDatasets).map(\.id)
         case .dataset(.createDataset), .dataset(.addDatasetVersion), .dataset(.addDatasetOutput),
-            .dataset(.adoptDatasetVersion):
+            .dataset(.adoptDatasetVersion), .volume(.saveVolume):
             jobs(in: .services).flatMap { jobTable.children(of: $0.id) }
         default: []
         }

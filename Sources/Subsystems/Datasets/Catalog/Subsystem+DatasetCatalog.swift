@@ -8,7 +8,7 @@ package import Replication
 package import SubsystemCore
 
 extension Subsystem {
-    /// Lists and manages data sets, traces their lineage, and ends expired grants.
+    /// Lists and manages data sets, traces their lineage, ends expired grants, and prunes personal data sets.
     package static func datasetCatalog(
         replica: Replica,
         notifier: Notifier,
@@ -19,7 +19,7 @@ extension Subsystem {
         return Subsystem(
             "catalog",
             routes: DatasetCatalog(replica: replica, now: now).routes + [lineage],
-            controllers: [GrantExpiryController()],
+            controllers: [GrantExpiryController(), PruningController()],
             services: [WithdrawalMailer(replica: replica, notifier: notifier, logger: logger, now: now)]
         )
     }

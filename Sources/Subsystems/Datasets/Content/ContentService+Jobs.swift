@@ -10,9 +10,26 @@ import Replication
 import Transport
 
 extension ContentService: DatasetSupplier {
-    package func fetchDatasets(of id: JobID) async throws {
+    package func datasetCopies(of id: JobID) async throws -> [ContainerFile] {
         let job = try await files.record(id)
-        for (version, _) in try await inputs(of: job) { try await download(version, for: job) }
+        var copies: [ContainerFile] = []
+        for (version, target, isCopy) in try await inputs(of: job) {
+            // The agent copies as root, so it must not read a folder that a user can change meanwhile.
+            guard !isCopy || !version.isInFolder else {
+                let reason = "Data set \(version.id) is a shared folder, which cannot be copied."
+                throw ContainerError(.settingInvalid, reason, remedy: "Remove `copy`, and copy it in the command.")
+            }
+            try await download(version, for: job)
+            guard isCopy else { continue }
+            let entry = entry(of: version)
+            entry.touch()
+            guard !entry.isDamaged else {
+                throw Self.failure("The only copy of data set \(version.id) is damaged; \(Self.damageRemedy)")
+            }
+            // The first entry gives the folder to the container's user, even if the image has it.
+            copies += [ContainerFile(.folder, at: target), ContainerFile(.copy(of: entry.treePath), at: target)]
+        }
+        return copies
     }
 
     private func download(_ version: DatasetVersion, for job: JobRecord) async throws {
@@ -39,9 +56,11 @@ extension ContentService: DatasetSupplier {
     }
 
     package func datasetMounts(of id: JobID) async throws -> [SuppliedMount] {
-        try await fetchDatasets(of: id)
+        let job = try await files.record(id)
+        // A restore needs no version that was copied, because the checkpoint has the copy.
+        for input in try await inputs(of: job) where !input.isCopy { try await download(input.version, for: job) }
         var mounts: [SuppliedMount] = []
-        for (version, target) in try await inputs(of: files.record(id)) {
+        for (version, target, isCopy) in try await inputs(of: files.record(id)) where !isCopy {
             let entry = entry(of: version)
             entry.touch()
             do {
@@ -90,10 +109,12 @@ extension ContentService: DatasetSupplier {
     }
 
     /// The versions that a job is pinned to, if it may still read them.
-    private func inputs(of job: JobRecord) async throws -> [(version: DatasetVersion, target: String)] {
+    private func inputs(of job: JobRecord) async throws -> [(version: DatasetVersion, target: String, isCopy: Bool)] {
         let table = await replica.state.datasets
         let usable = job.datasetMounts.compactMap { mount in
-            table[mount.version].flatMap { $0.isUsable ? (version: $0, target: mount.target) : nil }
+            table[mount.version].flatMap {
+                $0.isUsable ? (version: $0, target: mount.target, isCopy: mount.isCopy) : nil
+            }
         }
         guard usable.count == job.specification.datasets?.count, job.datasets?.denial == nil else {
             throw Self.failure("It may no longer read its data sets")

@@ -121,7 +121,7 @@ package final class ContentStore: Sendable {
 
     func entries() -> [Entry] {
         let names: [String] = (try? FileSystem.list(folder)) ?? []
-        return names.filter { isDNSLabel($0) }.flatMap { name -> [Entry] in
+        return names.filter { DatasetID(text: $0) != nil }.flatMap { name -> [Entry] in
             let digests: [String] = (try? FileSystem.list("\(folder)/\(name)")) ?? []
             return digests.map { entry($0, of: DatasetID(rawValue: name)) }
         }

@@ -27,7 +27,11 @@ struct TransferHandler: Sendable {
         let user = call.requester
         let name = reference.name
         let now = service.now()
-        if request.create { try await create(name, request, for: user) }
+        if request.create {
+            try await create(name, request, for: user)
+        } else if request.purpose == .upload, name.personalOwner == user {
+            try await createIfMissing(name, for: user)
+        }
         let state = await replica.state
         var order = WireDatasetOrder.with {
             $0.name = name.rawValue
@@ -95,6 +99,17 @@ struct TransferHandler: Sendable {
             return
         }
         try await propose(.createDataset(new, first: nil))
+    }
+
+    /// Creates a personal data set at its first upload; a removed one keeps its sites.
+    private func createIfMissing(_ name: DatasetID, for user: UserID) async throws {
+        let old = await replica.state.datasets[name]
+        guard old == nil || old?.removed != nil else { return }
+        let new = Dataset(name: name, owner: user, created: service.now(), sites: old?.sites)
+        do { try await propose(.createDataset(new, first: nil)) } catch {
+            // Two uploads may begin at once.
+            guard let dataset = await replica.state.datasets[name], dataset.removed == nil else { throw error }
+        }
     }
 
     /// Returns the nodes that can serve a transfer, preferring the agent that the user has contacted and its site.

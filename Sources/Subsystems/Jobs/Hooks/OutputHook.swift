@@ -25,10 +25,11 @@ struct OutputHook: JobHook {
             record.incarnation == key.incarnation, record.node == node, record.isFinalExit(with: exit)
         else { return [] }
         let isDataset = record.specification.outputDataset != nil
-        // A data set version must be complete, so store it only after a successful exit. In a multi-node job (gang),
-        // only the first member writes the version.
-        if isDataset, !exit.isSuccess || record.state == .stopping || record.member?.number ?? 0 > 0 { return [] }
+        // A data set version must be complete, so by default it is stored only after a successful exit. In a multi-node
+        // job (gang), only the first member writes the version.
         let output = record.specification.files.output
+        let isWanted = output?.isAlwaysStored == true || exit.isSuccess && record.state != .stopping
+        if isDataset, !isWanted || record.member?.number ?? 0 > 0 { return [] }
         let place = record.outputLocation + (record.specification.outputFolder == nil ? "" : " of node \(node)")
         let permit = context.writePermit(for: key)
         let storeTask = Task(name: "job.output") {
@@ -58,7 +59,7 @@ struct OutputHook: JobHook {
             )
         } else if output == nil {
             commands.append(note(.outputStaged(report.staging)))
-        } else {
+        } else if !report.isEmpty {
             commands.append(note(.outputStored(in: place)))
         }
         // In most gangs only the first member writes results.

@@ -126,6 +126,8 @@ package struct OutputReport: Sendable {
     var failure: String?
     /// Whether the node keeps the output that could not be stored.
     var isKept = false
+    /// Whether there was nothing to store in a data set with `output.always`.
+    var isEmpty = false
 
     /// A report of complete success.
     package init() {}

@@ -3,8 +3,8 @@ package import Containers
 
 /// Provides the data sets of jobs, and stores their output as new versions; `Datasets` implements it.
 package protocol DatasetSupplier: Sendable {
-    /// Downloads the data set versions of a job that this node lacks.
-    func fetchDatasets(of job: JobID) async throws
+    /// Downloads the data set versions of a job that this node lacks, and returns those to copy into its container.
+    func datasetCopies(of job: JobID) async throws -> [ContainerFile]
     /// Downloads the job's data sets if necessary, and opens them for mounting.
     func datasetMounts(of job: JobID) async throws -> [SuppliedMount]
     /// Downloads the data set with the job's image if necessary, and returns its folder.

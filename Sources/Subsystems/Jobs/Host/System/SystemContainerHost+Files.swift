@@ -30,8 +30,9 @@ extension SystemContainerHost {
         if let folder = plan.specification.outputFolder {
             try await runtime.userFiles.deliver(nil, to: folder, under: plan.securityContext)
         }
-        if plan.specification.datasets != nil { try await datasets.fetchDatasets(of: plan.key.job) }
-        return try await supplier.fetchInputs(of: plan.key.job, environment: plan.specification.environment)
+        let copies = plan.specification.datasets == nil ? [] : try await datasets.datasetCopies(of: plan.key.job)
+        let inputs = try await supplier.fetchInputs(of: plan.key.job, environment: plan.specification.environment)
+        return (copies + inputs.files, inputs.environment)
     }
 
     func sharedFiles(of job: JobID, _ specification: JobSpecification) async throws -> [ContainerFile] {
@@ -89,9 +90,11 @@ extension SystemContainerHost {
                         try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
                     }
                 case .dataset:
+                    report.isEmpty = try output.isAlwaysStored == true && FileSystem.list(folder).isEmpty
+                    if report.isEmpty { break }
                     // Refuse an incomplete version, because other jobs would read it at once.
                     let lacksRequired = output.requiredPaths?.contains(where: report.missingPaths.contains) == true
-                    guard !lacksRequired, try !FileSystem.list(folder).isEmpty else {
+                    guard !lacksRequired || output.isAlwaysStored == true, try !FileSystem.list(folder).isEmpty else {
                         throw ContainerError(.settingInvalid, "Files of `output.paths` are missing.", remedy: "")
                     }
                     try await datasets.storeDataset(folder, of: key)
