@@ -280,8 +280,8 @@ extension ImageCache {
     }
 }
 
-/// Records why one of skopeo's connections was blocked, since skopeo itself sees only "permission denied".
-private final class LastRefusal: Sendable {
+/// Records why a connection of skopeo or git was blocked, since the program itself sees only "permission denied".
+final class LastRefusal: Sendable {
     let text = Mutex<String?>(nil)
 
     func allows(_ refusal: String?) -> Bool {
