@@ -222,6 +222,8 @@ package struct CheckpointConfiguration: Sendable, Equatable {
 package struct ImageConfiguration: Sendable, Equatable {
     /// The disk space for unpacked images; the least recently used are evicted first.
     package var cacheLimit: ByteCount = .gibibytes(20)
+    /// The disk space for the layer caches of builds.
+    package var buildCacheLimit: ByteCount = .gibibytes(20)
     /// How long a pull may go without receiving data.
     package var pullTimeout: Duration = .seconds(900)
 }
@@ -287,6 +289,8 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var hostNetwork = false
     /// Whether jobs may start containers of their own.
     package var nestedContainers = false
+    /// Whether this node builds images, if it has buildah.
+    package var builds = true
     /// Whether jobs with `checkpoint.portable` run here.
     package var portableJobs = true
     /// The maximum number of archived jobs on this agent's disk.

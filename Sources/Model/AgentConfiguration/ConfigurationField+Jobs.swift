@@ -138,6 +138,13 @@ extension ConfigurationField {
             diskSizeRange,
             "The disk space for unpacked images; the least recently used are evicted first."
         ),
+        .bytes(
+            .images,
+            "buildCacheLimit",
+            \.images.buildCacheLimit,
+            diskSizeRange,
+            "The disk space for users' layer caches between builds."
+        ),
         .duration(
             .images,
             "pullTimeout",
@@ -356,6 +363,12 @@ extension ConfigurationField {
             "nestedContainers",
             \.limits.nestedContainers,
             "Whether jobs may run Apptainer. They then get user namespaces and FUSE, as on a login node."
+        ),
+        .flag(
+            .limits,
+            "builds",
+            \.limits.builds,
+            "Whether this node builds images, if it has buildah. Builds may mount in a user namespace."
         ),
         .flag(
             .limits,

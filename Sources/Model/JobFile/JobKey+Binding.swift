@@ -100,13 +100,13 @@ extension JobKey {
         objective kind \
         policy maxOverprogress weight account queue reservation priority timeLimit retries array schedule after \
         ifNever checkAddress notify checkpoint checkpoint.otherSite labels constraints.site constraints.node \
-        constraints spread onPartition port instances health liveness route update sleep checkService
+        constraints spread onPartition port instances health liveness route update sleep checkService build
         """
     )
 
     static let writeOrder = sections(
         """
-        name function service kind image command arguments env workingDirectory user mounts volumes hostname attended \
+        name function service kind build image command arguments env workingDirectory user mounts volumes hostname attended \
         capabilities stop logFile ulimits files envFile expandCommand secrets output pull registryLogin resources network objective \
         nodes launch exclusive hostNetwork devices nestedContainers port instances health liveness route update sleep array \
         schedule after ifNever account queue reservation priority timeLimit notify policy maxOverprogress weight \

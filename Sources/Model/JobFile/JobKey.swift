@@ -22,7 +22,7 @@ package struct JobKey: Sendable {
 
         fileprivate var declarations: [JobKey] {
             switch self {
-            case .program: JobKey.program
+            case .program: JobKey.program + JobKey.build
             case .files: JobKey.files + JobKey.staging + JobKey.datasets + JobKey.volumes
             case .resources: JobKey.resources
             case .network: JobKey.network

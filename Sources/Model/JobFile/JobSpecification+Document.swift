@@ -13,6 +13,9 @@ extension JobSpecification {
             JobKey.writeOrder.map { section in
                 if isWarm, JobSpecificationParser.containerKeys.contains(section.name) { return (section.name, nil) }
                 if steps != nil, JobSpecificationParser.stepKeys.contains(section.name) { return (section.name, nil) }
+                if build != nil, JobSpecificationParser.keysRefusedWithBuild.contains(section.name) {
+                    return (section.name, nil)
+                }
                 if isMirrored,
                     JobSpecificationParser.keysRefusedWhenMirrored.contains(where: { $0.key == section.name })
                 {

@@ -102,7 +102,7 @@ extension JobSpecificationParser {
     private static let imageKinds = ["ociLayout", "ociArchive", "rootfs", "rootfsArchive", "registry", "dataset"]
 
     mutating func image(_ root: DocumentMapping) {
-        guard job.hasContainer, root["steps"] == nil else { return }
+        guard job.hasContainer, root["build"] == nil, root["steps"] == nil else { return }
         if let image = imageSource(root) { job.image = image }
     }
 

@@ -1,9 +1,10 @@
-/// The devices, host network access and nested containers that a node's administrators allow jobs to use.
+/// The devices, host network access, nested containers and builds that a node's administrators allow jobs to use.
 package struct HostAccess: Sendable, Equatable {
     /// The key of the node label that publishes these settings.
     package static let labelKey = "godwit-host-access"
     private static let networkEntry = "network"
     private static let nestingEntry = "nested-containers"
+    private static let buildsEntry = "builds"
 
     /// The allowed devices, by CDI (Container Device Interface) name.
     ///
@@ -15,6 +16,8 @@ package struct HostAccess: Sendable, Equatable {
     package var allowsNetwork: Bool
     /// Whether jobs may start containers of their own.
     package var allowsNesting: Bool
+    /// Whether the node can and may build images.
+    package var allowsBuilds = false
 
     package init(devices: [String] = [], allowsNetwork: Bool = false, allowsNesting: Bool = false) {
         self.devices = devices
@@ -26,15 +29,17 @@ package struct HostAccess: Sendable, Equatable {
     package init(_ labels: [Label]) {
         let entries = labels.first { $0.key == Self.labelKey }?.value.split(separator: ",").map(String.init) ?? []
         self.init(
-            devices: entries.filter { $0 != Self.networkEntry && $0 != Self.nestingEntry },
+            devices: entries.filter { ![Self.networkEntry, Self.nestingEntry, Self.buildsEntry].contains($0) },
             allowsNetwork: entries.contains(Self.networkEntry),
             allowsNesting: entries.contains(Self.nestingEntry)
         )
+        allowsBuilds = entries.contains(Self.buildsEntry)
     }
 
     /// The labels that publish the settings; empty if the node allows nothing.
     package var labels: [Label] {
-        let entries = devices + (allowsNetwork ? [Self.networkEntry] : []) + (allowsNesting ? [Self.nestingEntry] : [])
+        var entries = devices + (allowsNetwork ? [Self.networkEntry] : []) + (allowsNesting ? [Self.nestingEntry] : [])
+        if allowsBuilds { entries.append(Self.buildsEntry) }
         return entries.isEmpty ? [] : [Label(key: Self.labelKey, value: entries.joined(separator: ","))]
     }
 
@@ -46,6 +51,9 @@ package struct HostAccess: Sendable, Equatable {
         }
         if job.nestsContainers, !allowsNesting {
             return "nested containers, which Apptainer needs (`limits.nestedContainers`)"
+        }
+        if job.build != nil, !allowsBuilds {
+            return "builds, which need buildah and `limits.builds` (see `godwitd doctor`)"
         }
         guard job.usesHostNetwork, job.needs(.isolation), !allowsNetwork else { return nil }
         return "isolated jobs on its own network (`limits.hostNetwork`)"
@@ -60,12 +68,15 @@ extension JobSpecification {
     package var nestsContainers: Bool { givenContainer?.nestsContainers == true }
 
     /// Whether the job asks for anything that ``HostAccess`` controls.
-    package var needsHostAccess: Bool { usesHostNetwork || nestsContainers || givenContainer?.devices != nil }
+    package var needsHostAccess: Bool {
+        usesHostNetwork || nestsContainers || givenContainer?.devices != nil || build != nil
+    }
 
     /// The reason why the job's settings rule out checkpoints and migration, or nil if they do not.
     package var checkpointBlocker: String? {
         if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
         if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }
+        if build != nil { return "it builds an image" }
         if nestsContainers { return "it starts containers of its own (`nestedContainers`)" }
         return usesHostNetwork ? "its connections belong to the nodes (`hostNetwork`)" : nil
     }

@@ -5,8 +5,8 @@ extension JobSpecification {
     /// The texts that are encrypted together with the environment's values.
     ///
     /// These are inline file contents, the query strings of file URLs, the webhook's URL after its host, private extra
-    /// keys, the environments of steps, and the input file names of a function call. The setter expects the same number
-    /// and order of strings that the getter returns.
+    /// keys, the environments of steps, the arguments of a build, and the input file names of a function call. The setter
+    /// expects the same number and order of strings that the getter returns.
     package var sensitiveFields: [String] {
         get {
             // A fast path, because this getter runs whenever a job record is stored.
@@ -14,7 +14,8 @@ extension JobSpecification {
             let fileParts =
                 (files.inputs ?? []).compactMap(\.sensitiveField) + (files.stageOut ?? []).compactMap(\.sensitiveField)
             let stepParts: [String] = (steps ?? []).flatMap(\.environment).map(\.value)
-            let parts = fileParts + stepParts
+            let buildParts: [String] = (build?.options.arguments ?? []).map(\.value)
+            let parts = fileParts + buildParts + stepParts
             return parts
                 + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
                 + privateExtraPaths.compactMap { extraKeys[$0]?.text } + (files.call?.inputs.map(\.name) ?? [])
@@ -28,6 +29,9 @@ extension JobSpecification {
             }
             for (index, output) in (files.stageOut ?? []).enumerated() where output.sensitiveField != nil {
                 updatedFiles.stageOut?[index].sensitiveField = remainingParts.popFirst()
+            }
+            for index in (build?.options.arguments ?? []).indices {
+                updatedFiles.build?.options.arguments[index].value = remainingParts.popFirst() ?? ""
             }
             files = updatedFiles
             for (index, step) in (steps ?? []).enumerated() {
@@ -58,6 +62,7 @@ extension JobSpecification {
     package mutating func copySensitiveFields(of other: JobSpecification) -> Bool {
         func targets(_ job: JobSpecification) -> [String] {
             (job.files.inputs ?? []).filter { $0.sensitiveField != nil }.map(\.target) + job.privateExtraPaths
+                + (job.build?.options.arguments ?? []).map(\.name)
         }
         guard targets(self) == targets(other), sensitiveFields.count == other.sensitiveFields.count else {
             return false

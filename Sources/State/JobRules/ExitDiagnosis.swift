@@ -23,6 +23,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
         let logs = file.map { "see \($0)" } ?? ownLog
         let victim = specification.failsOnOOM ? "a process of the job" : "it"
         switch exit {
+        case .exited(let code) where specification.build != nil:
+            message = "The build failed with exit code \(code); \(ownLog)."
         case .exited(125) where file != nil:
             message = "It ended with exit code 125; \(logs). If that file could not be opened, \(ownLog)."
         case .exited(let code) where file != nil:
@@ -129,7 +131,6 @@ package struct ExitDiagnosis: Sendable, Equatable {
     /// Explains the exit codes that have a conventional meaning in shells and container runtimes.
     private static func meaning(ofExitCode code: Int32, _ logs: String) -> String {
         switch code {
-        case 125: ": the container runtime could not run it"
         case 126: ": the command is there but cannot be executed; check its permissions and its `#!` line"
         case 127: ": the command, or a loader or library that it needs, was not found; check `command` and the image"
         case 129...192: ": a process in it was ended by \(name(ofSignal: code - 128))"

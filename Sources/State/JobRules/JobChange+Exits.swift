@@ -86,7 +86,8 @@ extension JobChange {
             } else if ExitDiagnosis.isLoss(exit) {
                 recover(exit, ran: ran, cause: cause)
             } else {
-                retry(exit, ran: ran, because: cause)
+                // The node of a failed build reports the step and its last lines as the reason for the missing image.
+                retry(exit, ran: ran, because: cause ?? (record.specification.build == nil ? nil : keptOutput))
             }
         }
     }

@@ -53,12 +53,16 @@ package struct JobFiles: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 10.
     package var call: FunctionCall?
+    /// What a build job makes its image from.
+    ///
+    /// Stored since state format 11.
+    package var build: BuildSettings?
 
     package init() {}
 
     /// The secrets that it needs, sorted.
     package var secretNames: [String] {
-        let logins = (inputs ?? []).map(\.login) + [registryLogin, output?.login, trigger?.login]
+        let logins = (inputs ?? []).map(\.login) + [registryLogin, output?.login, trigger?.login, build?.login]
         let staging = (stageOut ?? []).compactMap(\.login)
         return Set((secrets ?? []).map(\.name) + logins.compactMap(\.self) + staging).sorted()
     }

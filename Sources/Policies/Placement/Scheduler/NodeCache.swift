@@ -26,6 +26,7 @@ struct NodeCache: Sendable {
         var devices: [String]?
         var usesHostNetwork: Bool
         var nestsContainers: Bool
+        var isBuild: Bool
         var features: [NodeFeature]
         var disk: ByteCount?
         var requiredCPUs: VCPUCount?
@@ -221,6 +222,7 @@ struct NodeCache: Sendable {
             devices: record.specification.container.devices,
             usesHostNetwork: record.specification.usesHostNetwork,
             nestsContainers: record.specification.nestsContainers,
+            isBuild: record.specification.build != nil,
             features: NodeFeature.allCases.filter(record.specification.needs),
             disk: record.specification.container.disk,
             requiredCPUs: record.specification.requiredCPUs,

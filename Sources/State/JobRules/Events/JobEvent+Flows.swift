@@ -31,7 +31,7 @@ extension JobEvent {
         Self(
             .cancelled,
             reason: Reason(.dependencyFailed, job: broken.job),
-            "\(broken.unmetConditionText), so it does not run."
+            "\(broken.unmetConditionText), so it does not run." + (broken.buildFailure.map { " \($0)" } ?? "")
         )
     }
 

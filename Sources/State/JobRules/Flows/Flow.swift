@@ -85,6 +85,8 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     var isSkipped: Bool?
     /// Set once a target service has been ready, or a target job has started.
     var wasReady: Bool?
+    /// The message of a target that is a failed build of the same user; stored since state format 11.
+    var buildFailure: String?
 
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
         self.job = job

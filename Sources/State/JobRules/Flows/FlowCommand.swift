@@ -151,7 +151,10 @@ extension JobTable {
                 guard change.record.state.mayHaveContainer else {
                     throw Refusal(.stale, "Job \(job) has no container.")
                 }
-                if change.record.outputWarning != sentence { change.emit(.reported(.warned, sentence)) }
+                var isShown = change.record.outputWarning == sentence
+                // The message of a build's failure repeats the sentence.
+                if case .keepOutput = command, change.record.specification.build != nil { isShown = true }
+                if !isShown { change.emit(.reported(.warned, sentence)) }
                 if case .keepOutput = command {
                     change.record.keptOutput = sentence
                 } else {

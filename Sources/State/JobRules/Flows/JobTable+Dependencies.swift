@@ -133,6 +133,9 @@ extension JobTable {
             where !awaited.isMet && dependent.dependsOn(job, through: awaited) {
                 // If a replacement lacks the awaited task, the dependency stays as it is.
                 try? change.record.flow?.awaited?[position].update(from: job)
+                let isOwnBuild = job.specification.build != nil && job.submitter == dependent.submitter
+                change.record.flow?.awaited?[position].buildFailure =
+                    isOwnBuild && job.state == .failed ? job.message : nil
             }
             guard change.record.flow?.awaited != dependent.flow?.awaited else { continue }
             change.evaluateDependencies()

@@ -160,6 +160,8 @@ package struct AdmissionChain: Sendable {
                 if call.peer.right != .admin {
                     job.container.isIsolated = state.access.isEnforced(.privacy) ? true : nil
                 }
+                // A build gets SYS_ADMIN, which is safe only in the user namespace of an isolated job.
+                if job.build != nil { job.container.isIsolated = true }
                 if job.hasOnlyLoopback, state.assignsAddress(to: job, of: owner) {
                     job.network = JobSpecification.Network()
                 }
