@@ -18,6 +18,11 @@ package final class PathDescriptor: Sendable {
         }
     }
 
+    /// Opens one name in a folder; a symbolic link is not followed, but opened itself.
+    package init(_ name: String, in folder: PathDescriptor) throws(SystemError) {
+        descriptor = try OwnedDescriptor(opening: "\(folder.path)/\(name)", Self.pathOnlyFlag | O_NOFOLLOW)
+    }
+
     /// A /proc path to the file that stays valid while this object exists.
     ///
     /// Other processes that run as root can use the path too.

@@ -19,7 +19,7 @@ package struct ContainerIsolation: Sendable, Equatable, Codable {
 /// All nodes use the same range of host IDs, since CRIU restores the ID map that it dumped.
 package enum UserNamespace {
     /// The host ID of a container's root, at the start of a range that systemd and `/etc/subuid` do not use.
-    static let firstID: UInt32 = 0x7000_0000
+    package static let firstID: UInt32 = 0x7000_0000
     static let idCount: UInt32 = 1 << 27
 
     /// The name of the check that ``prerequisiteReport(in:)`` reports.
