@@ -270,8 +270,8 @@ let layers: [[Target]] = [
             module(
                 "JobClient",
                 [
-                    "JobModel", "JobFile", "LinuxSystem", "Digests", "YAML", "Transport", "ControlMessages", "Methods",
-                    "ForeignJobs", "Reports", protobuf,
+                    "JobModel", "JobFile", "LinuxSystem", "Digests", "DatasetFiles", "YAML", "Transport",
+                    "ControlMessages", "Methods", "ForeignJobs", "Reports", protobuf,
                 ]
             ),
             module(
@@ -382,7 +382,7 @@ let layers: [[Target]] = [
         tests("AgentTestSupport", ["Agent", "ControlAPI", lifecycle, logging, nio, protobuf]),
         tests("RuntimeTests", ["AgentTestSupport", http, logging, metrics, nio, protobuf]),
         tests("JobsTests", ["AgentTestSupport", logging, nio]),
-        tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf]),
+        tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf], data: ["Ignore"]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
         tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["StoredSchema.txt"]),
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),

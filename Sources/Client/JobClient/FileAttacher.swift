@@ -23,6 +23,7 @@ final class FileAttacher {
     private let submission: Submission
     /// Caches the attachments, because a document may be sent several times.
     private var cache: [String: WireEnclosure?] = [:]
+    private var exclusions: [String: [String]] = [:]
 
     private var files: any SubmitterFiles { submission.submitter.files }
 
@@ -39,7 +40,9 @@ final class FileAttacher {
         var seen = Set<String>()
         for job in jobs(of: document) {
             for (need, path) in job.localFiles where scope != .variables || need == .variables {
-                let digests = (job.files.inputs ?? []).filter { $0.source == .upload(path: path) }.map(\.digest)
+                let inputs = (job.files.inputs ?? []).filter { $0.source == .upload(path: path) }
+                let digests = inputs.map(\.digest)
+                let exclusions = need == .input ? inputs.first?.exclusions ?? [] : []
                 // A file that is identified by its digest may have been uploaded earlier, and need not exist locally.
                 if need == .image
                     ? job.files.imageDigest != nil : need == .input && !digests.contains(nil) && !files.exists(path)
@@ -47,9 +50,12 @@ final class FileAttacher {
                     continue
                 }
                 let key = "\(need) \(path)"
+                guard self.exclusions.updateValue(exclusions, forKey: key) ?? exclusions == exclusions else {
+                    throw RPCFailure.local("two jobs upload \(path); give both the same `exclude`")
+                }
                 if cache[key] == nil {
                     cache[key] = .some(
-                        try await attachment(need, path, isApplied: job.type.isDeclarative)
+                        try await attachment(need, path, excluding: exclusions, isApplied: job.type.isDeclarative)
                     )
                 }
                 guard case let attachment?? = cache[key] else { continue }
@@ -75,6 +81,7 @@ final class FileAttacher {
     private func attachment(
         _ need: JobSpecification.LocalFileKind,
         _ path: String,
+        excluding patterns: [String],
         isApplied: Bool
     ) async throws -> WireEnclosure? {
         var attachment = WireEnclosure()
@@ -103,7 +110,13 @@ final class FileAttacher {
         }
         attachment.isFolder = status.kind == .folder
         attachment.isExecutable = status.isExecutable
-        var upload = Upload(path: path, isFolder: status.kind == .folder, files: files)
+        var source = files
+        if need == .input, status.kind == .folder {
+            let selection = try files.excluding(patterns, in: path)
+            source = selection.files
+            if let warning = selection.warning { submission.report(.warning(warning)) }
+        }
+        var upload = Upload(path: path, isFolder: status.kind == .folder, files: source)
         try await submission.whileHashing(path) { try await upload.computeDigest() }
         attachment.sha256 = upload.digest
         if scope == .content { try await upload.send(for: submission) }

@@ -1,3 +1,4 @@
+import DatasetFiles
 import Glibc
 package import LinuxSystem
 import Transport
@@ -6,6 +7,9 @@ import Transport
 package struct LocalFiles: SubmitterFiles {
     /// The maximum size of a job document, as specified in proto/control.proto.
     package static let documentLimitBytes = 1 << 20
+
+    /// The members of the folders that are not uploaded whole.
+    private var members: [String: [String]] = [:]
 
     package init() {}
 
@@ -30,6 +34,18 @@ package struct LocalFiles: SubmitterFiles {
         return (text, unsafe String(cString: resolved))
     }
 
+    package func excluding(
+        _ patterns: [String],
+        in folder: String
+    ) throws -> (files: any SubmitterFiles, warning: String?) {
+        do {
+            let listing = try ArchiveListing(folder, excluding: patterns)
+            var files = self
+            files.members[folder] = listing.paths
+            return (files, listing.warning)
+        } catch let error as ContentError { throw RPCFailure.local(error.detail) }
+    }
+
     package func stream(
         _ path: String,
         isFolder: Bool,
@@ -45,10 +61,17 @@ package struct LocalFiles: SubmitterFiles {
             }
             // The archive must be reproducible, because it is created once for the digest and again for the upload.
             let tarOptions = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
+            let selection = members[path] == nil ? ["."] : ["--no-recursion", "--null", "--files-from", "-"]
             let tar = try AttachedProgram(
-                ProgramCommand("tar", tarOptions + ["--file", "-", "--directory", path, "."])
+                ProgramCommand("tar", tarOptions + ["--file", "-", "--directory", path] + selection)
             )
             defer { tar.kill() }
+            if let names = members[path] {
+                Task(name: "upload.names") {
+                    _ = await tar.write(Array((".\0" + names.map { "./\($0)\0" }.joined()).utf8))
+                    tar.closeInput()
+                }
+            }
             let errorOutput = Task(name: "upload.errors") { await tar.errors?.errorTail() ?? "" }
             var bytesToSkip = Int(clamping: offset)
             while let bytes = await tar.output.read() {

@@ -15,6 +15,8 @@ package struct Submission {
         case remarks([Remark])
         /// A daylight saving change skips or repeats the deadline's local time; the text says which time is used.
         case ambiguousDeadline(String)
+        /// A note about what is uploaded or left out; it may hold file names with any characters.
+        case warning(String)
         case uploading(path: String, sentBytes: UInt64, totalBytes: UInt64)
         /// An upload is complete or has failed.
         case uploadEnded

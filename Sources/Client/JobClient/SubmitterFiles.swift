@@ -16,6 +16,11 @@ package protocol SubmitterFiles: Sendable {
     /// The text of a symbolic link and its final destination; nil for anything else, and for a dangling link.
     func link(at path: String) -> (text: String, destination: String)?
 
+    /// The same files, but `stream` leaves out of a folder what lines of a `.gitignore` file match.
+    ///
+    /// The warning names what users rarely mean to upload.
+    func excluding(_ patterns: [String], in folder: String) throws -> (files: any SubmitterFiles, warning: String?)
+
     /// Streams a file, or a folder as a tar, from `offset` on; unchanged content gives the same bytes each time.
     func stream(
         _ path: String,
@@ -36,6 +41,10 @@ package struct FileStatus: Sendable {
 }
 
 extension SubmitterFiles {
+    package func excluding(_ patterns: [String], in folder: String) -> (files: any SubmitterFiles, warning: String?) {
+        (self, nil)
+    }
+
     func exists(_ path: String) -> Bool { status(path) != nil }
 
     func isFolder(_ path: String) -> Bool { status(path)?.kind == .folder }

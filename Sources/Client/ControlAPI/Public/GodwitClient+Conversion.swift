@@ -62,7 +62,7 @@ extension GodwitClient {
         submission.report = { event in
             switch event {
             case .remarks(let remarks): notes += remarks.map(JobNote.init)
-            case .ambiguousDeadline(let note): notes.append(JobNote(Remark(note: note)))
+            case .ambiguousDeadline(let note), .warning(let note): notes.append(JobNote(Remark(note: note)))
             case .uploading, .uploadEnded: break
             }
         }

@@ -182,7 +182,7 @@ final class JobFileUpload {
         submission.report = { event in
             switch event {
             case .remarks(let all): self.remarks += all.map { ($0.line > 0 ? "line \($0.line): " : "") + $0.text }
-            case .ambiguousDeadline(let text): self.remarks.append(text)
+            case .ambiguousDeadline(let text), .warning(let text): self.remarks.append(text)
             default: break
             }
         }

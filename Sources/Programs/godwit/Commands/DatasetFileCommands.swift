@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import DatasetFiles
 import JobClient
 import JobModel
 import LinuxSystem
@@ -21,11 +22,19 @@ struct DatasetSourceOptions: ParsableArguments {
     @Flag(help: "Refer to the folder, which the nodes share, instead of uploading it.")
     var shared = false
 
+    @Option(
+        help: ArgumentHelp(
+            "Leave out what this line of a .gitignore file matches; may be repeated.",
+            valueName: "pattern"
+        )
+    )
+    var exclude: [String] = []
+
     @Flag(help: "Accept files that were withdrawn from this data set.")
     var allowWithdrawn = false
 
     func validate() throws {
-        guard isDNSLabel(name) else {
+        guard DatasetID(text: name) != nil else {
             throw ValidationError("The name of a data set has 1 to 63 characters of a-z, 0-9 and -")
         }
         let isBucket = source?.contains("://") == true
@@ -38,26 +47,33 @@ struct DatasetSourceOptions: ParsableArguments {
                 "An s3:// source needs --login with the name of a secret; 'godwit secret set' stores one"
             )
         }
+        if !exclude.isEmpty, source == nil || shared || isBucket {
+            throw ValidationError("--exclude is only for a folder that is uploaded")
+        }
         if shared, source?.hasPrefix("/") != true { throw ValidationError("--shared needs the folder's absolute path") }
     }
 
     /// Adds the version, and prints the result.
     func add(_ request: WireDatasetOpenRequest, with options: ClusterOptions, in context: CommandContext) async throws {
-        let transfer = DatasetTransfer(request, options: options, in: context)
-        transfer.allowsWithdrawn = allowWithdrawn
-        let (reply, verb): (WireDatasetTransferReply, String)
-        if let source, !shared, login == nil {
-            reply = try await transfer.upload(source)
-            verb = "sent"
-        } else if let source {
-            var externalSource = WireDatasetSource()
-            externalSource.place = shared ? absolute(source, from: "/") : source
-            externalSource.login = login ?? ""
-            reply = try await transfer.scan(externalSource)
-            verb = "read"
-        } else {
-            reply = try await request.create ? transfer.create() : transfer.scan(nil)
-            verb = "read"
+        let isUpload = source != nil && !shared && login == nil
+        let reply = try await options.transfer(name, in: context) { transfer in
+            transfer.request = request
+            transfer.allowsWithdrawn = allowWithdrawn
+            guard let source else { return try await request.create ? transfer.create() : transfer.scan(nil) }
+            guard isUpload else {
+                var externalSource = WireDatasetSource()
+                externalSource.place = shared ? absolute(source, from: "/") : source
+                externalSource.login = login ?? ""
+                return try await transfer.scan(externalSource)
+            }
+            guard FileSystem.status(source, followingLinks: true)?.kind == .folder else {
+                throw ContentError("\(source) is not a folder on this machine; for one on the nodes add --shared")
+            }
+            return try await transfer.upload(source, rules: .everything(except: exclude)).version
+        }
+        let verb = isUpload ? "sent" : "read"
+        if DatasetID(rawValue: name).isPersonal {
+            context.warn("the versions of a personal data set are removed after 7 to 30 days without use")
         }
         try options.print(reply, in: context) { _ in
             guard reply.version > 0 else { return ["data set \(name) is created, without a version"] }
@@ -171,9 +187,7 @@ struct DatasetGet: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let reply = try await DatasetTransfer(.with { $0.name = name }, options: options, in: context).download(
-            to: path
-        )
+        let reply = try await options.transfer(name, in: context) { try await $0.download(to: path) }
         try options.print(reply, in: context) { _ in [reply.line("is in \(path)", "received")] }
         return .success
     }

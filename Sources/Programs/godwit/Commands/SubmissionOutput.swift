@@ -149,6 +149,7 @@ extension ClusterOptions {
                 }
                 context.diagnostics.write(lines.joined())
             case .ambiguousDeadline(let note): context.diagnostics.write("godwit: \(note)\n")
+            case .warning(let text): context.warn(text)
             case .uploading(let path, let sent, let total):
                 let now = context.now()
                 lastProgressAt = lastProgressAt ?? now
