@@ -103,6 +103,9 @@ final class PortService: Sendable {
                 "'\(name)' is a work space of \(job.submitter), and only its owner can enter it"
             )
         }
+        guard !job.specification.scansImage else {
+            throw RPCFailure(.forbidden, "'\(name)' scans an image, and nobody may enter it, so that its result holds")
+        }
         guard !job.specification.isMirrored else {
             let remedy = "try `srun --overlap --jobid \(job.mirror?.id ?? "ID") --pty bash` on the login node"
             throw RPCFailure(.conflict, "job '\(name)' is a mirrored job, and has no container; \(remedy)")

@@ -59,6 +59,9 @@ struct StoredLayout {
 
     /// The facts of the image as the output of a job.
     func facts(writtenBy job: JobSpecification) -> ImageFacts {
-        ImageFacts(digest: digest)
+        guard let build = job.build else { return ImageFacts(digest: digest) }
+        // Any other image may have inherited the annotation from its base.
+        let commit = if case .git = build.source { revision } else { String?.none }
+        return ImageFacts(digest: digest, build: .init(key: build.key, commit: commit))
     }
 }

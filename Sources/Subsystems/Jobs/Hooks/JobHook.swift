@@ -74,6 +74,7 @@ extension NodeController {
             GPULimitHook(host: host as? any GPUHost),
             TimeLimitHook(host: host),
             OutputHook(host: host),
+            ScanHook(host: host as? SystemContainerHost),
             StepHook(host: host as? SystemContainerHost),
             CallHook(host: host as? any CallHost),
             OOMKillHook(),

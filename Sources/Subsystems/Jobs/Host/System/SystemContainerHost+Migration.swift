@@ -162,7 +162,7 @@ extension SystemContainerHost: MigrationHost {
         // Fetch the files now, while the job still runs on the source.
         _ = try await sharedFiles(of: job, specification)
         _ = try await datasetMounts(of: job, specification)
-        let access = await supplier.imageAccess(of: job)
+        let access = await imageAccess(of: job)
         let prepared = try await images.prepare(
             specification.image,
             pinned: facts.image,

@@ -1,0 +1,57 @@
+import ClusterState
+import JobModel
+import LinuxSystem
+import ResourceSamples
+
+/// Reports the result of a job that has scanned an image; the cluster records a failure if the job ends without one.
+struct ScanHook: JobHook {
+    private nonisolated static let fileLimit = 256 << 20
+
+    /// Nil if containers are simulated, and so have no files.
+    let host: SystemContainerHost?
+
+    func exited(
+        _ key: ContainerKey,
+        with exit: ContainerExit,
+        lastSample: CgroupSample?,
+        in context: HookContext
+    ) async -> [Command] {
+        guard exit.isSuccess, let host, let record = await context.newestState.job(key.job),
+            record.specification.scansImage, record.incarnation == key.incarnation, record.state != .stopping,
+            let inputs = record.datasets?.inputs, inputs.count == 2
+        else { return [] }
+        var scan = ImageScan(job: record.id, advisories: inputs[1], time: context.now())
+        do {
+            let report = try await report(of: key, for: record, on: host)
+            scan = ImageScan(
+                job: scan.job,
+                advisories: scan.advisories,
+                time: scan.time,
+                findings: report.findings,
+                problem: report.problem
+            )
+        } catch {
+            if Task.isCancelled { return [] }
+            scan.problem = "Node \(context.node) could not read the report: \("\(error)".prefix(300))"
+        }
+        return [.dataset(.recordImageScan(scan, of: inputs[0]))]
+    }
+
+    private func report(
+        of key: ContainerKey,
+        for job: JobRecord,
+        on host: SystemContainerHost
+    ) async throws -> ScanReport {
+        let folder = host.outputFolder(of: key)
+        try FileSystem.createFolder(folder, mode: 0o700)
+        _ = try await host.extractFiles([ImageScanJob.reportPath, ImageScanJob.messagesPath], of: key, for: job)
+        return try await tryOnThread {
+            func read(_ path: String) throws -> [UInt8]? {
+                let file = "\(folder)/\(path.split(separator: "/").last ?? "")"
+                return FileSystem.status(file)?.kind == .file ? try FileSystem.read(file, limit: Self.fileLimit) : nil
+            }
+            let messages = String(decoding: try read(ImageScanJob.messagesPath) ?? [], as: UTF8.self)
+            return ScanReport(try read(ImageScanJob.reportPath), messages: messages)
+        }
+    }
+}
