@@ -78,6 +78,13 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "resources": ["memory": "1GiB", "maxMemory": "2GiB"]],
         ["name": "a", "image": "/i", "resources": ["licences": ["solver": "2", "cfd_v2.1@flex": "1"]]],
         ["name": "a", "image": "/i", "failOnOOM": true],
+        [
+            "service": "a", "image": ["dataset": "a"],
+            "delivery": [
+                "build": ["from": "https://example.org/a#main", "test": ["true"]], "interval": "5s", "timeLimit": "9m",
+                "secrets": [["name": "word", "env": "WORD"]], "resources": ["cpus": 2],
+            ],
+        ],
         ["name": "a", "image": "/i", "constraints": ["excludeNode": ["n1", "n2"]]],
         ["name": "a", "batchScript": "#!/bin/sh hunter2"],
         ["name": "a", "image": "/i", "progress": ["pattern": "step ([0-9]+)", "file": "/log", "total": 500]],

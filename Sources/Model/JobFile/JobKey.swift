@@ -33,7 +33,7 @@ package struct JobKey: Sendable {
             case .failure: JobKey.failureHandling
             case .flow: JobKey.flow + JobKey.steps
             case .notify: JobKey.notify
-            case .service: JobKey.service
+            case .service: JobKey.service + JobKey.delivery
             case .function: JobKey.function
             case .mirrored: JobKey.mirrored
             }

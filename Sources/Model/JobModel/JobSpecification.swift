@@ -75,6 +75,10 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 10.
     @BoxedOptional package var function: FunctionSettings?
+    /// The git branch that a service or function follows.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package var delivery: DeliverySettings?
     /// The settings of a gang (multi-node job), which its members also carry.
     ///
     /// Stored since state format 10.
@@ -100,6 +104,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenScheduling = "terms"
         case array, schedule, after, ifNever, notify, service, function, gang
         case datasets, allowedSites, estimate, steps
+        case delivery
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"

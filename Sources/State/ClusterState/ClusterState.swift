@@ -99,6 +99,7 @@ package struct ClusterState: Sendable, Equatable {
         case .flow(let command): try jobTable.apply(command, in: context)
         case .service(let command): try jobTable.apply(command, in: context)
         case .function(let command): try jobTable.apply(command, in: context)
+        case .delivery(let command): try jobTable.apply(command, in: context)
         case .gang(let command): try jobTable.apply(command, in: context)
         case .checkpoint(let command): try jobTable.apply(command, in: context)
         case .copy(let command): try jobTable.apply(command, in: context)

@@ -38,6 +38,8 @@ package indirect enum Command: Sendable, Equatable {
     case volume(VolumeCommand)
     /// Growth of memory limits.
     case memory(MemoryCommand)
+    /// Builds of the git branch that a service or function follows.
+    case delivery(DeliveryCommand)
 
     /// The subsystem's own command.
     package var content: any SubsystemCommand {
@@ -67,6 +69,7 @@ package indirect enum Command: Sendable, Equatable {
         case .dataset(let command): command
         case .volume(let command): command
         case .memory(let command): command
+        case .delivery(let command): command
         }
     }
 
@@ -85,7 +88,7 @@ package indirect enum Command: Sendable, Equatable {
             decoderEntries(Self.secret), decoderEntries(Self.invitation), decoderEntries(Self.service),
             decoderEntries(Self.function),
             decoderEntries(Self.gang), decoderEntries(Self.dataset), decoderEntries(Self.volume),
-            decoderEntries(Self.memory),
+            decoderEntries(Self.memory), decoderEntries(Self.delivery),
         ].joined()
     )
 

@@ -4,6 +4,7 @@ import ClusterState
 enum CommandFamily: CaseIterable {
     case attributed, job, flow, checkpoint, copy, steer, share, machine, migration, node, site, network, networkPolicy
     case trust, access, sealing, secret, user, invitation, service, function, gang, dataset, volume, memory
+    case delivery
 
     init(_ command: Command) {
         switch command {
@@ -32,6 +33,7 @@ enum CommandFamily: CaseIterable {
         case .dataset: self = .dataset
         case .volume: self = .volume
         case .memory: self = .memory
+        case .delivery: self = .delivery
         }
     }
 }
@@ -65,6 +67,7 @@ extension RandomCluster {
         case .dataset: .dataset(datasetCommand())
         case .volume: .volume(volumeCommand())
         case .memory: memoryCommand().map(Command.memory)
+        case .delivery: deliveryCommand()
         }
     }
 }

@@ -25,7 +25,7 @@ extension ClusterState {
         guard jobs.contains(where: \.usesDatasets) else { return [] }
         var state = self
         var created = [Dataset]()
-        for name in Set(jobs.compactMap(\.outputDataset)).sorted() {
+        for name in Set(jobs.compactMap { ($0.delivery?.job ?? $0).outputDataset }).sorted() {
             let known = datasets[name]
             if known == nil || known?.removed != nil {
                 let new = Dataset(name: name, owner: user, created: time, sites: known?.sites)
@@ -35,7 +35,7 @@ extension ClusterState {
             _ = try state.dataset(name, for: user, to: .write, at: time)
         }
         for job in jobs where job.usesDatasets {
-            guard job.startsOnEvent else {
+            guard job.startsOnEvent || job.awaitsDelivery else {
                 _ = try state.pins(of: job, for: user, at: time)
                 continue
             }

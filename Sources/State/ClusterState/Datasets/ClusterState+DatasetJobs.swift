@@ -8,7 +8,7 @@ extension ClusterState {
         let submissions: [Submission]
         switch command {
         case .job(.submit(let submission)), .service(.applyService(let submission, _)),
-            .function(.applyFunction(let submission, _, _)):
+            .function(.applyFunction(let submission, _, _)), .delivery(.beginBuild(_, _, _, let submission)):
             guard submission.specification.usesDatasets else { return [] }
             submissions = [submission]
         case .flow(.submitTogether(let first, let others)): submissions = [first] + others

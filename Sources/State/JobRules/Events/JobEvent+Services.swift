@@ -8,6 +8,7 @@ extension JobEvent {
             case .applied: "was applied by \(version.by)"
             case .restarted: "is a restart by \(version.by)"
             case .secretChanged(let name): "follows a change of the secret '\(name)'"
+            case .delivered(let commit): "has the image of commit \(commit.prefix(12))"
             }
         let sentence = "Version \(version.number) \(cause)."
         return Self(.admitted, code: "versionAdded", user: version.by, sentence, ["version": Double(version.number)])

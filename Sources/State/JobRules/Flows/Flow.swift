@@ -56,11 +56,13 @@ package struct Flow: Sendable, Codable, Equatable {
     @BoxedOptional package var taskRunTime: Duration?
     /// The address of the ``AddressLease`` that this task got last.
     var leasedAddress: IPv4Address?
+    /// Set for a service or function that follows a git branch.
+    @BoxedOptional package var delivery: DeliveryStatus?
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
         case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
-        case service, instance, function, call, member, memberNodes, leasedAddress
+        case service, instance, function, call, member, memberNodes, leasedAddress, delivery
         case sharedVerdict, hasWorkflowDeadline, isGuaranteed, startedUnguaranteed, taskRunTime
         case schedule = "turns"
     }
@@ -203,7 +205,7 @@ extension JobRecord {
 
     static let indexVariable = "GODWIT_TASK_INDEX"
     var isThrottled: Bool { flow?.isThrottled == true }
-    var hasUnmetDependencies: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
+    var hasUnmetDependencies: Bool { flow?.awaited?.contains { !$0.isMet } == true || specification.awaitsDelivery }
     /// Whether this parent may put further children into the queue.
     package var mayQueueChildren: Bool {
         state == .queued && request == nil && !hasUnmetDependencies && !isThrottled && !isOnHold

@@ -24,6 +24,9 @@ extension JobTable {
         acceptance.submitted = call.idempotencyKey.flatMap { job(submittedBy: function.submitter, withKey: $0) }
         guard acceptance.submitted == nil else { return acceptance }
         try function.requireUnlocked()
+        guard !function.specification.awaitsDelivery else {
+            throw Refusal(.conflict, "Function '\(name)' has no image yet. Call it when its first build has succeeded.")
+        }
         guard !function.isOnHold else {
             throw Refusal(
                 .conflict,

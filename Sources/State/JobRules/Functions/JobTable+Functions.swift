@@ -55,7 +55,8 @@ extension JobTable {
             first.idempotencyKey = nil
             first.flow = Flow()
             first.flow?.function = FunctionStatus(triggerSince: time)
-            let acceptance = try submit(first, in: cluster)
+            var acceptance = try submit(first, in: cluster)
+            follow(new, in: submission.id, at: time, in: cluster, into: &acceptance)
             handledObjects[submission.id] = skipped
             boundHandledObjects()
             return acceptance
@@ -78,6 +79,7 @@ extension JobTable {
         }
         change.emit(.functionUpdated(to: version, by: submission.submitter))
         store(change, into: &acceptance)
+        follow(new, in: existing.id, at: time, in: cluster, into: &acceptance)
         acceptance.submitted = existing.id
         return acceptance
     }

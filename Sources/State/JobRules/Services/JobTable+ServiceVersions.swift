@@ -48,6 +48,7 @@ extension JobTable {
             in: cluster,
             into: &acceptance
         )
+        table.follow(submission.specification, in: id, at: submission.time, in: cluster, into: &acceptance)
         self = table
         acceptance.submitted = id
         return acceptance
@@ -77,7 +78,7 @@ extension JobTable {
     }
 
     /// Stores a copy of `source` as the service's next version, and begins the rollout of that version.
-    private mutating func addVersion(
+    mutating func addVersion(
         _ source: JobRecord,
         _ cause: ServiceStatus.Version.Cause,
         to id: JobID,
@@ -115,7 +116,10 @@ extension JobTable {
         if source.specification.service?.instances != service.specification.service?.instances {
             change.record.flow?.service?.scaledTo = nil
         }
-        change.setTarget(number, template, isRollback: false)
+        // The present version keeps running undisturbed until the new one has its image.
+        if !template.specification.awaitsDelivery || service.specification.awaitsDelivery {
+            change.setTarget(number, template, isRollback: false)
+        }
         change.emitServiceEvent(.versionAdded(version))
         store(JobChange(template, at: time, in: cluster), into: &acceptance)
         store(change, into: &acceptance)

@@ -25,6 +25,9 @@ extension JobTable {
             try changeService(id, at: time, in: cluster) { [self] (change, status) throws(Refusal) in
                 let version = try status.rollbackTarget(version, of: change.record.specification.name)
                 let template = try template(version, of: status)
+                guard !template.specification.awaitsDelivery else {
+                    throw Refusal(.conflict, "Version \(version) has no image. Name another version with --to.")
+                }
                 try requireFreeRoutes(of: template, in: id, cluster)
                 change.setTarget(version, template, isRollback: true)
                 change.emitServiceEvent(.rolledBack(to: version, by: user))

@@ -9,6 +9,10 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
             case applied
             case restarted
             case secretChanged(String)
+            /// A commit of the branch that the service follows was built.
+            ///
+            /// Stored since state format 11.
+            case delivered(commit: String)
         }
 
         /// The version's number, from 1.

@@ -51,6 +51,7 @@ extension ServiceView {
                 switch version.cause {
                 case .applied: wire.cause = "applied"
                 case .restarted: wire.cause = "restarted"
+                case .delivered: wire.cause = "delivered"
                 case .secretChanged(let name):
                     wire.cause = "secretChanged"
                     wire.secret = name
