@@ -23,7 +23,6 @@ struct ComposeService {
         UnsupportedKeys("extends include", .files, "other files are not read; copy their settings into this file"),
         UnsupportedKeys("volumes_from", .volumes, RemarkText.volumes),
         UnsupportedKeys("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
-        UnsupportedKeys("build", .files, "nothing is built; the image must exist"),
         UnsupportedKeys("tty stdin_open", .unknown, "the program has no terminal and no input"),
         UnsupportedKeys("read_only", nil, RemarkText.privileges),
         UnsupportedKeys(
@@ -50,6 +49,7 @@ struct ComposeService {
         for (key, path) in [("image", "image"), ("working_dir", "workingDirectory"), ("user", "user")] {
             if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.position)) }
         }
+        readBuild(of: service, among: services)
         draft.command = words(service["entrypoint"])
         draft.arguments = words(service["command"])
         if let entry = service["entrypoint"], draft.command.isEmpty {
@@ -60,20 +60,22 @@ struct ComposeService {
         for (index, file) in (service["env_file"]?.elements ?? []).enumerated() {
             if index < 16 { read(environmentFile: file) } else { file.remark(.files, "at most 16 files are read") }
         }
-        if let environment = service["environment"] { read(environment: environment) }
+        for (name, value) in service["environment"].map(assignments) ?? [] { draft.setVariable(name, value) }
         for volume in service["volumes"]?.elements ?? [] { read(volume: volume) }
         for field in service["tmpfs"]?.elements ?? [] {
             if let path = text(field)?.cut(at: ":").head { draft.addScratchFolder(at: path, for: field) }
         }
         readFiles(of: service, root: root)
         if let field = service["pull_policy"], let word = text(field), !draft.setPullPolicy(word, from: field) {
-            field.remark(word == "build" ? .files : nil, "the registry is asked at the first start of each job")
+            let isBuilt = word == "build"
+            field.remark(nil, isBuilt ? Self.rebuildText : "the registry is asked at the first start of each job")
         }
         service["labels"]?.copyAsLabels()
         if draft.isService { read(service: service) } else { read(job: service) }
         readResources(service)
         readContainer(service)
-        root.remarkOnUnreadFields(Self.unsupportedKeys + (draft.isService ? Self.unsupportedServiceKeys : []))
+        let serviceKeys = draft.isService ? Self.unsupportedServiceKeys : []
+        root.remarkOnUnreadFields(Self.unsupportedKeys + Self.unsupportedBuildKeys + serviceKeys)
     }
 
     private func read(job service: Field) {
@@ -90,11 +92,12 @@ struct ComposeService {
         }
     }
 
-    private func read(environment: Field) {
-        for entry in environment.isList ? environment.elements : environment.entries {
-            guard let text = segments(entry)?.text else { continue }
-            let (name, value) = environment.isList ? text.cut(at: "=") : (entry.key, entry.node.isNull ? nil : text)
-            if let value = value ?? variable(name, of: entry) { draft.setVariable(name, value) }
+    /// Reads a list of `NAME=VALUE` or a mapping; a name without a value takes the submitter's.
+    func assignments(in field: Field) -> [(String, String)] {
+        (field.isList ? field.elements : field.entries).compactMap { entry in
+            guard let text = segments(entry)?.text else { return nil }
+            let (name, value) = field.isList ? text.cut(at: "=") : (entry.key, entry.node.isNull ? nil : text)
+            return (value ?? variable(name, of: entry)).map { (name, $0) }
         }
     }
 

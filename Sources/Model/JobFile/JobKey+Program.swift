@@ -1,7 +1,9 @@
 import JobModel
 
 extension JobKey {
-    static let program: [JobKey] = [
+    static let program = nameAndImage + imageBuild + command
+
+    private static let nameAndImage: [JobKey] = [
         JobKey("name", "1 to 63 of `a-z`, `0-9` and `-`")
             .help("the job's name, unique among your jobs that have not ended")
             .custom(read: { $0.name($1) }, write: { $0.type.isDeclarative ? nil : .text($0.name) }),
@@ -38,6 +40,9 @@ extension JobKey {
             .help("which image to use when an OCI layout holds several"),
         JobKey("image.sha256", "64 hexadecimal digits", default: "none").since(9)
             .help("marks an archive that was uploaded from the submitting machine; `godwit` fills it in"),
+    ]
+
+    private static let command: [JobKey] = [
         JobKey("command", "a list of texts", default: "the image's")
             .help("program and arguments; write `[sh, -c, \"...\"]` for a shell")
             .field(\.command, read: { $0.command($1) ?? [] }, write: { .texts($0) }),

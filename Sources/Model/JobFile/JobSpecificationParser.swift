@@ -10,7 +10,7 @@ package struct JobSpecificationParser {
         aliases: JobKey.aliases,
         companionKeyExample: companionKeyExample
     )
-    private let folder: String
+    let folder: String
     let now: Timestamp
     /// The specification built so far.
     var job = defaults
@@ -103,6 +103,11 @@ extension JobSpecificationParser {
 
     mutating func image(_ root: DocumentMapping) {
         guard job.hasContainer, root["build"] == nil, root["steps"] == nil else { return }
+        guard root["image"]?.value(at: "build") == nil else {
+            job.image = .unbuilt
+            _ = imageBuild(of: .mapping(["image", "service", "function"].map { ($0, root[$0]) }))
+            return
+        }
         if let image = imageSource(root) { job.image = image }
     }
 
@@ -117,13 +122,14 @@ extension JobSpecificationParser {
         }
         if case .scalar(let text, _) = node.content { return shorthand(text, at: node.position) }
         guard let mapping = reader.mapping(node, path: "image") else { return nil }
+        refuseBuildKeys(in: mapping)
         let given = Self.imageKinds.filter { mapping[$0] != nil }
         guard let kind = given.first, given.count == 1, let value = mapping[kind] else {
             let found = given.isEmpty ? "none is there" : "found \(given.joined(separator: " and "))"
             reader.report(
                 node.position,
                 "image",
-                "write exactly one of \(Self.imageKinds.joined(separator: ", ")); \(found)"
+                "write exactly one of build, \(Self.imageKinds.joined(separator: ", ")); \(found)"
             )
             return nil
         }

@@ -178,7 +178,9 @@ struct ServiceHandler: Sendable {
     }
 
     private func withPinnedImage(_ specification: JobSpecification, owner: UserID) async throws -> JobSpecification {
-        guard case .registry(let reference) = specification.image else { return specification }
+        guard case .registry(let reference) = specification.image, specification.image != .unbuilt else {
+            return specification
+        }
         var result = specification
         do {
             result.image = .registry(reference: try await dependencies.pinImage(reference, specification, owner))

@@ -128,6 +128,14 @@ package struct AdmissionChain: Sendable {
                         throw RPCFailure.notifyForbidden(job.name, refusal)
                     }
                 }
+            case .image where job.image == .unbuilt:
+                guard entry.isPlan else {
+                    throw RPCFailure(
+                        .invalid,
+                        "`image.build` works only in a job file that godwit \(productVersion) or newer submits; build "
+                            + "the image with `godwit image build --name NAME`, and write image: {dataset: NAME}"
+                    )
+                }
             case .image:
                 do { try await replica.state.access.checkImages(of: job) } catch {
                     throw RPCFailure(.forbidden, "\(error)", reason: Reason(.imageNotTrusted))
