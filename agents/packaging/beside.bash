@@ -119,7 +119,7 @@ unpack() {
     candidates "$work/candidates"
     sources=("$work"/candidates/*)
     ((${#sources[@]})) || fail "no entry below $apt_folder has the suite '${codename:-unknown}' with component main, so there is no" \
-        "archive to take $package from. Add a Debian source there, or install $wanted yourself and put it in PATH."
+        "archive to take ${package[*]} from. Add a Debian source there, or install $wanted yourself and put it in PATH."
 
     mkdir -p "$work"/cache/archives/partial "$work"/parts
     : >"$work/status"
@@ -149,7 +149,7 @@ Acquire::Retries "3";
 CONF
     apt() { apt-get -qq -c "$work/apt.conf" "$@" >"$work/log" 2>&1; }
 
-    say "downloading $package and its libraries from the suite $suite"
+    say "downloading ${package[*]} and the libraries from the suite $suite"
     for source in "${sources[@]}"; do
         rm -rf "$work"/parts/* "$work/lists"
         mkdir -p "$work/lists/partial"
@@ -162,7 +162,7 @@ CONF
     done
     ((status == 0)) || {
         cat "$work/failures" >&2
-        fail "apt could not download $package from the suite $suite of this machine's archive (see above); is it reachable?"
+        fail "apt could not download ${package[*]} from the suite $suite of this machine's archive (see above); is it reachable?"
     }
 
     packages=("$work"/cache/archives/*.deb)

@@ -171,7 +171,7 @@ prerequisites() {
     local installer process processes=() status=0
     agents/packaging/prerequisites
     # Side by side, because they mostly wait for downloads.
-    for installer in agents/packaging/install-{criu,wireguard} integration/scenarios/python/login/install install_tools; do
+    for installer in agents/packaging/install-{criu,wireguard,ssh} integration/scenarios/python/login/install install_tools; do
         "$installer" &
         processes+=($!)
     done

@@ -84,6 +84,7 @@ struct Godwit: ParsableCommand {
             "access": AccessGroup.self,
             "network": NetworkGroup.self,
             "forward": ForwardCommand.self,
+            "ssh": SSHGroup.self,
             "slurm": SlurmGroup.self,
             "completions": CompletionsCommand.self,
         ]

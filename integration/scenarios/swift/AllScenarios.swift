@@ -33,6 +33,7 @@ let scenarios: [any Scenario.Type] = [
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self, DatasetContent.self, UnknownData.self,
     DatasetBenchmark.self,
     FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
+    SSHCommands.self, SSHSessions.self,
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServerImages.self, ServiceGuards.self, ImagePulls.self, ImagesAcrossUpgrade.self,
