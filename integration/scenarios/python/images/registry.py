@@ -168,6 +168,8 @@ class Registry(http.server.ThreadingHTTPServer):
             "os": "linux",
             "config": settings,
             "rootfs": {"type": "layers", "diff_ids": [digest(gzip.decompress(data)) for data in layers]},
+            # buildah refuses a base whose history does not list its layers.
+            "history": [{"created": "2020-01-01T00:00:00Z"} for _ in layers],
         }
         manifest = {
             "schemaVersion": 2,
