@@ -35,6 +35,7 @@ let scenarios: [any Scenario.Type] = [
     FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
     SSHCommands.self, SSHSessions.self,
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
+    Delivery.self, GitSources.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServerImages.self, ServiceGuards.self, ImagePulls.self, ImagesAcrossUpgrade.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self, ServiceState.self, DatabaseFaults.self,

@@ -1,0 +1,83 @@
+"""GitSources: what a build job fetches from a repository, and what it refuses."""
+
+import json
+from typing import Any
+
+from cluster import Cluster
+from delivery.repositories import LOGIN, GitServer, Repository
+from expectations import expect, expect_equal
+
+
+def build(cluster: Cluster, name: str, source: str, *, succeeds: bool = True, **keys: Any) -> str:
+    """Runs a build job, and returns what its user is told."""
+    document = {"name": name, "build": {"from": source} | keys, "output": {"dataset": name}}
+    done = cluster.attempt("job", "submit", "-", "--wait", text=json.dumps(document))
+    said = " ".join((done.stdout + done.stderr + cluster.attempt("job", "show", name).stdout).split())
+    expect((done.returncode == 0) == succeeds, f"the build of {source} exited with {done.returncode}: {said}")
+    return said
+
+
+def references(cluster: Cluster) -> None:
+    """Branches, tags and earlier commits are built, also from a server with git's first protocol."""
+    server = GitServer(cluster, "references")
+    with server.running():
+        for name in ("new", "old"):
+            repository = Repository(server, name)
+            tagged = repository.commit("one")
+            repository.git("tag", "--annotate", "--message", "One", "v1")
+            earlier = repository.commit("two")
+            repository.commit("three", "broken")
+            for number, (reference, commit) in enumerate((("v1", tagged), (earlier, earlier))):
+                build(cluster, f"{name}-{number}", f"{repository.url}#{reference}", test=["/check"])
+                image = cluster.ask("image", "show", f"{name}-{number}")["image"]
+                expect_equal(f"the commit of {reference}", image["commit"], commit)
+            for number, (fragment, words) in enumerate((("a" * 40, "no such commit"), ("main:none", "folder"))):
+                said = build(cluster, f"{name}-wrong-{number}", f"{repository.url}#{fragment}", succeeds=False)
+                expect(words in said, said)
+
+
+def addresses(cluster: Cluster) -> None:
+    """A server on a node needs an administrator's rule, also behind a redirect, and a login follows no redirect."""
+    server = GitServer(cluster, "outer")
+    other = GitServer(cluster, "other", port=8001)
+    inner = GitServer(cluster, "inner", node=cluster.ingress)
+    repository = Repository(inner, "app")
+    repository.commit("one")
+    moved = f"{server.url}/moved/{inner.address}/app"
+    cluster.godwit("secret", "set", "git", text=LOGIN)
+    with server.running(), other.running(), inner.running():
+        for number, url in enumerate((repository.url, moved)):
+            said = build(cluster, f"refused-{number}", url, succeeds=False)
+            expect("may not connect" in said, said)
+        service = {"service": "refused", "image": {"build": moved, "follow": True}}
+        said = cluster.godwit("service", "apply", "-", text=json.dumps(service), status=4)
+        expect("may not connect" in said, said)
+        expect_equal("the requests that reached the node", inner.requests(), [])
+        build(cluster, "redirected", f"{server.url}/moved/{other.address}/private", login="git", succeeds=False)
+        expect(other.requests() and not any("with a login" in line for line in other.requests()), "the login has moved")
+        inner.allow(cluster)
+        build(cluster, "allowed", moved)
+
+
+def contents(cluster: Cluster) -> None:
+    """Submodules and LFS pointers get a warning, and a small repository that expands beyond the limits is refused."""
+    server = GitServer(cluster, "contents")
+    repository = Repository(server, "app")
+    pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 12345\n"
+    (repository.folder / "weights.bin").write_text(pointer)
+    repository.git("update-index", "--add", "--cacheinfo", f"160000,{repository.commit('one')},theme")
+    repository.git("commit", "--message", "Add a submodule")
+    for branch, size, depth in (("large", 10_000_000, 3), ("many", 0, 9)):
+        entry = "100644 blob " + repository.git("hash-object", "-w", "--stdin", text="a" * size)
+        for _ in range(depth):
+            entry = "040000 tree " + repository.git("mktree", text="".join(f"{entry}\t{n}\n" for n in range(10)))
+        repository.git("branch", branch, repository.git("commit-tree", "-m", branch, entry.split()[2]))
+    with server.running():
+        said = build(cluster, "partial", repository.url)
+        expect("stay empty: 'theme'" in said and "pointers: 'weights.bin'" in said, said)
+        for branch, words in (("large", "is larger than"), ("many", "more than 1000000 files")):
+            said = build(cluster, branch, f"{repository.url}#{branch}", succeeds=False)
+            expect(words in said, said)
+
+
+CHECKS = (references, addresses, contents)
