@@ -17,7 +17,7 @@ struct EndpointTests {
         .tunnel: "is for agents", .outputCollect: "is for agents",
         .stateQuery: "is for agents", .keyLookup: "is for agents", .jobLookup: "is for agents",
         .grantCheck: "is for agents", .resizeApply: "is for agents", .scrape: "is for agents",
-        .enrol: "is called by machines that join",
+        .enrol: "is called by machines that join, and for /join",
         .portOpen: "forwards TCP connections",
         .portConnect: "forwards TCP connections; exec uses it",
         .login: "is called when a provider redirects to /login/callback",

@@ -1,17 +1,18 @@
 # The stages of integration/test. Each is a function; that of a stage with parts gets the chosen part as its argument.
 # shellcheck shell=bash
 
-readonly usual=(prerequisites build format tidy unit scenarios tutorials quickstart)
+readonly usual=(prerequisites build format tidy client unit scenarios tutorials quickstart)
 readonly further=(release agents library providers simulations fuzz slurm engines programs hpc gpu monitoring model thread address long upgrades acts machines)
 
 describe_stages() {
     cat <<'TEXT'
 Default stages:
 
-  prerequisites  Debian packages that are missing, ruff, Playwright, Biome, actionlint, and CRIU and wireguard-go beside the system
+  prerequisites  Debian packages that are missing, ruff, mypy, Playwright, Biome, actionlint, and CRIU and wireguard-go beside the system
   build          everything; warnings are errors. It reuses a part of the quickstart's build
   format         swift format, shellcheck, ruff, tsc, Biome and actionlint find nothing
   tidy           the repository's own rules: layers, imports, purity, comments, layout, links
+  client         the Python package: mypy --strict, and its unit tests
   unit           the unit tests; those that need root, runc and CRIU fail without them
   scenarios      the short scenarios, with real agents, containers and checkpoints
   tutorials      the commands of the manual's two tutorials, on machines made of namespaces
@@ -171,7 +172,7 @@ prerequisites() {
     local installer process processes=() status=0
     agents/packaging/prerequisites
     # Side by side, because they mostly wait for downloads.
-    for installer in agents/packaging/install-{criu,wireguard,ssh} integration/scenarios/python/login/install install_tools; do
+    for installer in agents/packaging/install-{criu,wireguard,ssh} integration/scenarios/python/login/install integration/stages/python/install install_tools; do
         "$installer" &
         processes+=($!)
     done
@@ -214,6 +215,13 @@ tidy() {
     printf '// swift-tools-version: 6.3\nimport PackageDescription\nlet package = Package(name: "tidy", targets: [.testTarget(name: "TidyTests")])\n' \
         >"$folder/Package.swift"
     swift test --package-path "$folder" --scratch-path .build-tidy/build
+}
+
+client() {
+    local tools
+    tools=$(integration/stages/python/install)
+    "$tools/bin/mypy" --config-file agents/python/pyproject.toml --cache-dir "$tools/cache" agents/python/{src,tests}
+    bounded env PYTHONPATH=agents/python/src "$tools/bin/python" -B -m unittest discover --start-directory agents/python/tests
 }
 
 unit() {

@@ -1,0 +1,152 @@
+"""Lists a local folder as the entries of a data set."""
+
+import hashlib
+import json
+import os
+import stat
+import sys
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from ._errors import JSON, Error, listed, warn
+from ._http import BLOCK
+from ._ignore import Rules, is_private
+
+IS_WINDOWS = sys.platform == "win32"
+LARGE_BYTES = 256 << 20
+# What os.lstat calls a junction on Windows, which leads elsewhere like a link.
+_MOUNT_POINT = 0xA0000003
+
+
+def kind_of(path: Path) -> str | None:
+    """folder, link, file or other; None if it does not exist."""
+    try:
+        status = path.lstat()
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    if stat.S_ISLNK(status.st_mode) or getattr(status, "st_reparse_tag", 0) == _MOUNT_POINT:
+        return "link"
+    return "folder" if stat.S_ISDIR(status.st_mode) else "file" if stat.S_ISREG(status.st_mode) else "other"
+
+
+def link_target(path: Path) -> str:
+    return os.readlink(path).replace("\\", "/") if IS_WINDOWS else os.readlink(path)
+
+
+def leads_out(path: str, target: str) -> bool:
+    """Whether a link may lead out of its data set. `..` after a name may, since that name can be a link too."""
+    parts = [part for part in target.split("/") if part not in ("", ".")]
+    ups = parts.count("..")
+    is_absolute = target.startswith("/") or IS_WINDOWS and (":" in target or "\\" in target)
+    return is_absolute or ups > path.count("/") or ".." in parts[ups:]
+
+
+def digest(path: Path) -> tuple[str, int]:
+    """The SHA-256 of a file, and the size that was read."""
+    running, size = hashlib.sha256(), 0
+    with path.open("rb", buffering=0) as file:
+        while chunk := file.read(BLOCK):
+            running.update(chunk)
+            size += len(chunk)
+    return running.hexdigest(), size
+
+
+def is_executable(path: Path) -> bool:
+    if not IS_WINDOWS:
+        return bool(path.stat().st_mode & stat.S_IXUSR)
+    # Windows has no executable bit.
+    with path.open("rb") as file:
+        first = file.readline(256)
+    if first.startswith(b"#!") and first.endswith(b"\r\n") and path.suffix != ".py":
+        warn(f"{path} has Windows line endings, with which Linux cannot run it; save it with LF")
+    return first.startswith((b"#!", b"\x7fELF"))
+
+
+@dataclass
+class Fetched:
+    """What fetches have written into a folder: each file's SHA-256 or link's target, and the folders."""
+
+    files: dict[str, str] = field(default_factory=dict)
+    folders: set[str] = field(default_factory=set)
+
+    @staticmethod
+    def of(folder: Path) -> "Fetched":
+        """Without a readable record, every file counts as the user's own."""
+        try:
+            record = json.loads((folder / ".godwit/fetched.json").read_bytes())
+            return Fetched(dict(record["files"]), set(record["folders"]))
+        except (OSError, ValueError, KeyError, TypeError):
+            return Fetched()
+
+
+class _Scan:
+    def __init__(self) -> None:
+        self.entries: list[JSON] = []
+        self.warnings: list[str] = []
+        self.results: list[str] = []
+        self._fetched = Fetched()
+
+    def add_folder(self, folder: Path, prefix: str, rules: Rules, is_asked_for: bool) -> None:
+        rules = rules.entering(folder)
+        names = sorted(os.listdir(folder))
+        if rules.is_project and ".godwit" in names:
+            record = Fetched.of(folder)
+            self._fetched.files |= {prefix + path: content for path, content in record.files.items()}
+            self._fetched.folders |= {(prefix + path).rstrip("/") for path in record.folders}
+        for name in names:
+            local, path = folder / name, prefix + name
+            kind = kind_of(local)
+            if kind is None or rules.excludes(local, kind == "folder"):
+                if kind == "file" and rules.leaves_out_secrets(local):
+                    self.warnings.append(f"{path} is left out; a line !{name} in .godwitignore uploads it")
+                continue
+            if any("\ud800" <= character <= "\udfff" for character in name):
+                raise Error(f"the name {path!r} is not UTF-8; rename it, or exclude it")
+            if not rules.is_project and is_private(local, kind == "folder"):
+                self.warnings.append(f"{path} is uploaded too; exclude it if it is private")
+            self._add(local, path, kind, rules, is_asked_for or rules.asks_for(local, kind == "folder"))
+
+    def _add(self, local: Path, path: str, kind: str, rules: Rules, is_asked_for: bool) -> None:
+        entry: JSON = {"path": path, "kind": kind}
+        if kind == "folder":
+            count = len(self.entries)
+            self.add_folder(local, f"{path}/", rules, is_asked_for)
+            if len(self.entries) == count and (is_asked_for or path not in self._fetched.folders):
+                self.entries.append(entry)
+            return
+        if kind == "other":
+            self.warnings.append(f"{path} is left out, because it is a socket, a pipe or a device")
+            return
+        if kind == "link":
+            content = entry["target"] = link_target(local)
+            if leads_out(path, content):
+                self.warnings.append(f"{path} is left out, because it is a link that leads out of the folder")
+                return
+        else:
+            content, size = digest(local)
+            entry |= {"sha256": content, "sizeBytes": size, "kind": "executable" if is_executable(local) else "file"}
+        if self._fetched.files.get(path) == content and not is_asked_for:
+            self.results.append(path)
+            return
+        if rules.is_project and entry.get("sizeBytes", 0) > LARGE_BYTES:
+            self.warnings.append(f"{path} has {entry['sizeBytes'] >> 20} MiB; .godwitignore can leave it out")
+        self.entries.append(entry)
+
+
+def scan(root: Path, rules: Rules) -> list[JSON]:
+    """The files, links and empty folders that the rules include."""
+    if not root.is_dir():
+        raise Error(f"{root} is not a folder")
+    found = _Scan()
+    try:
+        found.add_folder(root, "", rules, False)
+    except OSError as error:
+        remedy = "name it in .godwitignore" if rules.is_project else "exclude it"
+        raise Error(f"cannot read {error.filename}: {error.strerror}; make it readable, or {remedy}") from error
+    for warning in found.warnings[:20]:
+        warn(warning)
+    if len(found.warnings) > 20:
+        warn(f"there are {len(found.warnings) - 20} more such warnings")
+    if found.results:
+        warn(f"fetched results are left out ({listed(found.results)}); a line !PATH in .godwitignore uploads them")
+    return found.entries

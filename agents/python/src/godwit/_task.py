@@ -1,0 +1,97 @@
+"""Pickles the executor's calls and outcomes. It is also the program of the executor's jobs.
+
+A job's Python may be older and lack this package, so this file imports only what Python 3.8 has.
+"""
+
+from __future__ import annotations
+
+import importlib
+import io
+import json
+import os
+import pickle
+import sys
+import traceback
+import types
+from typing import Any
+
+PYTHON = f"{sys.implementation.name} {sys.version_info[0]}.{sys.version_info[1]}"
+
+
+def cloudpickle() -> types.ModuleType | None:
+    try:
+        return importlib.import_module("cloudpickle")
+    except ImportError:
+        return None
+
+
+def dumps(value: object, **facts: str) -> bytes:
+    """A line of JSON with the facts, and then the pickle."""
+    module = cloudpickle()
+    base: Any = (module or pickle).Pickler
+
+    class Pickler(base):  # type: ignore[misc]
+        def reducer_override(self, item: object) -> Any:
+            if isinstance(item, types.CodeType):
+                facts["python"] = PYTHON
+            if module:
+                return super().reducer_override(item)
+            if isinstance(item, (type, types.FunctionType)) and (
+                item.__module__ == "__main__" or "<" in item.__qualname__
+            ):
+                raise pickle.PicklingError(
+                    f"a job cannot import {item.__qualname__}; run `pip install cloudpickle`, or move it to the top "
+                    "level of a module of the project"
+                )
+            return NotImplemented
+
+    content = io.BytesIO()
+    Pickler(content, protocol=5).dump(value)
+    return json.dumps(facts).encode() + b"\n" + content.getvalue()
+
+
+def facts_of(data: bytes) -> dict[str, str]:
+    facts: dict[str, str] = json.loads(data[: data.index(b"\n")])
+    return facts
+
+
+def loads(data: bytes) -> Any:
+    python = facts_of(data).get("python", PYTHON)
+    # Bytecode of another version can crash the interpreter, or compute something else.
+    if python != PYTHON:
+        raise pickle.UnpicklingError(
+            f"it has code for {python}, which {PYTHON} cannot run; use the same version on both sides, or move the "
+            "function or class to a module of the project"
+        )
+    return pickle.loads(memoryview(data)[data.index(b"\n") + 1 :])
+
+
+def run(call: bytes) -> bytes:
+    """The outcome: a value, an exception with its `traceback`, or a `problem`."""
+    try:
+        function, arguments, keywords = loads(call)
+    except Exception as error:  # noqa: BLE001 (unpickling runs any code)
+        remedy = "; add it to the project or to its requirements" if isinstance(error, ImportError) else ""
+        problem = f"the job's Python cannot load the function or its arguments: {error}{remedy}"
+        return dumps(None, problem=problem, traceback=traceback.format_exc())
+    facts = {}
+    try:
+        value = function(*arguments, **keywords)
+    except BaseException as error:  # noqa: BLE001 (the future raises it)
+        traceback.print_exc()
+        value, facts = error, {"traceback": traceback.format_exc()}
+    try:
+        return dumps(value, **facts)
+    except Exception as error:  # noqa: BLE001 (pickling runs any code)
+        return dumps(None, problem=f"the job cannot pickle its {type(value).__name__}: {error}", **facts)
+
+
+if __name__ == "__main__":
+    # The function may change the working directory.
+    source, target = map(os.path.abspath, sys.argv[1:])
+    sys.path.insert(1, os.getcwd())
+    with open(source, "rb") as call_file:
+        outcome = run(call_file.read())
+    os.makedirs(os.path.dirname(target), exist_ok=True)
+    with open(target, "wb") as outcome_file:
+        outcome_file.write(outcome)
