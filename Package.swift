@@ -131,6 +131,7 @@ let layers: [[Target]] = [
             module("Digests", ["COpenSSL", "LinuxSystem"]),
             module("DatasetFiles", ["CLinux", "LinuxSystem", "Digests"]),
             module("YAML", ["CYAML"]),
+            module("Recipes", ["JobModel", "JobFile", "Digests", "DatasetFiles", "YAML"]),
             module("Storage", ["StateCore", "CLZ4", "CSQLite"]),
             module("Tunnels", ["Overlay", "LinuxSystem", "Digests"]),
             module("FileJournal", ["Waiting", "ResourceSamples", "CLinux", "CFanotify", "LinuxSystem"]),
@@ -207,7 +208,8 @@ let layers: [[Target]] = [
                 "Jobs",
                 [
                     "ResourceSamples", "QoS", "Checkpointing", "Queueing", "Placement", "Storage", "Tunnels",
-                    "FileJournal", "Containers", "ImageStore", "BatchSystem", "GPU", "Copies",
+                    "FileJournal", "Containers", "ImageStore", "BatchSystem", "GPU", "Copies", "DatasetFiles",
+                    "Recipes",
                 ]
             ),
             module("Cluster", ["Placement", "Digests", "Storage", "Gossip", "Secrets", "Jobs"]),

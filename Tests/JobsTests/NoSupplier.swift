@@ -1,5 +1,6 @@
 import ClusterState
 import Containers
+import DatasetFiles
 import JobModel
 import Jobs
 
@@ -8,6 +9,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     private struct UnexpectedCall: Error {}
 
     func imageAccess(of job: JobID) -> ImageAccess { ImageAccess() }
+    func imageAccess(of job: JobID, forBase reference: String) -> ImageAccess { ImageAccess() }
     func leftoverWarning(for job: JobRecord, beside folder: String) -> String? { nil }
     func requireSpace(for job: JobID, keeping folder: String?) {}
 
@@ -24,5 +26,9 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func datasetCopies(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }
     func datasetMounts(of job: JobID) throws -> [SuppliedMount] { throw UnexpectedCall() }
     func imageLayout(of job: JobID) throws -> String { throw UnexpectedCall() }
+    func buildSource(of job: JobID) throws -> (manifest: Manifest, folder: String) { throw UnexpectedCall() }
+    func fetchCommit(of: String, reference: String?, login: String?, into: String, for: JobID) throws -> String {
+        throw UnexpectedCall()
+    }
     func storeDataset(_ folder: String, of key: ContainerKey) throws { throw UnexpectedCall() }
 }

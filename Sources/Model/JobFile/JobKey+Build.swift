@@ -41,6 +41,7 @@ extension JobSpecificationParser {
         "image", "command", "arguments", "steps", "array", "nodes", "launch", "service", "function", "batchScript",
         "attended", "mounts", "volumes", "datasets", "files", "stageOut", "user", "workingDirectory", "capabilities",
         "devices", "nestedContainers", "checkpoint", "stdin", "stdout", "stderr", "logFile", "expandCommand",
+        "progress",
     ]
 
     fileprivate mutating func build(_ root: DocumentMapping) {

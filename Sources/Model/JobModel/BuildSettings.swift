@@ -28,7 +28,9 @@ package struct BuildSettings: Sendable, Codable, Equatable {
     }
 
     /// The image of every build job.
-    package static let builderImage = JobSpecification.ImageSource.nodePrograms(["buildah", "sh"])
+    package static let builderImage = JobSpecification.ImageSource.nodePrograms([
+        "buildah", "ln", "mv", "rm", "sh", "wc",
+    ])
     /// Where the builder sees the source.
     package static let sourceFolder = "/godwit/source"
     /// Where the builder writes the image, as an OCI layout.

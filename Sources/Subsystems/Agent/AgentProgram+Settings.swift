@@ -3,6 +3,7 @@ import SubsystemCore
 import Cluster
 import JobModel
 import ClusterState
+import Containers
 import Control
 import Copies
 import Glibc
@@ -54,6 +55,9 @@ extension AgentProgram {
             processLimit: configuration.limits.processes
         )
         settings.controller.missingFeatures = NodeFeature.missing(in: facts.capabilities)
+        settings.controller.hostAccess.allowsBuilds =
+            facts.owner == nil
+            && facts.capabilities.contains { $0.name == BuildContainer.prerequisiteName && $0.isPresent }
         if facts.owner != nil { settings.controller.missingFeatures.insert(.checkpoints) }
         settings.issuerFolder = configuration.identity.issuer.isEmpty ? nil : configuration.identity.issuer
         return settings

@@ -103,8 +103,14 @@ package enum AgentProgram {
                 result.prerequisites.append(UserfaultDevice.prerequisiteReport(criu: criu.tool.path))
             }
         }
+        let builds = BuildContainer.prerequisiteReport(
+            isAllowed: configuration.limits.builds,
+            hasUserNamespaces: result.prerequisites.contains {
+                $0.name == UserNamespace.prerequisiteName && $0.isPresent
+            }
+        )
         let features = await features(configuration, &result)
-        result.prerequisites += features.reports + [stateFileSystem(configuration.folders.state)]
+        result.prerequisites += features.reports + [builds, stateFileSystem(configuration.folders.state)]
         result.prerequisites.append(await GPUInventory().prerequisiteReport())
         result.prerequisites += SecurityModules.reports()
         return (result, features.engine)

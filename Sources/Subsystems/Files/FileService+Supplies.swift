@@ -13,6 +13,14 @@ extension FileService: JobSupplier {
         await imageAccess(for: replica.state.job(id))
     }
 
+    package func imageAccess(of id: JobID, forBase reference: String) async -> ImageAccess {
+        let state = await replica.state
+        var access = await imageAccess(for: state.job(id))
+        let base = JobSpecification(name: "", kind: .batch, image: .registry(reference: reference))
+        do { access.rule = try state.imageRule(for: base, version: nil) } catch { access.denial = error }
+        return access
+    }
+
     func imageAccess(for job: JobRecord?) async -> ImageAccess {
         var access = ImageAccess()
         let state = await replica.state

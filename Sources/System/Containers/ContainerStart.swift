@@ -75,12 +75,16 @@ struct ContainerStart {
             bundle.hasUserNamespace = map != nil
         }
         let devices = try bundle.deviceEdits(for: request)
-        specification = try bundle.specification(for: unlimited, edits: devices)
+        var specification = try bundle.specification(for: unlimited, edits: devices)
+        try specification.process.requireAllowedPrivileges(allowing: runtime.configuration.allowedCapabilities)
+        if request.isolation?.buildCache != nil {
+            try BuildContainer.allow(in: &specification, isShifted: bundle.hasUserNamespace)
+        }
+        self.specification = specification
         driverLinks = try bundle.driverLinks(of: devices, in: request.image)
         launched =
             bundle.isDirectoryDeniedToRoot(specification, image: request.image)
             ? InitProcess.enteringDirectory(specification) : specification
-        try specification.process.requireAllowedPrivileges(allowing: runtime.configuration.allowedCapabilities)
     }
 
     /// Returns once the init process runs; on failure everything is cleaned up.

@@ -20,7 +20,16 @@ struct StoredLayout {
     private struct ImageManifest: Decodable {
         var config: Descriptor
         var layers: [Descriptor]
-        var annotations: [String: String]?
+    }
+
+    private struct Configuration: Decodable {
+        struct Settings: Decodable {
+            var labels: [String: String]?
+
+            private enum CodingKeys: String, CodingKey { case labels = "Labels" }
+        }
+
+        var config: Settings?
     }
 
     private static let documentLimit = 8 << 20
@@ -52,7 +61,8 @@ struct StoredLayout {
             ([image.config] + image.layers).allSatisfy({ path(of: $0) != nil })
         else { return nil }
         digest = only.digest
-        revision = image.annotations?["org.opencontainers.image.revision"].flatMap {
+        let configuration: Configuration? = read(path(of: image.config))
+        revision = configuration?.config?.labels?["org.opencontainers.image.revision"].flatMap {
             $0.utf8.count <= 64 && $0.allSatisfy { $0.isASCII && $0.isHexDigit } ? $0 : nil
         }
     }
@@ -60,7 +70,7 @@ struct StoredLayout {
     /// The facts of the image as the output of a job.
     func facts(writtenBy job: JobSpecification) -> ImageFacts {
         guard let build = job.build else { return ImageFacts(digest: digest) }
-        // Any other image may have inherited the annotation from its base.
+        // Any other image may have inherited the label from its base.
         let commit = if case .git = build.source { revision } else { String?.none }
         return ImageFacts(digest: digest, build: .init(key: build.key, commit: commit))
     }

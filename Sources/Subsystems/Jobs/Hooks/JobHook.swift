@@ -70,6 +70,7 @@ extension NodeController {
             ImageHook(host: host),
             ProvenanceHook(),
             FilesHook(host: host),
+            BuildHook(host: host as? SystemContainerHost, decrypt: decryptedSpecification),
             SubmountHook(host: host as? any SubmountHost, monitor: settings.mounts),
             GPULimitHook(host: host as? any GPUHost),
             TimeLimitHook(host: host),

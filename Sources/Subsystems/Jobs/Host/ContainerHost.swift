@@ -8,6 +8,7 @@ package import struct Containers.ContainerIsolation
 package import struct Containers.ContainerMember
 package import struct Containers.PreparedImage
 package import struct Containers.Submounts
+package import struct Containers.SuppliedMount
 
 /// Identifies a container by its job and its incarnation, which counts the job's containers.
 package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -77,6 +78,8 @@ package struct ContainerPlan: Sendable {
     var addsUserEntries = false
     /// The folders of the job's volumes, or the reason that it may not mount them.
     var volumes: Result<[VolumeFolder], Refusal> = .success([])
+    /// The source, bases and cache of a build.
+    var buildMounts: [SuppliedMount] = []
 
     init(
         key: ContainerKey,

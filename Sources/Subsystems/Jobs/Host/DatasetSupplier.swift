@@ -1,5 +1,6 @@
 package import JobModel
 package import Containers
+package import DatasetFiles
 
 /// Provides the data sets of jobs, and stores their output as new versions; `Datasets` implements it.
 package protocol DatasetSupplier: Sendable {
@@ -9,6 +10,8 @@ package protocol DatasetSupplier: Sendable {
     func datasetMounts(of job: JobID) async throws -> [SuppliedMount]
     /// Downloads the data set with the job's image if necessary, and returns its folder.
     func imageLayout(of job: JobID) async throws -> String
+    /// The files of a build's data set, which this node has already downloaded.
+    func buildSource(of job: JobID) async throws -> (manifest: Manifest, folder: String)
     /// Stores a local folder as a version of the job's `output.dataset`; may be repeated.
     func storeDataset(_ folder: String, of key: ContainerKey) async throws
 }

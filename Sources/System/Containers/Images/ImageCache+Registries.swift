@@ -110,7 +110,7 @@ extension ImageCache {
     }
 
     /// How long one attempt may stall; all attempts together take `images.pullTimeout`.
-    private nonisolated var stallLimit: Duration {
+    nonisolated var stallLimit: Duration {
         max(configuration.imageTimeout / ImageDownload.attemptLimit, .seconds(5))
     }
 
@@ -180,7 +180,7 @@ extension ImageCache {
     }
 
     /// Fetches the current digest of a reference's manifest, without downloading any layer.
-    private func manifestDigest(
+    func manifestDigest(
         of reference: String,
         named name: String,
         in folder: String,

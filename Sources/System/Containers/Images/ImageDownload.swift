@@ -23,9 +23,18 @@ final class ImageDownload: Sendable {
     private let finishedBlobs = Mutex<[String: ByteCount]>([:])
     /// The blobs that were in the layout before the download began.
     private let existingBlobs: Set<String>
+    /// The folder of a copy to `dir:`, which each attempt begins anew; nil for a copy to the layout.
+    private let plainFolder: String?
 
-    init(of reference: String, into folder: String, blobs: BlobCache, stallLimit: Duration, access: ImageAccess) throws
-    {
+    init(
+        of reference: String,
+        into folder: String,
+        blobs: BlobCache,
+        stallLimit: Duration,
+        access: ImageAccess,
+        plainFolder: String? = nil
+    ) throws {
+        self.plainFolder = plainFolder
         self.reference = reference
         self.folder = folder
         self.blobs = blobs
@@ -86,7 +95,8 @@ final class ImageDownload: Sendable {
     }
 
     private var partialBlobs: [String] {
-        ((try? FileSystem.list(folder)) ?? []).filter { $0.hasPrefix(Self.partPrefix) }.map { "\(folder)/\($0)" }
+        if let plainFolder { return ((try? FileSystem.list(plainFolder)) ?? []).map { "\(plainFolder)/\($0)" } }
+        return ((try? FileSystem.list(folder)) ?? []).filter { $0.hasPrefix(Self.partPrefix) }.map { "\(folder)/\($0)" }
     }
 
     private func keepFinishedBlobs() {

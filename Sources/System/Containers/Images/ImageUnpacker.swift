@@ -94,6 +94,7 @@ struct ImageUnpacker: Sendable {
             return image
         case .dataset: return try await unpack(access.dataset, named: source.name)
         case .registry(let reference):
+            if let names = source.nodeProgramNames { return try await image(ofPrograms: names) }
             // skopeo's other transports, such as `oci:`, name a local path after the colon, so check access to that
             // path.
             if !reference.hasPrefix("docker://"), let path = reference.split(separator: ":").dropFirst().first,

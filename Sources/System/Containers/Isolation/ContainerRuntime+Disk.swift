@@ -25,7 +25,11 @@ extension ContainerRuntime {
         let streams = max(.zero, folder.streams.size - Self.sizeOfFiles(in: folder.logs))
         let deleted = await deletedBytes(in: [(id, "")])
         let unmeasured = freeSpace.map { deletedFileScans.unmeasuredBytes(of: id, free: $0) } ?? .zero
-        return .bytes(total ?? 0) + streams + deleted + unmeasured
+        var cached = ByteCount.zero
+        if let cache = isolation(of: id)?.buildCache {
+            cached = max(.zero, .bytes(await DiskUse.bytes(of: [cache.folder]) ?? 0) - cache.sizeBefore)
+        }
+        return .bytes(total ?? 0) + streams + deleted + unmeasured + cached
     }
 
     private var freeSpace: ByteCount? { try? FileSystem.space(at: configuration.containersFolder).available }
@@ -96,8 +100,9 @@ extension ContainerRuntime {
         var uses: [ContainerID: DiskUse] = [:]
         for id in disk.withLock({ $0.inodes.containers }) {
             guard let layer = try? folder(of: id).upper else { continue }
+            let paths = [layer] + [isolation(of: id)?.buildCache?.folder].compactMap(\.self)
             // A count that times out implies very many files, so charge the container with all used inodes.
-            uses[id] = await DiskUse.of([layer]) ?? DiskUse(bytes: 0, files: space.totalFiles - space.freeFiles)
+            uses[id] = await DiskUse.of(paths) ?? DiskUse(bytes: 0, files: space.totalFiles - space.freeFiles)
         }
         let weights = uses.mapValues { weight($0.files) }
         for excess in disk.withLock({ $0.inodes.excesses(among: weights, free: free, total: total) }) {

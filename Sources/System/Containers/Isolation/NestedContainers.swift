@@ -6,7 +6,7 @@ internal import Glibc
 /// Such a job decides what every path means for each of its processes, including the first, and can change that at any
 /// moment. No check could therefore make it safe for runc or CRIU to enter the container as root, and they never do.
 enum NestedContainers {
-    fileprivate static let annotation = "godwit.nestedContainers"
+    static let annotation = "godwit.nestedContainers"
     /// Apptainer mounts SIF images through this device, and fails without it.
     private static let fuse = RuntimeSpecification.Device(
         path: "/dev/fuse",
@@ -66,8 +66,9 @@ extension RuntimeSpecification {
         guard nestsContainers else { return }
         throw ContainerError(
             code,
-            "The job has `nestedContainers`, so the agent can neither run a command in it nor checkpoint it.",
-            remedy: "Run Apptainer's image as the job's image instead."
+            "The job starts containers of its own, so the agent can neither run a command in it nor checkpoint it.",
+            remedy: hasUserNamespace
+                ? "Follow the build with `godwit job logs`." : "Run Apptainer's image as the job's image instead."
         )
     }
 }

@@ -7,6 +7,19 @@ package struct ContainerIsolation: Sendable, Equatable, Codable {
     package var owner: UserID
     /// The limit for the container's files and logs; nil allows all free space above the node's reserve.
     package var diskLimit: ByteCount?
+    /// The layer cache of a build, whose growth counts as the container's use of the disk; nil for other jobs.
+    package var buildCache: BuildCache?
+
+    /// A folder of the node that a build writes to.
+    package struct BuildCache: Sendable, Equatable, Codable {
+        let folder: String
+        let sizeBefore: ByteCount
+
+        package init(folder: String, sizeBefore: ByteCount) {
+            self.folder = folder
+            self.sizeBefore = sizeBefore
+        }
+    }
 
     package init(owner: UserID, diskLimit: ByteCount?) {
         self.owner = owner

@@ -76,6 +76,7 @@ extension SystemContainerHost {
             }
         }
         await collectImages()
+        await trimBuildCaches()
     }
 
     /// Removes unpinned images while the cache exceeds its limit.

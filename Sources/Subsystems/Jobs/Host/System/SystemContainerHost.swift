@@ -27,6 +27,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package let userDomains: UserDomains
     let scratchFolder: String
     let cacheLimit: ByteCount
+    let buildCaches: BuildCaches
     package let gpus: GPUMonitor
     let logger: Logger
     let countersByContainer = Mutex<[ContainerKey: ContainerCounters]>([:])
@@ -83,6 +84,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         userDomains = UserDomains(runtimeFolder: configuration.folders.runtime)
         scratchFolder = configuration.checkpoints.tmpfs
         cacheLimit = configuration.images.cacheLimit
+        buildCaches = BuildCaches(stateFolder: configuration.folders.state, limit: configuration.images.buildCacheLimit)
         gpus = GPUMonitor(inventory, configuration, logger: logger)
         self.logger = logger
         if !runtime.hasInit {
@@ -207,7 +209,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.files = plan.files
         request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan)
-        request.suppliedMounts += try await plan.volumeMounts()
+        request.suppliedMounts += try await plan.volumeMounts() + plan.buildMounts
         request.suppliedMounts += try await datasetMounts(of: plan.key.job, plan.specification)
         return request
     }

@@ -1,0 +1,138 @@
+import Containers
+import JobModel
+import Recipes
+
+/// The files and the command of a build's container.
+struct BuildScript {
+    /// Where the container sees its user's layer cache.
+    static let cacheFolder = "/godwit/cache"
+    /// The label that holds the commit of a git source.
+    private static let commitLabel = "org.opencontainers.image.revision"
+    private static let recipeFolder = "/godwit/recipe"
+    private static let scriptPath = "/godwit/build"
+    private static let secretsFolder = "/run/secrets"
+    /// buildah passes these to every step, and keeps them out of the image.
+    private static let proxyVariables = ["http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy"]
+    private static let pipDefaults = [
+        "PIP_BREAK_SYSTEM_PACKAGES=1", "PIP_ROOT_USER_ACTION=ignore", "PIP_DISABLE_PIP_VERSION_CHECK=1",
+        "PIP_NO_CACHE_DIR=1", "PIP_NO_INPUT=1",
+    ]
+    /// The start of the line that announces the test.
+    static let testMark = "TEST: "
+
+    let recipe: Recipe
+    let options: BuildOptions
+    /// The job with its decrypted environment.
+    let job: JobSpecification
+    let commit: String?
+
+    /// Where the container sees a base image.
+    static func folder(ofBase index: Int) -> String { "/godwit/bases/\(index)" }
+
+    var command: [String] { ["sh", Self.scriptPath] }
+
+    /// The container's environment; the job's other variables could break buildah, and reach steps through a file.
+    var environment: [JobSpecification.EnvironmentVariable] {
+        job.environment.filter { Self.proxyVariables.contains($0.name.lowercased()) }
+    }
+
+    var files: [ContainerFile] {
+        let storage = "driver = \"overlay\"\ngraphroot = \"\(Self.cacheFolder)/storage\"\nrunroot = \"/run/storage\""
+        var texts = [
+            Self.scriptPath: script,
+            "/godwit/Dockerfile": recipe.dockerfile,
+            "\(Self.recipeFolder)/env": environmentScript,
+            // The node has checked the signatures of the bases.
+            "/etc/containers/policy.json": #"{"default": [{"type": "insecureAcceptAnything"}]}"#,
+            // The container cannot raise its limits.
+            "/etc/containers/containers.conf": "[containers]\ndefault_ulimits = []\n",
+            "/etc/containers/storage.conf": "[storage]\n\(storage)\n",
+        ]
+        for (name, text) in recipe.files ?? [:] { texts["\(Self.recipeFolder)/\(name)"] = text }
+        let written = texts.sorted { $0.key < $1.key }.map {
+            ContainerFile(.bytes(Array($0.value.utf8), mode: 0o444), at: $0.key)
+        }
+        return written + [ContainerFile(.folder, at: BuildSettings.layoutFolder + "/blobs")]
+    }
+
+    private var context: String { BuildSettings.sourceFolder + (options.folder.map { "/\($0)" } ?? "") }
+
+    private var secretPaths: [String] { (job.files.secrets ?? []).compactMap(\.target) }
+
+    private var environmentScript: String {
+        let usable = job.environment.filter { $0.name.wholeMatch(of: /[A-Za-z_][A-Za-z0-9_]*/) != nil }
+        let assignments = Self.pipDefaults + usable.map { "\($0.name)=\($0.value.quotedForShell)" }
+        return assignments.map { "export \($0)\n" }.joined()
+    }
+
+    /// The options for the steps that Godwit defines: those of a generated Dockerfile, and the test.
+    private var volumes: [String] {
+        ["-v", "\(Self.recipeFolder):\(Recipe.filesFolder):ro"]
+            + (secretPaths.isEmpty ? [] : ["-v", "\(Self.secretsFolder):\(Self.secretsFolder):ro"])
+    }
+
+    private var buildArguments: [String] {
+        // Only Docker's format keeps `SHELL` from one step to the next.
+        var words = ["--format", "docker", "--layers", "--force-rm", "--pull-never", "--iidfile", "/tmp/id"]
+        if job.files.pull == .always { words.append("--no-cache") }
+        words += options.arguments.flatMap { ["--build-arg", "\($0.name)=\($0.value)"] }
+        words += secretPaths.flatMap { ["--secret", "id=\($0.dropFirst(Self.secretsFolder.count + 1)),src=\($0)"] }
+        if let commit { words += ["--label", "\(Self.commitLabel)=\(commit)"] }
+        if let file = recipe.ignoreFile { words += ["--ignorefile", "\(context)/\(file)"] }
+        if recipe.files != nil { words += volumes + ["-v", "/godwit/context:\(Recipe.contextFolder):ro"] }
+        return words + ["-f", "/godwit/Dockerfile", context]
+    }
+
+    private var testCommands: [String] {
+        guard !options.test.isEmpty else { return [] }
+        var commands = [
+            "printf '%s\\n' \((Self.testMark + options.test.joined(separator: " ")).quotedForShell)",
+            "container=$(buildah from --pull-never \"$image\")",
+            "trap 'buildah rm \"$container\" >/dev/null' EXIT",
+        ]
+        var words = volumes
+        if options.isEnvironmentOnly {
+            commands.append("buildah copy -q \"$container\" \(line([context, Recipe.projectFolder]))")
+            words += ["--workingdir", Recipe.projectFolder]
+        }
+        // Values must not be arguments, which every user of the node can read.
+        let shell = ["sh", "-c", ". \(Recipe.filesFolder)/env && exec \"$@\"", "sh"]
+        let test = (job.environment.isEmpty ? [] : shell) + options.test
+        return commands + ["buildah run $limits \(line(words)) \"$container\" -- \(line(test))"]
+    }
+
+    private var script: String {
+        let bases = recipe.bases.enumerated().flatMap { index, base in
+            [
+                "base=$(buildah pull -q dir:\(Self.folder(ofBase: index)))",
+                "buildah tag \"$base\" \(base.localName.quotedForShell)",
+            ]
+        }
+        // The layers stay uncompressed. gzip would take longer than most builds, for the base again in each of them.
+        return """
+            set -e
+            exec 2>&1
+            export BUILDAH_ISOLATION=chroot TMPDIR=\(Self.cacheFolder)
+            limits='--cap-drop CAP_NET_RAW'
+            printf 'Building from %s.\\n' \(recipe.summary.quotedForShell)
+            ln -s \(context.quotedForShell) /godwit/context
+            \(bases.joined(separator: "\n"))
+            buildah build $limits \(line(buildArguments))
+            read -r image </tmp/id || :
+            \(testCommands.joined(separator: "\n"))
+            cd \(BuildSettings.layoutFolder)
+            buildah push -q --disable-compression --format oci --digestfile /tmp/digest "$image" dir:blobs/sha256
+            read -r digest </tmp/digest || :
+            size=$(wc -c <blobs/sha256/manifest.json)
+            mv blobs/sha256/manifest.json "blobs/sha256/${digest#sha256:}"
+            rm blobs/sha256/version
+            echo '{"imageLayoutVersion":"1.0.0"}' >oci-layout
+            printf '{"schemaVersion":2,"manifests":[{"mediaType":"%s","digest":"%s","size":%s}]}' \\
+                application/vnd.oci.image.manifest.v1+json "$digest" "$size" >index.json
+            echo "Built $digest."
+
+            """
+    }
+
+    private func line(_ words: [String]) -> String { words.map(\.quotedForShell).joined(separator: " ") }
+}

@@ -1,0 +1,126 @@
+import DatasetFiles
+import Digests
+import JobModel
+
+/// The folder that a build sees; its paths are relative, and the folder itself is the empty path.
+struct BuildContext {
+    private static let fileLimit: Int64 = 1 << 20
+    private static let linkLimit = 40
+
+    /// The folder's path in the source, with a trailing slash unless it is empty.
+    let prefix: String
+    private let entries: [String: Manifest.Entry]
+
+    init(_ manifest: Manifest, folder: String?) throws {
+        if let folder, !manifest.entries.contains(where: { $0.path == folder && $0.kind == .folder }) {
+            throw RecipeError("the build's files have no such folder; correct `folder`", in: folder)
+        }
+        let prefix = folder.map { $0 + "/" } ?? ""
+        let inner = manifest.entries.lazy.filter { $0.path.utf8.starts(with: prefix.utf8) }
+        self.prefix = prefix
+        entries = Dictionary(inner.map { (String(Substring($0.path.utf8.dropFirst(prefix.utf8.count))), $0) }) { $1 }
+    }
+
+    var paths: Set<String> { Set(entries.keys) }
+
+    /// Follows `..` and symbolic links; nil if the path is missing or leaves the context.
+    func resolve(_ path: String) -> (path: String, links: [String])? {
+        guard !path.hasPrefix("/") else { return nil }
+        var pending = path.split(separator: "/").reversed().map(String.init)
+        var parts: [String] = []
+        var links: [String] = []
+        while let name = pending.popLast() {
+            if name == "." { continue }
+            if name == ".." {
+                guard parts.popLast() != nil else { return nil }
+                continue
+            }
+            let next = (parts + [name]).joined(separator: "/")
+            guard let entry = entries[next] else { return nil }
+            guard entry.kind == .link else {
+                parts.append(name)
+                continue
+            }
+            guard links.count < Self.linkLimit, !entry.content.hasPrefix("/") else { return nil }
+            links.append(next)
+            pending += entry.content.split(separator: "/").reversed().map(String.init)
+        }
+        return (parts.joined(separator: "/"), links)
+    }
+
+    func isFile(_ path: String) -> Bool { resolve(path).flatMap { entries[$0.path] }?.isFile == true }
+
+    func isFolder(_ path: String) -> Bool { resolve(path) != nil && !isFile(path) }
+
+    /// The paths that give `path` its content: itself, what is below it, and the links on the way.
+    func closure(of path: String) -> Set<String> {
+        var found: Set<String> = []
+        var pending = [path]
+        while let next = pending.popLast() {
+            guard let (target, links) = resolve(next) else { continue }
+            if target.isEmpty { return paths }
+            found.formUnion(links)
+            guard found.insert(target).inserted, entries[target]?.kind == .folder else { continue }
+            let start = Array((target + "/").utf8)
+            for (inner, entry) in entries where inner.utf8.starts(with: start) {
+                if found.insert(inner).inserted, entry.kind == .link { pending.append(inner) }
+            }
+        }
+        return found
+    }
+
+    /// Reads a small text file in any of the encodings that editors and shells write.
+    func text(of path: String, _ read: (String) async throws -> [UInt8]) async throws -> String {
+        guard let entry = resolve(path).flatMap({ entries[$0.path] }), entry.isFile else {
+            throw RecipeError("the build's files have no such file; check its name and the ignore rules", in: path)
+        }
+        guard entry.size <= Self.fileLimit else { throw RecipeError("it is larger than 1 MiB; shorten it", in: path) }
+        let bytes = try await read(entry.path)
+        // `TextDecoder` would also change the spaces in a Dockerfile's commands.
+        guard !bytes.contains(0) else {
+            do { return try TextDecoder.read(bytes) } catch {
+                throw RecipeError("it is not a text file; save it as UTF-8", in: path)
+            }
+        }
+        let text = String(decoding: bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]), as: UTF8.self)
+        return text.replacing("\r\n", with: "\n")
+    }
+
+    /// The SHA-256 of some texts, and of the names and content of some paths.
+    func digest(of paths: Set<String>, with texts: [String]) throws -> String {
+        let digest = try RunningDigest()
+        digest.update(Array(texts.map { "\($0.utf8.count):\($0)" }.joined().utf8))
+        for path in paths.sorted() {
+            guard let entry = entries[path] else { continue }
+            digest.update(Array("\0\(entry.kind.rawValue)\0\(path)\0\(entry.content)".utf8))
+        }
+        return digest.text()
+    }
+
+    /// The entries of a manifest that these paths need, with the folders above them.
+    func entries(for paths: Set<String>, of manifest: Manifest) -> [Manifest.Entry] {
+        var kept: Set<String> = []
+        for path in paths.map({ prefix + $0 }) + [String(prefix.dropLast())] {
+            var next: String? = path
+            while let current = next, kept.insert(current).inserted { next = Manifest.split(current).folder }
+        }
+        return manifest.entries.filter { kept.contains($0.path) }
+    }
+}
+
+extension StringProtocol {
+    var trimmed: String {
+        String(String(drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed()))
+    }
+
+    var words: [String] { split(whereSeparator: \.isWhitespace).map { String($0) } }
+}
+
+extension String {
+    var lines: [Substring] { split(separator: "\n", omittingEmptySubsequences: false) }
+
+    /// The text as one word of a shell command.
+    package var quotedForShell: String {
+        "'" + unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
+    }
+}
