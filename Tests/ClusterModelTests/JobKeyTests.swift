@@ -96,6 +96,14 @@ struct JobKeyTests {
         ],
         ["name": "a", "image": "/i", "nodes": 2, "hostNetwork": true, "devices": ["example.com/rdma=all"]],
         ["name": "a", "image": "/i", "nestedContainers": true],
+        [
+            "name": "a", "output": ["dataset": "image"],
+            "build": [
+                "from": "https://example.org/a.git#main:b", "login": "token", "folder": "c", "file": "d", "target": "e",
+                "args": ["A": "hunter2"], "base": "debian", "test": ["true"], "environmentOnly": true,
+                "key": .scalar(String(repeating: "a", count: 64), isQuoted: true),
+            ],
+        ],
         ["name": "a", "image": "/i", "output": ["to": "/o", "prefix": "/w", "paths": ["/w/a/x", "/w/b/x"]]],
         ["name": "a", "image": "/i", "datasets": [["name": "ada~code@2", "to": "/work", "copy": true]]],
         ["name": "a", "image": "/i", "output": ["dataset": "model", "always": true]],

@@ -62,6 +62,7 @@ struct GeneratedRecipe {
             .filter(context.isFile)
         if context.isFile("pyproject.toml") {
             pythonVersion = PythonProject("\n" + (try await context.text(of: "pyproject.toml", read))).pythonVersion
+            if pythonVersion != nil { paths.formUnion(context.closure(of: "pyproject.toml")) }
         }
         guard let file = given ?? present.first, file != "apt.txt" else { return }
         let content = try await context.text(of: file, read)

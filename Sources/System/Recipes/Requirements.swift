@@ -71,11 +71,8 @@ struct Requirements {
                     let path = try find(value, at: place, prefersFolderOfFile: true)
                     // Only archives and index pages matter, so `-f .` does not make the code part of the key.
                     let endings = [".whl", ".gz", ".zip", ".tgz", ".bz2", ".xz", ".tar", ".html"]
-                    paths.formUnion(
-                        context.closure(of: path).filter {
-                            !context.isFile($0) || endings.contains(where: $0.hasSuffix)
-                        }
-                    )
+                    let archives = context.closure(of: path).filter { endings.contains(where: $0.hasSuffix) }
+                    paths.formUnion(archives + (path.isEmpty ? [] : [path]))
                     kept += [option, "./\(path)".quotedForShell]
                 } else {
                     let path = try find(value, at: place, prefersFolderOfFile: true)

@@ -141,7 +141,9 @@ def without_root(setting: Setting) -> None:
     """An ordinary user's agent under `systemd-run --user` puts jobs into delegated cgroups, and checkpoints them."""
     node = setting.cluster()
     # The image lacks pam_systemd, which would set this.
-    node.write("/run/systemd/system/user@.service.d/folder.conf", "[Service]\nEnvironment=XDG_RUNTIME_DIR=/run/user/%i\n")
+    node.write(
+        "/run/systemd/system/user@.service.d/folder.conf", "[Service]\nEnvironment=XDG_RUNTIME_DIR=/run/user/%i\n"
+    )
     node.run("systemctl daemon-reload; id eve || useradd --create-home eve; loginctl enable-linger eve")
     setting.afterwards(node, "loginctl disable-linger eve; loginctl terminate-user eve")
 
@@ -176,7 +178,9 @@ def without_root(setting: Setting) -> None:
     start_agent()
     as_eve("godwit job checkpoint eve --stop && godwit job restore eve")
     retry(expect_limited)
-    expect_equal("the job's token", as_eve("godwit job exec eve -- sh -c 'sleep 2; tail -1 /tmp/count'").split()[0], token)
+    expect_equal(
+        "the job's token", as_eve("godwit job exec eve -- sh -c 'sleep 2; tail -1 /tmp/count'").split()[0], token
+    )
 
 
 def isolated(setting: Setting) -> None:
@@ -212,6 +216,36 @@ def layers(setting: Setting) -> None:
     job.checkpoint_and_restore()
     programs = node.run(f"ls /proc/{job.process().number}/root/bin").split()
     expect("sh" in programs and "yes" not in programs, f"the job sees {programs}")
+
+
+def build(setting: Setting) -> None:
+    """The node's buildah builds and tests a user's image in a user namespace, reuses its layers, and the image runs."""
+    node = setting.cluster()
+    steps = ["FROM scratch", "ADD busybox.tar /", "RUN cat /proc/self/uid_map >/ids && chown 7 /ids && rm /bin/yes"]
+    document = {
+        "name": "build",
+        "build": {"from": "context", "test": ["test", "-s", "/ids"]},
+        "output": {"dataset": "built"},
+    }
+    setting.afterwards(node, "godwit dataset remove built --force; godwit dataset remove context --force")
+    node.run(
+        f"mkdir -p context; cp busybox.tar context; printf '%s\\n' {shlex.join(steps)} >context/Dockerfile; "
+        f"echo {shlex.quote(json.dumps(document))} >build.json; "
+        f"{node.godwit()} dataset create context ./context --replicas 1"
+    )
+
+    def ended() -> dict[str, str]:
+        job = json.loads(node.run(f"{node.godwit()} job show build -o json"))["job"]
+        expect(job["state"] in ("completed", "failed"), f"the build is {job['state']}")
+        return job
+
+    for _ in range(2):
+        node.run(f"{node.godwit()} job submit build.json")
+        job = retry(ended, 900)
+        expect(job["state"] == "completed", job["message"])
+    expect("Using cache" in node.run(f"{node.godwit()} job logs build"), "the second build has used no cache")
+    found = node.run(f"{node.godwit()} run dataset://built -- sh -c 'stat -c %u /ids; cat /ids; ! test -e /bin/yes'")
+    expect_equal("the owner and the IDs of the step", found.split()[:3], ["7", "0", str(0x7000_0000)])
 
 
 def post_copy(setting: Setting) -> None:

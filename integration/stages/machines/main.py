@@ -43,6 +43,7 @@ ON_BOTH_RELEASES = (
     file_checks.files_after_kill,
     job_checks.isolated,
     job_checks.layers,
+    job_checks.build,
     job_checks.post_copy,
     job_checks.data,
     gpu_checks.gpu,
