@@ -12,6 +12,20 @@ struct DatasetContent: PythonScenario {
     static let isLong = true
 }
 
+/// What a project's run needs of data sets, on two nodes.
+struct DatasetUploads: PythonScenario {
+    static let name = "DatasetUploads"
+    static let promise =
+        "uploads leave out what is excluded, personal data sets are hidden, a job's copy of a version moves with it, "
+        + "and a failed job can store its output"
+    static let folder = "datasets"
+    static let module = "uploads"
+    static let layout = ["north:public"]
+    static let nodes = ["north3", "north1"]
+    static let settings = ["limits.schedulesJobs=true"]
+    static let isLong = true
+}
+
 /// The figures of data sets on the page of performance.
 struct DatasetBenchmark: PythonScenario {
     static let name = "DatasetBenchmark"
