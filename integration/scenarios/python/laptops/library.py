@@ -1,0 +1,183 @@
+"""The Python package as a library, and through faults."""
+
+import shutil
+import subprocess
+import time
+
+from cluster import Cluster
+from expectations import expect, expect_equal, note
+from images.python_base import serve_python_base
+from laptops.commands import shell_image
+from laptops.laptop import Laptop, laptop_of, new_environment, pip
+from login.people import provider_of
+from paths import REPOSITORY
+from projects import digits
+from web.server import Client
+
+
+def from_git(cluster: Cluster) -> None:
+    """pip installs the package from a git URL, and its command gives way to the Linux CLI."""
+    source = cluster.folder / "repository"
+    shutil.copytree(REPOSITORY / "agents/python", source / "agents/python")
+    commit = "git init -q && git add . && git -c user.name=test -c user.email= commit -qm test"
+    subprocess.run(commit, shell=True, cwd=source, check=True)
+    python = new_environment(cluster.folder / "from-git")
+    pip(python, "install", f"godwit[executor] @ git+file://{source}#subdirectory=agents/python")
+    expect(list(python.parents[1].glob("lib/*/site-packages/godwit/py.typed")), "the package is not marked as typed")
+    for path, is_python in [(python.parent, True), (f"{python.parent}:{cluster.programs}", False)]:
+        said = subprocess.check_output([python.with_name("godwit"), "--version"], env={"PATH": str(path)}, text=True)
+        expect(("Python" in said) == is_python, said)
+
+
+def tokens(cluster: Cluster) -> None:
+    """An invited person makes tokens and links, renews with a new invitation, and can be shut out."""
+    laptop, second = laptop_of(cluster, "kay"), Laptop(cluster, "kay-2")
+    second.godwit("login", *second.address, "--token-file", "-", text=laptop.godwit("token", "create").split()[0])
+    second.godwit("job", "list")
+    browser = Client(f"{laptop.server.url}/", trusted=laptop.server.ca).signed_in(laptop.godwit("web").split()[0])
+    expect_equal("the browser's user", browser.ask("GET", "session")["user"], "kay")
+    laptop.godwit("logout", "--force")
+    second.godwit("job", "list", status=6)
+    laptop.godwit("join", text=cluster.admin("user", "invite", "kay", "--existing"))
+    laptop.godwit("job", "list")
+    cluster.admin("user", "disable", "kay")
+    laptop.godwit("job", "list", status=6)
+
+
+def device_login(cluster: Cluster) -> None:
+    """A member of a mapped group logs in at the provider with a code, and nobody else does."""
+    provider = provider_of(cluster)
+    for name, group, status, wanted in [("ida", "physics", 0, "user ida-lab"), ("eve", "other", 6, "none of your")]:
+        provider.set_user(name, group)
+        laptop = Laptop(cluster, name)
+        with laptop.start("godwit", "login", *laptop.address) as process:
+            provider.confirm(name, next(line for line in process.stderr or [] if line.startswith("https://")).strip())
+            said = "".join(laptop.finish(process, status=status))
+        expect(wanted in said, said)
+        laptop.godwit("job", "list", status=min(status, 1))
+    cluster.admin("access", "login", "set", "lab", "--no-device-flow")
+    laptop.server.restart()
+    expect("--token-file" in laptop.godwit("login", *laptop.address, status=1), "no other way is named")
+
+
+def followed_log(cluster: Cluster) -> None:
+    """A run prints each line once, and fetches its result, although the web server restarts and the job migrates."""
+    laptop = laptop_of(cluster)
+    folder = laptop.project("counting", {"count": "for i in $(seq 100); do echo $i; sleep 0.2; done; echo $i >last"})
+    words = ["--project", ".", "--name", "counting", "--fetch", "last", shell_image(cluster), "--", "sh", "count"]
+    with laptop.start("godwit", "run", *words) as process:
+        lines = []
+        for line in process.stdout or []:
+            lines.append(line.strip())
+            if line == "5\n":
+                laptop.server.restart()
+            if line == "20\n":
+                laptop.python("import godwit; godwit.Client().request('POST', '/jobs/counting/migrate')")
+        laptop.finish(process)
+    expect_equal("the lines", lines, [str(number) for number in range(1, 101)])
+    expect_equal("the result", (folder / "last").read_text(), "100\n")
+
+
+def files(cluster: Cluster) -> None:
+    """Data sets and volumes give back what was stored, and a repeated submission makes one job."""
+    (cluster.folder / "storage").mkdir()
+    cluster.admin("volume", "storage", "set", "shared", cluster.folder / "storage", "--site", "north")
+    laptop = laptop_of(cluster)
+    laptop.project("files", {f"scans/{index % 7}/ä #{index}+%.txt": str(index) for index in range(500)})
+    laptop.python(
+        """
+        import filecmp, os, pathlib, sys, godwit
+        client = godwit.Client()
+        pathlib.Path("scans/large").write_bytes(os.urandom(70 << 20))
+        pathlib.Path("scans/empty").touch(0o755)
+        os.symlink("0", "scans/link")
+        scans = client.dataset("scans")
+        assert scans.upload("scans", exclude=["6/"]) == scans.upload("scans", exclude=["6/"]) == 1
+        written = scans.fetch("copy")
+        assert len(written) == 500 - 71 + 3, len(written)
+        assert all(filecmp.cmp(f"scans/{path}", f"copy/{path}", False) for path in written if path != "link")
+        assert os.access("copy/empty", os.X_OK) and os.readlink("copy/link") == "0"
+        assert scans.read("1/ä #1+%.txt") == b"1" and len(scans.entries("1")) == 72
+
+        client.request("POST", "/volumes", {"name": "work", "quotaBytes": 1 << 20})
+        volume = client.volume("work")
+        volume.put("in/a b", b"words")
+        keys = {"name": "upper", "image": "./shell.tar", "volumes": [{"name": "work", "to": "/v"}]}
+        keys["command"] = ["/bin/sh", "-c", "tr a-z A-Z <'/v/in/a b' >/v/out"]
+        jobs = [client.submit(keys, attachments={"shell.tar": sys.argv[1]}, idempotency_key="once") for _ in "ab"]
+        assert jobs[0].id == jobs[1].id
+        jobs[0].wait()
+        volume.get("out", "out")
+        assert open("out").read() == "WORDS" and [entry["path"] for entry in volume.entries()] == ["in", "out"]
+        """,
+        shell_image(cluster),
+    )
+
+
+def function_call(cluster: Cluster) -> None:
+    """A function's results come back by name, and its failure is an exception."""
+    script = 'read word <"$INPUT_FILE_PATH" && echo "$word $END" >"$TMP_OUTPUT_DIR/a b"'
+    document = f"function: echo\nimage: {shell_image(cluster)}\ncommand: [/bin/sh, -c, '{script}']\nretries: 0\n"
+    cluster.godwit("function", "apply", "-", text=document + "parameters: [{name: END, type: text}]\ncallers: ['*']")
+    laptop_of(cluster).python(
+        """
+        import godwit, unittest
+        client = godwit.Client()
+        assert client.call("echo", b"one\\n", parameters={"END": "two"}) == {"a b": b"one two\\n"}
+        with unittest.TestCase().assertRaises(godwit.JobFailed):
+            client.call("echo", b"no newline", parameters={"END": "two"})
+        """
+    )
+
+
+def executor(cluster: Cluster) -> None:
+    """Futures have the results and exceptions of a project's functions and of lambdas, and cancel their jobs."""
+    serve_python_base(cluster)
+    laptop = laptop_of(cluster)
+    module = "import os\ndef place(n): return n, os.getcwd()\n"
+    laptop.project("tasks", {"tasks.py": module, "local.py": "def only_here(): pass", ".gitignore": "local.py"})
+    laptop.python(
+        """
+        import os, time, unittest, godwit, local, tasks
+        client, raises = godwit.Client(), unittest.TestCase().assertRaisesRegex
+        with godwit.Executor(project=".") as executor:
+            assert list(executor.map(tasks.place, range(4))) == [(n, "/project") for n in range(4)]
+            futures = [executor.submit(*call) for call in [(lambda: 1 / 0,), (local.only_here,), (os._exit, 9)]]
+            with raises(ZeroDivisionError, "division"):
+                futures[0].result()
+            with raises(godwit.TaskError, "No module named 'local'"):
+                futures[1].result()
+            with raises(godwit.JobFailed, "9"):
+                futures[2].result()
+            sleeper = executor.submit(time.sleep, 600)
+            while not sleeper.running():
+                time.sleep(0.1)
+            assert sleeper.cancel()
+        job = client.job(next(client.jobs(name="sleep"))["id"])
+        assert job.wait(60, check=False)["state"] == "cancelled"
+        with godwit.Executor({"image": "python:3.12-slim"}) as executor:
+            assert executor.submit(bytes, 5 << 20).result() == bytes(5 << 20)
+        """
+    )
+
+
+def scikit_learn(cluster: Cluster) -> None:
+    """A project with local wheels is built and trained; after a change of one line, nothing is built."""
+    serve_python_base(cluster)
+    laptop = laptop_of(cluster)
+    folder = laptop.project("digits", {f"notes/{index}.txt": str(index) for index in range(1000)})
+    digits.write(folder)
+    laptop.godwit("run", "--project", ".", "--deadline", "2h", "--fetch", "results", "--", "python", "train.py")
+    digits.expect_results(folder)
+    builds = laptop.godwit("job", "list", "--all", "-o", "name").count("build-")
+    for number in range(3):
+        (folder / "notes/0.txt").write_text(f"change {number}\n")
+        began = time.monotonic()
+        with laptop.start("godwit", "run", "--project", ".", "--", "cat", "notes/0.txt") as process:
+            expect_equal("the line", process.stdout and process.stdout.readline(), f"change {number}\n")
+            note(f"from the command to the program's first line: {time.monotonic() - began:.2f} s")
+            laptop.finish(process)
+    expect_equal("the builds", laptop.godwit("job", "list", "--all", "-o", "name").count("build-"), builds)
+
+
+CHECKS = [from_git, tokens, device_login, followed_log, files, function_call, executor, scikit_learn]
