@@ -6,6 +6,7 @@ import Methods
 import NIOCore
 import NIOHTTP1
 import SwiftProtobuf
+import Transport
 import Waiting
 
 // The endpoint behind ssh's `ProxyCommand` on a machine that has only HTTP.
@@ -21,6 +22,10 @@ extension Endpoint {
                 status: .switchingProtocols,
                 output: .webSocket
             ) { (input: WireJobExecRequest, call) in
+                // This needs the same role, whose lack should get status 403. Other failures recur after the upgrade.
+                do { _ = try await call.agent.call(.workspaceList) } catch {
+                    if (error as? RPCFailure)?.code == .forbidden { throw error }
+                }
                 let headers = try WebSocketFrames.accepting(call.request)
                 let body = Response.Body.stream { write in
                     try await SSHSocket(call: call, write: write).serve(input.job.nameOrID)

@@ -100,6 +100,7 @@ def over_http(cluster: Cluster) -> None:
         "PYTHONPATH": str(REPOSITORY / "agents/python/src"),
         "XDG_CONFIG_HOME": str(cluster.folder / "laptop"),
         "GODWIT_TOKEN": create_token(cluster, "tester")["secret"],
+        "PYTHONDONTWRITEBYTECODE": "1",
         "no_proxy": "*",
     }
     command = [sys.executable, "-m", "godwit", "ssh", "config", "--url", url, "--ca-file", certificate]
