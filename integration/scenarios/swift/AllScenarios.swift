@@ -31,7 +31,7 @@ let scenarios: [any Scenario.Type] = [
     GPUDriverFiles.self, NestedContainers.self,
     Volumes.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self, DatasetContent.self, UnknownData.self,
-    DatasetBenchmark.self,
+    DatasetUploads.self, DatasetBenchmark.self,
     FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
     SSHCommands.self, SSHSessions.self,
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
