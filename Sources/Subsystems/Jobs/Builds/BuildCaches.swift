@@ -19,7 +19,9 @@ actor BuildCaches {
         let size: ByteCount
     }
 
-    private static let lifetime = Duration.seconds(7 * 86400)
+    private static let idleLimit = Duration.seconds(7 * 86400)
+    /// Bounds how long the layers keep files that their owner has removed or withdrawn.
+    private static let ageLimit = Duration.seconds(30 * 86400)
 
     private let folder: String
     private let limit: ByteCount
@@ -32,27 +34,26 @@ actor BuildCaches {
         self.limit = limit
     }
 
-    /// Protects a user's cache from eviction until ``release(_:)``.
-    func acquire(for id: ContainerID, of user: UserID) throws -> Lease {
+    /// Protects a user's cache from eviction until ``release(_:)``; without `keepsLayers` the layers are scratch.
+    func acquire(for id: ContainerID, of user: UserID, keepsLayers: Bool) throws -> Lease {
         let cache = "\(folder)/users/\(user)"
         let scratch = "\(folder)/running/\(id)"
+        let layers = (keepsLayers ? cache : scratch) + "/layers"
         // buildah does not flush its layers, so they may be incomplete after a power failure.
-        let boot = Machine.bootID
-        if (try? FileSystem.readText(cache + "/boot")) != boot { try discard(cache) }
+        if (try? FileSystem.readText(cache + "/boot")) != Machine.bootID {
+            try discard(cache)
+            try FileSystem.createFolder(cache + "/bases", mode: 0o700)
+            try FileSystem.replace(cache + "/boot", with: Machine.bootID)
+        }
         try discard(scratch)
-        for path in [cache + "/bases", scratch] { try FileSystem.createFolder(path, mode: 0o700) }
-        try FileSystem.createFolder(cache + "/layers")
+        for path in [scratch, layers] { try FileSystem.createFolder(path, mode: 0o700) }
         // With this mode the folder is given to the container's user.
-        try FileSystem.setMode(cache + "/layers", 0o777)
-        try FileSystem.replace(cache + "/boot", with: boot)
+        try FileSystem.setMode(layers, 0o777)
+        try FileSystem.replace(cache + "/used", with: "")
         try FileSystem.replace(scratch + "/user", with: user.rawValue)
         active.insert(id)
-        return Lease(
-            layers: cache + "/layers",
-            bases: cache + "/bases",
-            scratch: scratch,
-            size: size(of: cache) ?? .zero
-        )
+        let size = keepsLayers ? size(of: cache) : nil
+        return Lease(layers: layers, bases: cache + "/bases", scratch: scratch, size: size ?? .zero)
     }
 
     /// Ends a build's use of its cache; false if the container was no build.
@@ -87,13 +88,15 @@ actor BuildCaches {
                 bestEffort("record a cache's size") { try FileSystem.replace(path + "/size", with: "\(measured)") }
                 size = .bytes(measured)
             }
-            let used = FileSystem.status(path + "/boot")?.modified ?? .epoch
+            let created = FileSystem.status(path + "/boot")?.modified ?? .epoch
+            let isExpired = created < WallClock.now() - Self.ageLimit
+            let used = isExpired ? .epoch : FileSystem.status(path + "/used")?.modified ?? .epoch
             caches.append(CacheUse(user: user, size: size ?? .zero, lastUsed: used))
         }
         // On a small disk, the caches must not take the space that jobs need.
         let free = (try? FileSystem.space(at: folder))?.available ?? limit
         let busy = Set(names(in: "running").compactMap { try? FileSystem.readText("\(folder)/running/\($0)/user") })
-        let oldest = WallClock.now() - Self.lifetime
+        let oldest = WallClock.now() - Self.idleLimit
         for user in Self.evicted(from: caches, busy: busy, limit: min(limit, free), usedBefore: oldest) {
             bestEffort("evict a build cache") { try discard("\(folder)/users/\(user)") }
         }

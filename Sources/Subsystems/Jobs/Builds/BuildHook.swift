@@ -15,7 +15,11 @@ struct BuildHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard let host, record.specification.build != nil, let build = try await decrypt(record).build else { return }
         try await host.supplier.requireSpace(for: record.id, keeping: nil)
-        let lease = try await host.buildCaches.acquire(for: host.ownID(plan.key), of: record.submitter)
+        let lease = try await host.buildCaches.acquire(
+            for: host.ownID(plan.key),
+            of: record.submitter,
+            keepsLayers: context.newestState.hasOwnSource(record)
+        )
         var options = build.options
         var commit: String?
         let source: (manifest: Manifest, folder: String)
@@ -103,10 +107,9 @@ struct BuildHook: JobHook {
             return BuildFailure(log: host.newestOutput(of: key, after: &position).map(\.text), hiding: secrets ?? [])
         }
         // The message is not protected as the log is, so it quotes neither restricted data nor that of other users.
-        let isOwn = (record.datasets?.inputs ?? []).allSatisfy { state.datasets[$0.name]?.owner == record.submitter }
         let sentence = failure.message(
             of: job.name,
-            showsContent: secrets != nil && isOwn && job.allowedSites == nil,
+            showsContent: secrets != nil && state.hasOwnSource(record) && job.allowedSites == nil,
             hasNetwork: !job.hasOnlyLoopback
         )
         return [.flow(.keepOutput(job: key.job, incarnation: key.incarnation, sentence: sentence, time: context.now()))]
@@ -128,6 +131,13 @@ struct BuildHook: JobHook {
         guard let host, await host.buildCaches.release(host.ownID(key)) else { return }
         // Measuring a large cache takes seconds, for which the job's next attempt need not wait.
         Task.detached(name: "build.caches") { await host.trimBuildCaches() }
+    }
+}
+
+extension ClusterState {
+    /// Whether a build reads no data set of another user, who could end the access or withdraw the files.
+    fileprivate func hasOwnSource(_ build: JobRecord) -> Bool {
+        (build.datasets?.inputs ?? []).allSatisfy { datasets[$0.name]?.owner == build.submitter }
     }
 }
 
