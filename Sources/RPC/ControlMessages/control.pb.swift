@@ -1763,6 +1763,9 @@ package nonisolated struct WireAccessReply: Sendable {
   /// none: every image is allowed
   package var imageRules: [WireImageRule] = []
 
+  /// the data set that images are scanned with; empty: they are not scanned
+  package var advisories: String = String()
+
   /// who may bring owned nodes
   package var owners: [WireOwnerRule] = []
 
@@ -1780,7 +1783,7 @@ package nonisolated struct WireImageRule: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// "registry.example.org/team", or an absolute path on the nodes
+  /// "registry.example.org/team", an absolute path on the nodes, "builds", "dataset://NAME" or "dataset://*"
   package var scope: String = String()
 
   /// the public key that must have signed each image: PEM for sigstore, or OpenPGP in ASCII armor
@@ -1788,6 +1791,9 @@ package nonisolated struct WireImageRule: Sendable {
 
   /// the URL below which OpenPGP signatures are published
   package var signatures: String = String()
+
+  /// the least severity that a scan must not have found; empty: no scan is needed
+  package var refuse: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1810,11 +1816,22 @@ package nonisolated struct WireAccessImageRequest: Sendable {
 
   package var remove: Bool = false
 
+  /// instead of a rule: the data set that images are scanned with; empty: no scans
+  package var advisories: String {
+    get {_advisories ?? String()}
+    set {_advisories = newValue}
+  }
+  /// Returns true if `advisories` has been explicitly set.
+  package var hasAdvisories: Bool {self._advisories != nil}
+  /// Clears the value of `advisories`. Subsequent reads from it will return its default value.
+  package mutating func clearAdvisories() {self._advisories = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _rule: WireImageRule? = nil
+  fileprivate var _advisories: String? = nil
 }
 
 package nonisolated struct WireAccessRateRequest: Sendable {
@@ -7424,7 +7441,7 @@ nonisolated extension WireAccessShowRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0\u{1}addresses\0\u{3}default_image\0\u{3}runs_on_nodes\0\u{1}claims\0\u{3}restores_scripts\0\u{4}\u{9}image_rules\0\u{3}requests_per_second\0\u{2}\u{13}owners\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}closed_gates\0\u{3}open_gates\0\u{1}paths\0\u{1}accounts\0\u{3}allowed_voters\0\u{3}unconfined_jobs\0\u{1}addresses\0\u{3}default_image\0\u{3}runs_on_nodes\0\u{1}claims\0\u{3}restores_scripts\0\u{4}\u{9}image_rules\0\u{3}requests_per_second\0\u{1}advisories\0\u{2}\u{12}owners\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7445,6 +7462,7 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 11: try { try decoder.decodeSingularBoolField(value: &self.restoresScripts) }()
       case 20: try { try decoder.decodeRepeatedMessageField(value: &self.imageRules) }()
       case 21: try { try decoder.decodeSingularUInt32Field(value: &self.requestsPerSecond) }()
+      case 22: try { try decoder.decodeSingularStringField(value: &self.advisories) }()
       case 40: try { try decoder.decodeRepeatedMessageField(value: &self.owners) }()
       default: break
       }
@@ -7491,6 +7509,9 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.requestsPerSecond != 0 {
       try visitor.visitSingularUInt32Field(value: self.requestsPerSecond, fieldNumber: 21)
     }
+    if !self.advisories.isEmpty {
+      try visitor.visitSingularStringField(value: self.advisories, fieldNumber: 22)
+    }
     if !self.owners.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.owners, fieldNumber: 40)
     }
@@ -7510,6 +7531,7 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.claims != rhs.claims {return false}
     if lhs.restoresScripts != rhs.restoresScripts {return false}
     if lhs.imageRules != rhs.imageRules {return false}
+    if lhs.advisories != rhs.advisories {return false}
     if lhs.owners != rhs.owners {return false}
     if lhs.requestsPerSecond != rhs.requestsPerSecond {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
@@ -7519,7 +7541,7 @@ nonisolated extension WireAccessReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireImageRule: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ImageRule"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}scope\0\u{1}key\0\u{1}signatures\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}scope\0\u{1}key\0\u{1}signatures\0\u{1}refuse\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7530,6 +7552,7 @@ nonisolated extension WireImageRule: SwiftProtobuf.Message, SwiftProtobuf._Messa
       case 1: try { try decoder.decodeSingularStringField(value: &self.scope) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.key) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.signatures) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.refuse) }()
       default: break
       }
     }
@@ -7545,6 +7568,9 @@ nonisolated extension WireImageRule: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if !self.signatures.isEmpty {
       try visitor.visitSingularStringField(value: self.signatures, fieldNumber: 3)
     }
+    if !self.refuse.isEmpty {
+      try visitor.visitSingularStringField(value: self.refuse, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -7552,6 +7578,7 @@ nonisolated extension WireImageRule: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs.scope != rhs.scope {return false}
     if lhs.key != rhs.key {return false}
     if lhs.signatures != rhs.signatures {return false}
+    if lhs.refuse != rhs.refuse {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -7559,7 +7586,7 @@ nonisolated extension WireImageRule: SwiftProtobuf.Message, SwiftProtobuf._Messa
 
 nonisolated extension WireAccessImageRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessImageRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rule\0\u{1}remove\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rule\0\u{1}remove\0\u{1}advisories\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -7569,6 +7596,7 @@ nonisolated extension WireAccessImageRequest: SwiftProtobuf.Message, SwiftProtob
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._rule) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self.remove) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self._advisories) }()
       default: break
       }
     }
@@ -7585,12 +7613,16 @@ nonisolated extension WireAccessImageRequest: SwiftProtobuf.Message, SwiftProtob
     if self.remove != false {
       try visitor.visitSingularBoolField(value: self.remove, fieldNumber: 2)
     }
+    try { if let v = self._advisories {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 3)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireAccessImageRequest, rhs: WireAccessImageRequest) -> Bool {
     if lhs._rule != rhs._rule {return false}
     if lhs.remove != rhs.remove {return false}
+    if lhs._advisories != rhs._advisories {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

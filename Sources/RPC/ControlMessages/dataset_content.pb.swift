@@ -187,6 +187,12 @@ package nonisolated struct WireDatasetUploadRequest: Sendable {
   /// accepts files that were withdrawn from the data set
   package var allowWithdrawn: Bool = false
 
+  /// if files are missing, the node may end the call after `missing` and store nothing
+  package var dryRun: Bool = false
+
+  /// if the files end early, the node keeps them, and ends the call without an error
+  package var allowPartial: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -376,6 +382,9 @@ package nonisolated struct WireDatasetTransferReply: Sendable {
 
   /// sent, received or scanned; filled in by the command line
   package var transferredBytes: UInt64 = 0
+
+  /// of a prepared version that is an OCI layout with one image
+  package var imageDigest: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -657,7 +666,7 @@ nonisolated extension WireDatasetSelection: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireDatasetUploadRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DatasetUploadRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}name\0\u{3}manifest_bytes\0\u{1}data\0\u{3}allow_withdrawn\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}name\0\u{3}manifest_bytes\0\u{1}data\0\u{3}allow_withdrawn\0\u{3}dry_run\0\u{3}allow_partial\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -670,6 +679,8 @@ nonisolated extension WireDatasetUploadRequest: SwiftProtobuf.Message, SwiftProt
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.manifestBytes) }()
       case 4: try { try decoder.decodeSingularBytesField(value: &self.data) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.allowWithdrawn) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.dryRun) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.allowPartial) }()
       default: break
       }
     }
@@ -691,6 +702,12 @@ nonisolated extension WireDatasetUploadRequest: SwiftProtobuf.Message, SwiftProt
     if self.allowWithdrawn != false {
       try visitor.visitSingularBoolField(value: self.allowWithdrawn, fieldNumber: 5)
     }
+    if self.dryRun != false {
+      try visitor.visitSingularBoolField(value: self.dryRun, fieldNumber: 6)
+    }
+    if self.allowPartial != false {
+      try visitor.visitSingularBoolField(value: self.allowPartial, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -700,6 +717,8 @@ nonisolated extension WireDatasetUploadRequest: SwiftProtobuf.Message, SwiftProt
     if lhs.manifestBytes != rhs.manifestBytes {return false}
     if lhs.data != rhs.data {return false}
     if lhs.allowWithdrawn != rhs.allowWithdrawn {return false}
+    if lhs.dryRun != rhs.dryRun {return false}
+    if lhs.allowPartial != rhs.allowPartial {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -998,7 +1017,7 @@ nonisolated extension WireDatasetCommitRequest: SwiftProtobuf.Message, SwiftProt
 
 nonisolated extension WireDatasetTransferReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DatasetTransferReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}version\0\u{1}manifest\0\u{3}size_bytes\0\u{3}file_count\0\u{1}unchanged\0\u{3}transferred_bytes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}version\0\u{1}manifest\0\u{3}size_bytes\0\u{3}file_count\0\u{1}unchanged\0\u{3}transferred_bytes\0\u{4}\u{5}image_digest\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1013,6 +1032,7 @@ nonisolated extension WireDatasetTransferReply: SwiftProtobuf.Message, SwiftProt
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.fileCount) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.unchanged) }()
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.transferredBytes) }()
+      case 12: try { try decoder.decodeSingularStringField(value: &self.imageDigest) }()
       default: break
       }
     }
@@ -1040,6 +1060,9 @@ nonisolated extension WireDatasetTransferReply: SwiftProtobuf.Message, SwiftProt
     if self.transferredBytes != 0 {
       try visitor.visitSingularUInt64Field(value: self.transferredBytes, fieldNumber: 7)
     }
+    if !self.imageDigest.isEmpty {
+      try visitor.visitSingularStringField(value: self.imageDigest, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1051,6 +1074,7 @@ nonisolated extension WireDatasetTransferReply: SwiftProtobuf.Message, SwiftProt
     if lhs.fileCount != rhs.fileCount {return false}
     if lhs.unchanged != rhs.unchanged {return false}
     if lhs.transferredBytes != rhs.transferredBytes {return false}
+    if lhs.imageDigest != rhs.imageDigest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

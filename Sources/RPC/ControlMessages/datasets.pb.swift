@@ -182,6 +182,16 @@ package nonisolated struct WireDatasetVersion: @unchecked Sendable {
     set {_uniqueStorage()._invalidSinceUnixSeconds = newValue}
   }
 
+  /// absent unless its files are an OCI layout with one image
+  package var image: WireImageFacts {
+    get {_storage._image ?? WireImageFacts()}
+    set {_uniqueStorage()._image = newValue}
+  }
+  /// Returns true if `image` has been explicitly set.
+  package var hasImage: Bool {_storage._image != nil}
+  /// Clears the value of `image`. Subsequent reads from it will return its default value.
+  package mutating func clearImage() {_uniqueStorage()._image = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -189,10 +199,95 @@ package nonisolated struct WireDatasetVersion: @unchecked Sendable {
   fileprivate var _storage = _StorageClass.defaultInstance
 }
 
+package nonisolated struct WireImageFacts: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// of its manifest, as sha256:HEX
+  package var digest: String = String()
+
+  /// a build job made it
+  package var built: Bool = false
+
+  package var buildKey: String = String()
+
+  /// that was built
+  package var commit: String = String()
+
+  package var scan: WireImageScan {
+    get {_scan ?? WireImageScan()}
+    set {_scan = newValue}
+  }
+  /// Returns true if `scan` has been explicitly set.
+  package var hasScan: Bool {self._scan != nil}
+  /// Clears the value of `scan`. Subsequent reads from it will return its default value.
+  package mutating func clearScan() {self._scan = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _scan: WireImageScan? = nil
+}
+
+package nonisolated struct WireImageScan: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// notScanned | clean | vulnerable; a failed or incomplete scan is notScanned
+  package var state: String = String()
+
+  /// why it is notScanned
+  package var problem: String = String()
+
+  /// the advisories have changed since
+  package var outdated: Bool = false
+
+  /// ID of the job of the last scan, whose log has the whole report
+  package var job: String = String()
+
+  /// NAME@VERSION
+  package var advisories: String = String()
+
+  package var endedUnixSeconds: Double = 0
+
+  /// findings by severity: critical | high | medium | low | unrated
+  package var counts: Dictionary<String,UInt32> = [:]
+
+  /// at most 10, worst first
+  package var worst: [WireImageFinding] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireImageFinding: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var advisory: String = String()
+
+  /// with its version
+  package var packageName: String = String()
+
+  package var severity: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
 package nonisolated struct WireDatasetListRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
+
+  /// lists the personal data sets instead of the others
+  package var personal: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -209,6 +304,9 @@ package nonisolated struct WireDatasetListReply: Sendable {
 
   /// withdrawals that concern the caller's data sets and results
   package var notices: [String] = []
+
+  /// the personal data sets that the list leaves out
+  package var personalCount: UInt32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -571,7 +669,7 @@ nonisolated extension WireDatasetGrant: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DatasetVersion"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}number\0\u{1}owner\0\u{1}state\0\u{1}message\0\u{1}manifest\0\u{3}size_bytes\0\u{3}file_count\0\u{1}source\0\u{1}creator\0\u{3}created_unix_seconds\0\u{1}job\0\u{1}inputs\0\u{1}sites\0\u{3}restricted_by\0\u{1}holders\0\u{3}invalid_since_unix_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}number\0\u{1}owner\0\u{1}state\0\u{1}message\0\u{1}manifest\0\u{3}size_bytes\0\u{3}file_count\0\u{1}source\0\u{1}creator\0\u{3}created_unix_seconds\0\u{1}job\0\u{1}inputs\0\u{1}sites\0\u{3}restricted_by\0\u{1}holders\0\u{3}invalid_since_unix_seconds\0\u{1}image\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -591,6 +689,7 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
     var _restrictedBy: [String] = []
     var _holders: [String] = []
     var _invalidSinceUnixSeconds: Double = 0
+    var _image: WireImageFacts? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -618,6 +717,7 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
       _restrictedBy = source._restrictedBy
       _holders = source._holders
       _invalidSinceUnixSeconds = source._invalidSinceUnixSeconds
+      _image = source._image
     }
   }
 
@@ -653,6 +753,7 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
         case 15: try { try decoder.decodeRepeatedStringField(value: &_storage._restrictedBy) }()
         case 16: try { try decoder.decodeRepeatedStringField(value: &_storage._holders) }()
         case 17: try { try decoder.decodeSingularDoubleField(value: &_storage._invalidSinceUnixSeconds) }()
+        case 18: try { try decoder.decodeSingularMessageField(value: &_storage._image) }()
         default: break
         }
       }
@@ -661,6 +762,10 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
     try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
       if !_storage._id.isEmpty {
         try visitor.visitSingularStringField(value: _storage._id, fieldNumber: 1)
       }
@@ -712,6 +817,9 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
       if _storage._invalidSinceUnixSeconds.bitPattern != 0 {
         try visitor.visitSingularDoubleField(value: _storage._invalidSinceUnixSeconds, fieldNumber: 17)
       }
+      try { if let v = _storage._image {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 18)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -738,6 +846,7 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
         if _storage._restrictedBy != rhs_storage._restrictedBy {return false}
         if _storage._holders != rhs_storage._holders {return false}
         if _storage._invalidSinceUnixSeconds != rhs_storage._invalidSinceUnixSeconds {return false}
+        if _storage._image != rhs_storage._image {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -747,20 +856,190 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
   }
 }
 
-nonisolated extension WireDatasetListRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  package static let protoMessageName: String = _protobuf_package + ".DatasetListRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+nonisolated extension WireImageFacts: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".ImageFacts"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}digest\0\u{1}built\0\u{3}build_key\0\u{1}commit\0\u{1}scan\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    // Load everything into unknown fields
-    while try decoder.nextFieldNumber() != nil {}
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.digest) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.built) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.buildKey) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.commit) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._scan) }()
+      default: break
+      }
+    }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.digest.isEmpty {
+      try visitor.visitSingularStringField(value: self.digest, fieldNumber: 1)
+    }
+    if self.built != false {
+      try visitor.visitSingularBoolField(value: self.built, fieldNumber: 2)
+    }
+    if !self.buildKey.isEmpty {
+      try visitor.visitSingularStringField(value: self.buildKey, fieldNumber: 3)
+    }
+    if !self.commit.isEmpty {
+      try visitor.visitSingularStringField(value: self.commit, fieldNumber: 4)
+    }
+    try { if let v = self._scan {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireImageFacts, rhs: WireImageFacts) -> Bool {
+    if lhs.digest != rhs.digest {return false}
+    if lhs.built != rhs.built {return false}
+    if lhs.buildKey != rhs.buildKey {return false}
+    if lhs.commit != rhs.commit {return false}
+    if lhs._scan != rhs._scan {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireImageScan: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".ImageScan"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}state\0\u{1}problem\0\u{1}outdated\0\u{1}job\0\u{1}advisories\0\u{3}ended_unix_seconds\0\u{1}counts\0\u{1}worst\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.state) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.problem) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.outdated) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.job) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.advisories) }()
+      case 6: try { try decoder.decodeSingularDoubleField(value: &self.endedUnixSeconds) }()
+      case 7: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufUInt32>.self, value: &self.counts) }()
+      case 8: try { try decoder.decodeRepeatedMessageField(value: &self.worst) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.state.isEmpty {
+      try visitor.visitSingularStringField(value: self.state, fieldNumber: 1)
+    }
+    if !self.problem.isEmpty {
+      try visitor.visitSingularStringField(value: self.problem, fieldNumber: 2)
+    }
+    if self.outdated != false {
+      try visitor.visitSingularBoolField(value: self.outdated, fieldNumber: 3)
+    }
+    if !self.job.isEmpty {
+      try visitor.visitSingularStringField(value: self.job, fieldNumber: 4)
+    }
+    if !self.advisories.isEmpty {
+      try visitor.visitSingularStringField(value: self.advisories, fieldNumber: 5)
+    }
+    if self.endedUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.endedUnixSeconds, fieldNumber: 6)
+    }
+    if !self.counts.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufUInt32>.self, value: self.counts, fieldNumber: 7)
+    }
+    if !self.worst.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.worst, fieldNumber: 8)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireImageScan, rhs: WireImageScan) -> Bool {
+    if lhs.state != rhs.state {return false}
+    if lhs.problem != rhs.problem {return false}
+    if lhs.outdated != rhs.outdated {return false}
+    if lhs.job != rhs.job {return false}
+    if lhs.advisories != rhs.advisories {return false}
+    if lhs.endedUnixSeconds != rhs.endedUnixSeconds {return false}
+    if lhs.counts != rhs.counts {return false}
+    if lhs.worst != rhs.worst {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireImageFinding: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".ImageFinding"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}advisory\0\u{3}package_name\0\u{1}severity\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.advisory) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.packageName) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.severity) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.advisory.isEmpty {
+      try visitor.visitSingularStringField(value: self.advisory, fieldNumber: 1)
+    }
+    if !self.packageName.isEmpty {
+      try visitor.visitSingularStringField(value: self.packageName, fieldNumber: 2)
+    }
+    if !self.severity.isEmpty {
+      try visitor.visitSingularStringField(value: self.severity, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireImageFinding, rhs: WireImageFinding) -> Bool {
+    if lhs.advisory != rhs.advisory {return false}
+    if lhs.packageName != rhs.packageName {return false}
+    if lhs.severity != rhs.severity {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireDatasetListRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".DatasetListRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}personal\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.personal) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.personal != false {
+      try visitor.visitSingularBoolField(value: self.personal, fieldNumber: 1)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireDatasetListRequest, rhs: WireDatasetListRequest) -> Bool {
+    if lhs.personal != rhs.personal {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -768,7 +1047,7 @@ nonisolated extension WireDatasetListRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireDatasetListReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DatasetListReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}datasets\0\u{1}notices\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}datasets\0\u{1}notices\0\u{3}personal_count\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -778,6 +1057,7 @@ nonisolated extension WireDatasetListReply: SwiftProtobuf.Message, SwiftProtobuf
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.datasets) }()
       case 2: try { try decoder.decodeRepeatedStringField(value: &self.notices) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.personalCount) }()
       default: break
       }
     }
@@ -790,12 +1070,16 @@ nonisolated extension WireDatasetListReply: SwiftProtobuf.Message, SwiftProtobuf
     if !self.notices.isEmpty {
       try visitor.visitRepeatedStringField(value: self.notices, fieldNumber: 2)
     }
+    if self.personalCount != 0 {
+      try visitor.visitSingularUInt32Field(value: self.personalCount, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireDatasetListReply, rhs: WireDatasetListReply) -> Bool {
     if lhs.datasets != rhs.datasets {return false}
     if lhs.notices != rhs.notices {return false}
+    if lhs.personalCount != rhs.personalCount {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -168,6 +168,16 @@ package nonisolated struct WireFunction: @unchecked Sendable {
     set {_uniqueStorage()._warning = newValue}
   }
 
+  /// if it follows a git branch
+  package var delivery: WireDelivery {
+    get {_storage._delivery ?? WireDelivery()}
+    set {_uniqueStorage()._delivery = newValue}
+  }
+  /// Returns true if `delivery` has been explicitly set.
+  package var hasDelivery: Bool {_storage._delivery != nil}
+  /// Clears the value of `delivery`. Subsequent reads from it will return its default value.
+  package mutating func clearDelivery() {_uniqueStorage()._delivery = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated struct Parameter: Sendable {
@@ -651,7 +661,7 @@ nonisolated extension WireSkippedFiles: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Function"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}title\0\u{1}description\0\u{1}input\0\u{1}parameters\0\u{1}samples\0\u{3}is_warm\0\u{3}may_call\0\u{3}may_manage\0\u{1}message\0\u{1}version\0\u{3}at_once\0\u{1}trigger\0\u{1}output\0\u{1}service\0\u{1}callers\0\u{1}counts\0\u{1}warning\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}title\0\u{1}description\0\u{1}input\0\u{1}parameters\0\u{1}samples\0\u{3}is_warm\0\u{3}may_call\0\u{3}may_manage\0\u{1}message\0\u{1}version\0\u{3}at_once\0\u{1}trigger\0\u{1}output\0\u{1}service\0\u{1}callers\0\u{1}counts\0\u{1}warning\0\u{1}delivery\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -675,6 +685,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
     var _callers: [String] = []
     var _counts: WireFunction.Counts? = nil
     var _warning: String = String()
+    var _delivery: WireDelivery? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -706,6 +717,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
       _callers = source._callers
       _counts = source._counts
       _warning = source._warning
+      _delivery = source._delivery
     }
   }
 
@@ -745,6 +757,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
         case 19: try { try decoder.decodeRepeatedStringField(value: &_storage._callers) }()
         case 20: try { try decoder.decodeSingularMessageField(value: &_storage._counts) }()
         case 21: try { try decoder.decodeSingularStringField(value: &_storage._warning) }()
+        case 22: try { try decoder.decodeSingularMessageField(value: &_storage._delivery) }()
         default: break
         }
       }
@@ -820,6 +833,9 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
       if !_storage._warning.isEmpty {
         try visitor.visitSingularStringField(value: _storage._warning, fieldNumber: 21)
       }
+      try { if let v = _storage._delivery {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 22)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -850,6 +866,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
         if _storage._callers != rhs_storage._callers {return false}
         if _storage._counts != rhs_storage._counts {return false}
         if _storage._warning != rhs_storage._warning {return false}
+        if _storage._delivery != rhs_storage._delivery {return false}
         return true
       }
       if !storagesAreEqual {return false}

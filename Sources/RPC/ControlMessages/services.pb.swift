@@ -139,6 +139,16 @@ package nonisolated struct WireService: @unchecked Sendable {
   /// Clears the value of `load`. Subsequent reads from it will return its default value.
   package mutating func clearLoad() {_uniqueStorage()._load = nil}
 
+  /// if it follows a git branch; left out of lists
+  package var delivery: WireDelivery {
+    get {_storage._delivery ?? WireDelivery()}
+    set {_uniqueStorage()._delivery = newValue}
+  }
+  /// Returns true if `delivery` has been explicitly set.
+  package var hasDelivery: Bool {_storage._delivery != nil}
+  /// Clears the value of `delivery`. Subsequent reads from it will return its default value.
+  package mutating func clearDelivery() {_uniqueStorage()._delivery = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated struct Instance: Sendable {
@@ -186,7 +196,7 @@ package nonisolated struct WireService: @unchecked Sendable {
 
     package var createdUnixSeconds: Double = 0
 
-    /// applied, restarted, secretChanged
+    /// applied, restarted, secretChanged, delivered
     package var cause: String = String()
 
     /// that changed
@@ -194,6 +204,12 @@ package nonisolated struct WireService: @unchecked Sendable {
 
     /// why its update failed; empty unless it did
     package var failure: String = String()
+
+    /// that its image was built from, if any
+    package var commit: String = String()
+
+    /// the first build of the branch that the service follows has not succeeded
+    package var awaitsImage: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -462,7 +478,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Service"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}message\0\u{1}desired\0\u{1}ready\0\u{1}minimum\0\u{1}maximum\0\u{3}every_node\0\u{3}target_version\0\u{3}stable_version\0\u{3}guarantee_vcpus\0\u{1}routes\0\u{3}is_settled\0\u{3}scaling_limit\0\u{1}instances\0\u{1}versions\0\u{1}load\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}message\0\u{1}desired\0\u{1}ready\0\u{1}minimum\0\u{1}maximum\0\u{3}every_node\0\u{3}target_version\0\u{3}stable_version\0\u{3}guarantee_vcpus\0\u{1}routes\0\u{3}is_settled\0\u{3}scaling_limit\0\u{1}instances\0\u{1}versions\0\u{1}load\0\u{1}delivery\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -484,6 +500,7 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
     var _instances: [WireService.Instance] = []
     var _versions: [WireService.Version] = []
     var _load: WireService.Load? = nil
+    var _delivery: WireDelivery? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -513,6 +530,7 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
       _instances = source._instances
       _versions = source._versions
       _load = source._load
+      _delivery = source._delivery
     }
   }
 
@@ -550,6 +568,7 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
         case 17: try { try decoder.decodeRepeatedMessageField(value: &_storage._instances) }()
         case 18: try { try decoder.decodeRepeatedMessageField(value: &_storage._versions) }()
         case 19: try { try decoder.decodeSingularMessageField(value: &_storage._load) }()
+        case 20: try { try decoder.decodeSingularMessageField(value: &_storage._delivery) }()
         default: break
         }
       }
@@ -619,6 +638,9 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
       try { if let v = _storage._load {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 19)
       } }()
+      try { if let v = _storage._delivery {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -647,6 +669,7 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
         if _storage._instances != rhs_storage._instances {return false}
         if _storage._versions != rhs_storage._versions {return false}
         if _storage._load != rhs_storage._load {return false}
+        if _storage._delivery != rhs_storage._delivery {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -728,7 +751,7 @@ nonisolated extension WireService.Instance: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireService.Version: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireService.protoMessageName + ".Version"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{1}image\0\u{3}created_by\0\u{3}created_unix_seconds\0\u{1}cause\0\u{1}secret\0\u{1}failure\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{1}image\0\u{3}created_by\0\u{3}created_unix_seconds\0\u{1}cause\0\u{1}secret\0\u{1}failure\0\u{1}commit\0\u{3}awaits_image\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -743,6 +766,8 @@ nonisolated extension WireService.Version: SwiftProtobuf.Message, SwiftProtobuf.
       case 5: try { try decoder.decodeSingularStringField(value: &self.cause) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.secret) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.failure) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self.commit) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.awaitsImage) }()
       default: break
       }
     }
@@ -770,6 +795,12 @@ nonisolated extension WireService.Version: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.failure.isEmpty {
       try visitor.visitSingularStringField(value: self.failure, fieldNumber: 7)
     }
+    if !self.commit.isEmpty {
+      try visitor.visitSingularStringField(value: self.commit, fieldNumber: 8)
+    }
+    if self.awaitsImage != false {
+      try visitor.visitSingularBoolField(value: self.awaitsImage, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -781,6 +812,8 @@ nonisolated extension WireService.Version: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.cause != rhs.cause {return false}
     if lhs.secret != rhs.secret {return false}
     if lhs.failure != rhs.failure {return false}
+    if lhs.commit != rhs.commit {return false}
+    if lhs.awaitsImage != rhs.awaitsImage {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
