@@ -20,6 +20,7 @@ package final class WebServer: Sendable {
     let sessions: Sessions
     let logins: Logins
     let idempotency = IdempotencyCache()
+    let invitations = Invitations()
     let taskKeys = TESSubmissionKeys()
     let uploadSpace: UploadSpace
     let workspaces: WorkspaceProxy

@@ -25,6 +25,35 @@ extension Endpoint {
             },
             navigation("/login/callback", "Finish a login") { (_: WireEmpty, call) in try await finishLogin(call) },
             navigation("/login/{provider}", "Begin a login", beginLogin),
+            Endpoint(
+                .POST,
+                "/device-logins",
+                "Begin a login that is confirmed on any device",
+                calls: [],
+                body: .json,
+                output: .json([WireDeviceLogin.self]),
+                handler: beginDeviceLogin
+            ),
+            Endpoint(
+                .POST,
+                "/device-logins/finish",
+                "Get the token of a confirmed login",
+                calls: [],
+                body: .json,
+                fields: ["id"],
+                output: .pending([WireTokenReply.self]),
+                handler: finishDeviceLogin
+            ),
+            Endpoint(
+                .POST,
+                "/join",
+                "Accept a user's invitation, and get a token",
+                calls: [],
+                body: .json,
+                output: .json([WireTokenReply.self])
+            ) { (request: WireInvitationAcceptRequest, call) in
+                try .json(await call.server.invitations.accept(request, at: call.server.pool.cluster))
+            },
         ].map { $0.withoutCredential() }
     }
 
@@ -56,6 +85,24 @@ extension Endpoint {
             for: call.request
         )
         response.headers.add(name: "set-cookie", value: cookie)
+        return response
+    }
+
+    private static func beginDeviceLogin(_ request: WireLoginStart, _ call: APICall) async throws -> Response {
+        let login = try await call.server.logins.beginOnDevice(at: request.provider)
+        return try .json(
+            WireDeviceLogin.with {
+                $0.id = login.state
+                $0.address = login.address
+                $0.userCode = login.userCode ?? ""
+            }
+        )
+    }
+
+    private static func finishDeviceLogin(_ request: WireDeviceLogin, _ call: APICall) async throws -> Response {
+        let reply = try await call.server.logins.deviceLogins.outcome(of: request.id)
+        var response = try Response.json(reply ?? WireTokenReply())
+        if reply == nil { response.status = .accepted }
         return response
     }
 

@@ -59,6 +59,10 @@ struct InviteOptions: ParsableArguments {
             "Invitation \(invitation.id) admits \(invitee) until \(style.timeText(invitation.expiresUnixSeconds)).",
             reply.isNewSite ? "Site \(invitation.site) is new: it has no node yet." : nil,
             "Its holder must reach one of \(reply.addresses.joined(separator: ", ")); --address names others.",
+            invitation.user.isEmpty
+                ? nil
+                : "On macOS or Windows, the user first installs Godwit's Python package with pip (using/python.md in "
+                    + "the manual), and adds --url with the address of the cluster's web page.",
             "The token is a secret and is shown only now. "
                 + (invitation.user.isEmpty ? "Run this\(rootHint) on the new machine:" : "The user runs this:"),
         ].compactMap(\.self)
