@@ -272,7 +272,7 @@ let layers: [[Target]] = [
             module(
                 "JobClient",
                 [
-                    "JobModel", "JobFile", "LinuxSystem", "Digests", "DatasetFiles", "YAML", "Transport",
+                    "JobModel", "JobFile", "LinuxSystem", "Digests", "DatasetFiles", "YAML", "Recipes", "Transport",
                     "ControlMessages", "Methods", "ForeignJobs", "Reports", protobuf,
                 ]
             ),

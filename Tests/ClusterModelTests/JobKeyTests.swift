@@ -110,6 +110,9 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "files": [["from": "/src", "to": "/src", "exclude": [".git", "*.log"]]]],
     ]
 
+    /// A client replaces the other keys before it submits a job; `ImageBuildTests` has those.
+    private static let storedKeys = JobKey.all.filter { key in !JobKey.imageBuild.contains { $0.path == key.path } }
+
     @Test func everyDocumentSurvivesWritingAndReading() throws {
         for document in Self.documents {
             // A key that the parser reads and the list lacks ends the test here: see `DocumentMapping`.
@@ -134,14 +137,14 @@ struct JobKeyTests {
     /// With the first test: a key that changes the job is written, or the job would not come back.
     @Test func everyKeyChangesTheJob() {
         // The objective implies the only kind that is allowed.
-        for key in JobKey.all where key.path != "kind" {
+        for key in Self.storedKeys where key.path != "kind" {
             let changes = documents(with: key).contains { parse($0) != parse($0.filter { $0 != key.path }) }
             #expect(changes, "\(key.path) is not read, or no document of this test has it")
         }
     }
 
     @Test func everyKeyRaisesTheVersionThatAJobNeeds() throws {
-        for key in JobKey.all where key.version > 1 {
+        for key in Self.storedKeys where key.version > 1 {
             let top = key.path.prefix { !".[".contains($0) }
             // As few other keys as possible, because they could raise the version in its place.
             let selections: [(String) -> Bool] = [
@@ -162,7 +165,7 @@ struct JobKeyTests {
                 (job.environment.map(\.value) + job.sensitiveFields).count { $0.contains("hunter2") }
             } ?? 0
         }
-        for key in JobKey.all where key.isPrivate {
+        for key in Self.storedKeys where key.isPrivate {
             let isHidden = documents(with: key).contains { count(in: $0) > count(in: $0.filter { $0 != key.path }) }
             #expect(isHidden, "\(key.path)")
         }

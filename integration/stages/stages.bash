@@ -359,6 +359,7 @@ install_for() {
         --all | WorkspacePrograms) "$python/web/tools" install-workspaces ;;&
         --all | ServerImages | ServiceState | DatabaseFaults) agents/packaging/prerequisites servers ;;&
         --all | ImagePulls | ImagesAcrossUpgrade) agents/packaging/prerequisites registry ;;&
+        --all | ProjectRuns | PythonLibrary) agents/packaging/prerequisites registry && integration/harness/python/with-harness python3 -B "$python/projects/digits.py" ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
         --all | NestedContainers) "$python/isolation/install-apptainer" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&
