@@ -49,10 +49,15 @@ struct DatasetList: GodwitCommand {
             """
     )
 
+    @Flag(help: "List the personal data sets, which hold the code, images and results of projects.")
+    var personal = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.datasetList, WireDatasetListRequest(), in: context) { $0.datasetTable($1) }
+        try await options.callAndPrint(.datasetList, .with { $0.personal = personal }, in: context) {
+            $0.datasetTable($1)
+        }
     }
 }
 

@@ -12,7 +12,10 @@ extension Presentation {
             }
             return start + [Table.Cell("\(version.number)")] + cells(version)
         }
-        let lines = table.rows.isEmpty ? ["no data sets; 'godwit dataset create' makes one"] : table.lines(self)
+        var lines = table.rows.isEmpty ? ["no data sets; 'godwit dataset create' makes one"] : table.lines(self)
+        if reply.personalCount > 0 {
+            lines.append("--personal lists \(count(reply.personalCount, "personal data set"))")
+        }
         return lines + reply.notices.flatMap { wrapped(message($0), to: width) }.map { paint($0, .warning) }
     }
 

@@ -27,6 +27,14 @@ struct DatasetCatalog: Sendable {
         var budget = ReplyBudget(byteCount: 900 << 10)
         if let user = view.viewer.user { reply.notices = view.state.datasets.notices(for: user, at: view.time) }
         for dataset in view.state.datasets.all where dataset.removed == nil && view.maySee(dataset.name) {
+            if dataset.name.isPersonal {
+                // Pruning leaves the records of old projects for their lineage.
+                guard dataset.versions.isEmpty || dataset.versions.contains(where: { $0.removed == nil }) else {
+                    continue
+                }
+                if !request.personal { reply.personalCount += 1 }
+            }
+            guard dataset.name.isPersonal == request.personal else { continue }
             let row = view.summary(dataset)
             guard budget.take(row) else {
                 reply.notices.append("The list is too long, and ends before '\(dataset.name)'.")
