@@ -59,7 +59,8 @@ class RuleTests(Case):
         for name, target in {"a/inside": "../a/b", "a/up": "../..", "absolute": "/", "around": "a/top/.."}.items():
             (root / name).symlink_to(target)
         os.mkfifo(root / "pipe")
-        self.assertEqual(uploaded(root), ["a/b", "a/inside"])
+        (root / "a/full").symlink_to(root / "a/b")
+        self.assertEqual(uploaded(root), ["a/b", "a/full", "a/inside"])
         self.assertEqual(len(self.warnings), 4)
 
     def test_on_windows_a_script_is_executable(self) -> None:

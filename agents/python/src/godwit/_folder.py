@@ -80,7 +80,8 @@ class Fetched:
 
 
 class _Scan:
-    def __init__(self) -> None:
+    def __init__(self, root: Path) -> None:
+        self._inside = f"{root.as_posix()}/"
         self.entries: list[JSON] = []
         self.warnings: list[str] = []
         self.results: list[str] = []
@@ -118,8 +119,13 @@ class _Scan:
             self.warnings.append(f"{path} is left out, because it is a socket, a pipe or a device")
             return
         if kind == "link":
-            content = entry["target"] = link_target(local)
+            content = link_target(local)
+            if rules.is_project and content.startswith(self._inside):
+                content = "./" + "../" * path.count("/") + content.removeprefix(self._inside)
+            entry["target"] = content
             if leads_out(path, content):
+                if not rules.is_project:
+                    raise Error(f"{local} is a link that may lead out of the data set; exclude it, or upload a copy")
                 self.warnings.append(f"{path} is left out, because it is a link that leads out of the folder")
                 return
         else:
@@ -137,7 +143,7 @@ def scan(root: Path, rules: Rules) -> list[JSON]:
     """The files, links and empty folders that the rules include."""
     if not root.is_dir():
         raise Error(f"{root} is not a folder")
-    found = _Scan()
+    found = _Scan(root)
     try:
         found.add_folder(root, "", rules, False)
     except OSError as error:
