@@ -25,7 +25,7 @@ struct EndpointTests {
         .loginOptions: "is called for /login",
         .jobRows: "serves Slurm's commands",
         .datasetFind: "is for agents", .datasetFetch: "is for agents", .datasetLogin: "is for agents",
-        .datasetOrder: "is for agents", .datasetScanOrder: "is for agents",
+        .datasetOrder: "is for agents", .datasetScanOrder: "is for agents", .imagePushOrder: "is for agents",
         .datasetOpen: carriesData, .datasetUpload: carriesData, .datasetScan: carriesData, .datasetCommit: carriesData,
         .datasetDownload: carriesData, .datasetSearch: carriesData, .datasetWithdrawFiles: carriesData,
     ]

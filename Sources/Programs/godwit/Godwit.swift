@@ -56,6 +56,7 @@ struct Godwit: ParsableCommand {
             "service": ServiceGroup.self,
             "function": FunctionGroup.self,
             "dataset": DatasetGroup.self,
+            "image": ImageGroup.self,
             "workspace": WorkspaceGroup.self,
             "volume": VolumeGroup.self,
             "secret": SecretGroup.self,

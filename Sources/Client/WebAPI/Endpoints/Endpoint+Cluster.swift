@@ -12,7 +12,8 @@ extension Endpoint {
     ///
     /// The first one that matches a request handles it.
     static let all: [Endpoint] = [
-        general, sessions, logins, functions, datasets, jobs, jobFiles, checkpointsAndOutput, transfers, commands, ssh,
+        general, sessions, logins, functions, datasets, images, jobs, jobFiles, checkpointsAndOutput, transfers,
+        commands, ssh,
         services,
         nodes, sites, shares, machines, workspaces,
         trust, access, volumes,

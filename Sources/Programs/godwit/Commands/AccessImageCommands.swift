@@ -7,8 +7,8 @@ import SwiftProtobuf
 struct AccessImagesGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "images",
-        abstract: "Restrict the registries that jobs may use, and require signatures.",
-        subcommands: [AccessImageAdd.self, AccessImageRemove.self]
+        abstract: "Restrict the images that jobs may use, and require signatures or scans.",
+        subcommands: [AccessImageAdd.self, AccessImageRemove.self, AccessImageAdvisories.self]
     )
 }
 
@@ -16,7 +16,7 @@ struct AccessImagesGroup: ParsableCommand {
 struct AccessImageAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
-        abstract: "Allow images from a registry, or from a path on the nodes.",
+        abstract: "Allow images from a registry, a path on the nodes, a data set, or builds.",
         discussion: """
             Once there is a rule, all other images and all uploaded ones are refused, even for administrators. The \
             most specific rule applies. See operating/trusted-images.md in the manual. Requires the admin role. \
@@ -24,10 +24,11 @@ struct AccessImageAdd: GodwitCommand {
 
               godwit access images add docker.io/library
               godwit access images add registry.example.org/team --key team.asc
+              godwit access images add builds --refuse critical
             """
     )
 
-    @Argument(help: "A registry with an optional path, or an absolute path on the nodes.")
+    @Argument(help: "A registry with an optional path, a path on the nodes, dataset://NAME, 'dataset://*' or builds.")
     var scope: String
 
     @Option(
@@ -39,12 +40,23 @@ struct AccessImageAdd: GodwitCommand {
     @Option(help: ArgumentHelp("Where OpenPGP signatures are published (lookaside storage).", valueName: "url"))
     var signatures: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "Require a scan without findings from this severity upwards: critical, high, medium, low or unrated.",
+            valueName: "severity"
+        )
+    )
+    var refuse: String?
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessImageRequest()
         request.rule.scope = scope
         request.rule.signatures = signatures ?? ""
+        // An empty value must not become a rule without a scan.
+        if refuse == "" { throw ValidationError("Give --refuse a severity") }
+        request.rule.refuse = refuse ?? ""
         if let key {
             request.rule.key = String(decoding: try File.read(key), as: UTF8.self)
             // An empty file must not become a rule without a signature, and a private key must not leave this machine.
@@ -53,6 +65,34 @@ struct AccessImageAdd: GodwitCommand {
             }
         }
         return try await options.printAccess(.accessImage, request, in: context)
+    }
+}
+
+/// `godwit access images advisories`.
+struct AccessImageAdvisories: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "advisories",
+        abstract: "Name the data set with the security advisories that images are scanned with.",
+        discussion: """
+            It holds OSV's ECOSYSTEM/all.zip files. Every user may read it, and each new version starts new scans. \
+            Requires the admin role. JSON: AccessReply.
+
+              godwit access images advisories osv
+            """
+    )
+
+    @Argument(help: "The data set, or 'none' to end the scans.")
+    var name: String
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        guard !name.isEmpty else { throw ValidationError("Name a data set, or give 'none'") }
+        return try await options.printAccess(
+            .accessImage,
+            .with { $0.advisories = name == "none" ? "" : name },
+            in: context
+        )
     }
 }
 
@@ -67,7 +107,7 @@ struct AccessImageRemove: GodwitCommand {
             """
     )
 
-    @Argument(help: "The registry or path, as 'godwit access show' lists it.")
+    @Argument(help: "The scope, as 'godwit access show' lists it.")
     var scope: String
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -33,8 +33,12 @@ extension Presentation {
             return "\(what) (for \(claim.user.isEmpty ? "all users" : claim.user))"
         }
         if !claims.isEmpty { add("routes", lines: claims) }
-        let images = reply.imageRules.map { $0.scope + ($0.key.isEmpty ? "" : " (signed)") }
+        let images = reply.imageRules.map {
+            $0.scope + ($0.key.isEmpty ? "" : " (signed)")
+                + ($0.refuse.isEmpty ? "" : " (scanned, refused from \($0.refuse) upwards)")
+        }
         if !images.isEmpty { add("images", lines: images) }
+        fields.add("advisories", reply.advisories)
         let owners = reply.owners.map {
             "up to \($0.nodeLimit) for \($0.user.isEmpty ? "every user" : $0.user)"
                 + ($0.account.isEmpty ? "" : " (also for jobs of account \($0.account))")

@@ -70,8 +70,10 @@ struct AccessService: Sendable {
                 $0.scope = rule.scope
                 $0.key = rule.key ?? ""
                 $0.signatures = rule.signatures ?? ""
+                $0.refuse = rule.refusedSeverity?.rawValue ?? ""
             }
         }
+        reply.advisories = policy.advisories?.rawValue ?? ""
         reply.owners = policy.ownerRules.filter { isShown($0.user) }.map { rule in
             .with {
                 $0.user = rule.user?.rawValue ?? ""
@@ -146,16 +148,42 @@ struct AccessService: Sendable {
     }
 
     func setImageRule(_ request: WireAccessImageRequest, _ call: RPCCall) async throws -> WireAccessReply {
+        if request.hasAdvisories { return try await setAdvisories(request.advisories, call) }
         let requested = request.rule
-        let rule = ImageRule(
+        var rule = ImageRule(
             requested.scope,
             key: requested.key.isEmpty ? nil : requested.key,
             signatures: requested.signatures.isEmpty ? nil : requested.signatures
         )
-        return try await change(call) {
-            request.remove
-                ? .removeImageRule(scope: rule.scope, by: $0, time: $1) : .setImageRule(rule, by: $0, time: $1)
+        if request.remove {
+            return try await change(call) { .removeImageRule(scope: requested.scope, by: $0, time: $1) }
         }
+        if !requested.refuse.isEmpty {
+            rule.refusedSeverity = ImageScan.Severity(rawValue: requested.refuse)
+            guard rule.refusedSeverity != nil else {
+                throw RPCFailure(.invalid, "a severity is critical, high, medium, low or unrated")
+            }
+            guard await replica.state.access.advisories != nil else {
+                throw RPCFailure(.conflict, "no image is scanned yet; run `godwit access images advisories` first")
+            }
+        }
+        if let name = rule.dataset { try await requireDataset(name) }
+        return try await change(call) { [rule] in .setImageRule(rule, by: $0, time: $1) }
+    }
+
+    private func setAdvisories(_ text: String, _ call: RPCCall) async throws -> WireAccessReply {
+        let name = text.isEmpty ? nil : DatasetID(rawValue: text)
+        if let name { try await requireDataset(name) }
+        return try await change(call) { .setAdvisories(name, by: $0, time: $1) }
+    }
+
+    /// Refuses to trust a name that any user could still take.
+    private func requireDataset(_ name: DatasetID) async throws {
+        if let dataset = await replica.state.datasets[name], dataset.removed == nil { return }
+        throw RPCFailure(
+            .notFound,
+            "there is no data set '\(name.rawValue.prefix(130))'; create it first, so that its owner is known"
+        )
     }
 
     func setOwner(_ request: WireAccessOwnerRequest, _ call: RPCCall) async throws -> WireAccessReply {

@@ -56,7 +56,7 @@ struct CatalogView {
         wire.versions = bounded(dataset.versions.reversed())
         if mayAudit(dataset.name) { wire.grants = dataset.grants.map(WireDatasetGrant.init) }
         state.visit(.usingDatasets) { job in
-            let reads = job.specification.datasets?.contains { $0.reference.name == dataset.name } == true
+            let reads = job.specification.datasetReferences.contains { $0.name == dataset.name }
             if reads || job.specification.outputDataset == dataset.name, job.countsAsJob { wire.liveJobs += 1 }
             return true
         }
@@ -89,6 +89,7 @@ struct CatalogView {
         // confirm a guess of the content.
         guard maySee(version) else { return wire }
         wire.manifest = version.content.manifest
+        if let image = version.image { wire.image = self.wire(image) }
         wire.holders = version.holders.filter { state.node($0)?.state.isLive == true }.map(\.rawValue)
         switch version.content.origin {
         case .stored: break

@@ -18,8 +18,9 @@ extension Subsystem {
         let lineage = Route(.datasetLineage, LineageHandler(replica: replica, now: now).lineage)
         return Subsystem(
             "catalog",
-            routes: DatasetCatalog(replica: replica, now: now).routes + [lineage],
-            controllers: [GrantExpiryController(), PruningController()],
+            routes: DatasetCatalog(replica: replica, now: now).routes + ImageCatalog(replica: replica, now: now).routes
+                + [lineage],
+            controllers: [GrantExpiryController(), ScanController(), PruningController()],
             services: [WithdrawalMailer(replica: replica, notifier: notifier, logger: logger, now: now)]
         )
     }

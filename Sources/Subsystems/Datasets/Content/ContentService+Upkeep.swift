@@ -161,13 +161,14 @@ extension ContentService: Service {
             let table = state.datasets
             let needed = Set(local.jobs(in: .on(node)).flatMap { $0.datasets?.inputs ?? [] })
                 .union(state.versionsWithoutHolder)
-            return try await tryOnThread { [self] () -> Duration? in
+            let pause = try await tryOnThread { [self] () -> Duration? in
                 let pause = try discard(by: table, needed: needed, limit: mayEvict && isComplete ? limit : nil)
                 try store.emptyTrash()
                 guard isComplete else { return Self.leaderRetryDelay }
                 writeMetadata(by: table)
                 return pause
             }
+            return try await purgeImages() ? min(pause ?? Self.leaderRetryDelay, Self.leaderRetryDelay) : pause
         }
     }
 

@@ -184,6 +184,8 @@ extension ContentService {
             origin == .stored ? entry.hasTree : entry.hasManifest, entry.purgeCount >= purgeCount
         else { throw RPCFailure(.unavailable, "node \(node) no longer has the prepared version; repeat the command") }
         entry.touch()
-        return WireDatasetTransferReply(draft.content)
+        var reply = WireDatasetTransferReply(draft.content)
+        if origin == .stored { reply.imageDigest = try await imageDigest(in: entry) ?? "" }
+        return reply
     }
 }

@@ -226,6 +226,7 @@ extension Subsystem {
             Route(streaming: .datasetDownload, service.download), Route(.datasetSearch, service.search),
             Route(.datasetFind, service.find), Route(streaming: .datasetFetch, service.send),
             Route(.datasetOrder, service.handleOrder), Route(streaming: .datasetScanOrder, service.handleScan),
+            Route(.imagePush, service.push), Route(.imagePushOrder, service.handlePush),
         ]
         return Subsystem(
             "content",
