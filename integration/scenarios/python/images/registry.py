@@ -80,7 +80,7 @@ class Relay(http.server.BaseHTTPRequestHandler):
         if isinstance(fault, int):
             self.send_error(fault)
             return
-        response, body = self.server.ask(self.command, self.path, None, self.headers)
+        response, body = self.server.ask(self.command, self.path, self._body(), self.headers)
         self.send_response_only(response.status)
         for header in response.getheaders():
             self.send_header(*header)
@@ -93,8 +93,10 @@ class Relay(http.server.BaseHTTPRequestHandler):
             if fault == "stall":
                 self.rfile.read(1)
 
-    def do_HEAD(self) -> None:
-        self.do_GET()
+    def _body(self) -> bytes | None:
+        return self.rfile.read(int(self.headers.get("Content-Length", 0))) or None
+
+    do_HEAD = do_POST = do_PUT = do_PATCH = do_GET  # noqa: N815 (the base class looks for these names)
 
     def log_message(self, *words: object) -> None:
         pass
