@@ -16,7 +16,7 @@ package import Telemetry
 
 // Each function builds the handlers of one group of RPC methods, passing them only the dependencies that they use.
 extension Subsystem {
-    /// Submits, plans and restarts jobs, and starts the runs of schedules.
+    /// Submits, plans and restarts jobs, starts the runs of schedules, and builds the commits of followed branches.
     package static func submissions(
         on node: LocalNodeInfo,
         lookup: JobLookup,
@@ -60,12 +60,23 @@ extension Subsystem {
             deadlines: DeadlineGuard(replica: replica, controller: controller, now: now),
             now: now
         )
+        let builds = DeliveryBuilds(
+            cluster: node.cluster,
+            checks: checks,
+            submitter: submitter,
+            listBranch: services.listBranch
+        )
+        let deliveries = DeliveryService(builds, hub: lookup.hub)
+        let functionHandler = functions.map {
+            FunctionHandler(submitHandler: submit, dependencies: $0, deliveries: deliveries)
+        }
         return Subsystem(
             "submissions",
-            routes: submit.routes + restart.routes
-                + ServiceHandler(submitHandler: submit, dependencies: services).routes
-                + (functions.map { FunctionHandler(submitHandler: submit, dependencies: $0).routes } ?? []),
-            controllers: [ScheduleController()]
+            routes: submit.routes + restart.routes + [Route(.gitCommit, builds.commit)]
+                + ServiceHandler(submitHandler: submit, dependencies: services, deliveries: deliveries).routes
+                + (functionHandler?.routes ?? []),
+            controllers: [ScheduleController()],
+            services: [deliveries]
         )
     }
 

@@ -1,14 +1,16 @@
 /// A loop that runs a pass at once, and again when it is woken or its timer fires.
-struct WakeableLoop: Sendable {
+package struct WakeableLoop: Sendable {
     private let signal = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
+    package init() {}
+
     /// Asks for a pass; several requests during one pass cause only one further pass.
-    func wake() { signal.continuation.yield() }
+    package func wake() { signal.continuation.yield() }
 
     /// Runs until the task is cancelled.
     ///
     /// `pass` returns the delay until its next run, or nil to wait for `wake`.
-    func run(_ pass: @Sendable () async -> Duration?) async {
+    package func run(_ pass: @Sendable () async -> Duration?) async {
         var timer: Task<Void, any Error>?
         defer { timer?.cancel() }
         wake()

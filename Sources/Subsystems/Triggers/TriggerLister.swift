@@ -88,6 +88,39 @@ package final class TriggerLister: TriggerSource {
         }
     }
 
+    /// The commit that a source names now, as seen from a node that may run `build`, and with that job's login.
+    package func commit(of source: GitSource, for build: JobRecord) async throws -> String {
+        let query = BranchRequest(branch: source.description, isolatedAccount: build.isolatedAccount)
+        var login: [UInt8] = []
+        if let name = build.specification.build?.login { login = try await secrets.secret(name, of: build.submitter) }
+        var failure = RPCFailure(.conflict, "no active node meets the constraints, so the branch cannot be listed")
+        for lister in listers(of: build, in: await replica.state).prefix(Self.attemptLimit) {
+            do {
+                if lister == node { return try await commit(of: query, login) }
+                var request = WireTriggerListRequest()
+                request.order = Data(try StateCoding.encode(query))
+                request.login = Data(login)
+                let received = ReceivedListing()
+                try await link.stream(.triggerList, request, from: lister) { try received.add($0) }
+                let commit = received.listing.withLock { $0.objects.first?.version }
+                if let commit, GitSource.isCommit(commit) { return commit }
+            } catch let error as RPCFailure {
+                failure = RPCFailure(.conflict, "node \(lister): \(error.message)")
+                guard error.code == .unavailable else { break }
+            }
+        }
+        throw failure
+    }
+
+    private func commit(of query: BranchRequest, _ login: [UInt8]) async throws -> String {
+        let refusal = try await replica.connectionRefusal(for: query.isolatedAccount, on: node)
+        let git = GitClient(login: login.isEmpty ? nil : login, connectionRefusal: refusal)
+        do { return try await git.commit(of: GitSource(text: query.branch)) } catch {
+            try Task.checkCancellation()
+            throw RPCFailure(.conflict, "\(error)")
+        }
+    }
+
     /// The nodes that may list the source, best first.
     ///
     /// Nodes that no user owns are preferred, then nodes that take jobs, then nodes that are not autoscaled, then this
@@ -145,6 +178,12 @@ package final class TriggerLister: TriggerSource {
                 .forbidden,
                 "node \(caller) is not a voter, and only a leader lists the sources of triggers"
             )
+        }
+        if let query = try? StateCoding.decode(BranchRequest.self, from: Array(request.order)) {
+            var head = WireTriggerObject()
+            head.name = "head"
+            head.version = try await commit(of: query, Array(request.login))
+            return try await replies.send(.with { $0.objects = [head] })
         }
         guard let query = try? StateCoding.decode(ListingRequest.self, from: Array(request.order)) else {
             throw RPCFailure(.invalid, "this agent cannot read the trigger; upgrade it")

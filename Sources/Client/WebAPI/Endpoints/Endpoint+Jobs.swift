@@ -55,6 +55,18 @@ extension Endpoint {
         return [
             Endpoint(.GET, "/services", .serviceList, "List services"),
             Endpoint(.GET, service, .serviceShow, "Show a service"),
+            Endpoint(
+                .POST,
+                service + "/events",
+                "Tell a service that its git branch has changed",
+                calls: [Method.serviceNotify.descriptor],
+                body: .bytes,
+                output: .json([WireServiceNotifyReply.self])
+            ) { (request: WireServiceNotifyRequest, call) in
+                // An event only makes the cluster list the branch, so its body is discarded.
+                try await call.forEachChunk(limit: 32 << 20) { _ in }
+                return try .json(await call.agent.call(.serviceNotify, request))
+            }.acceptingBasicAuth(),
             Endpoint(.DELETE, service, .serviceChange, "Remove a service", fields: []) { $0.remove = true },
             Endpoint(.POST, service + "/scale", .serviceChange, "Scale a service", fields: ["scale"]) {
                 guard case .scale = $0.change else {

@@ -40,20 +40,24 @@ struct ServiceWait: ParsableArguments {
     }
 
     /// Polls the service until its change completes or fails, retrying across agent restarts and elections.
+    ///
+    /// `version` is the one that the change leads to, if it waits for its image and is not the target yet.
     func waitForChange(
         _ first: WireService,
+        to version: UInt32? = nil,
         since start: Double,
         options: ClusterOptions,
         in context: CommandContext
     ) async throws -> WireService {
         context.onInterrupt("godwit: the change continues; see 'godwit service show \(first.name)'\n")
         var service = first
+        let version = version ?? first.targetVersion
         var attempts = 0
         var reportedMessages = Set<String>()
         func isFinished() -> Bool {
             first.state != "removing"
-                && (service.isSettled && service.targetVersion == first.targetVersion
-                    || Self.failure(of: service, version: first.targetVersion) != nil)
+                && (service.isSettled && service.targetVersion == version
+                    || Self.failure(of: service, version: version) != nil)
         }
         return try await context.reusingConnection { context in
             while !isFinished() {
@@ -63,10 +67,11 @@ struct ServiceWait: ParsableArguments {
                     throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(detail)")
                 }
                 // Report the reason for a delay only after a few seconds.
-                if waitedSeconds > 5, !service.message.isEmpty, reportedMessages.count < 100,
-                    reportedMessages.insert(service.message).inserted
-                {
-                    context.diagnostics.write("godwit: \(oneLine(service.message))\n")
+                for message in [service.message] + (service.delivery.isAwaited ? service.delivery.notes : [])
+                where waitedSeconds > 5 && !message.isEmpty && reportedMessages.count < 100 {
+                    if reportedMessages.insert(message).inserted {
+                        context.diagnostics.write("godwit: \(oneLine(message))\n")
+                    }
                 }
                 try await context.sleep(attempts > 0 ? .seconds(1) : .milliseconds(waitedSeconds < 10 ? 100 : 500))
                 do {
@@ -93,6 +98,13 @@ struct ServiceWait: ParsableArguments {
         let subject = "version \(version) of service \(service.name)"
         let cause = withoutFinalPeriod(service.versions.first { $0.number == version }?.failure ?? "")
         if service.state == "removing" { return CommandFailure(.failure, "service \(service.name) is being removed") }
+        if service.versions.contains(where: { $0.number == version && $0.awaitsImage }),
+            service.targetVersion <= version,
+            service.hasDelivery
+        {
+            guard service.delivery.state == "failed" else { return nil }
+            return CommandFailure(.failure, "\(subject) has no image. \(withoutFinalPeriod(service.delivery.message))")
+        }
         if service.targetVersion != version {
             // During an election an agent answers from its own state, which may not have the version yet.
             guard service.versions.contains(where: { $0.number >= version }) else { return nil }

@@ -73,6 +73,7 @@ struct ServiceApply: GodwitCommand {
         for var reply in replies {
             reply.service = try await waitOptions.waitForChange(
                 reply.service,
+                to: reply.version,
                 since: start,
                 options: options,
                 in: context

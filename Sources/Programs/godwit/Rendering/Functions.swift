@@ -51,6 +51,7 @@ extension Presentation {
         fields.add("state", function.state, tone(of: function))
         fields.add("note", oneLine(function.message), .bad)
         fields.add("warning", oneLine(function.warning), .warning)
+        fields.add(function.delivery)
         fields.add("trigger", function.trigger.source)
         if function.hasTrigger { fields.add("listing", listing(function.trigger)) }
         for group in function.trigger.skippedFiles { fields.add("skipped", oneLine(text(of: group))) }
@@ -107,7 +108,8 @@ extension Presentation {
             ),
             (counts.failed > 0, "'godwit function show \(name) --failed' lists the failed calls."),
         ]
-        return [functionLine(function)] + notes.filter(\.0).map { printable(oneLine($0.1)) }
+        return [functionLine(function)]
+            + (notes.filter(\.0).map(\.1) + function.delivery.notes).map { printable(oneLine($0)) }
             + trigger.skippedFiles.map { printable(oneLine("It skips \(count($0.count, "file")): \($0.explanation).")) }
             + (trigger.skippedFiles.isEmpty
                 ? [] : [printable("'godwit function show \(name)' names the skipped files.")])

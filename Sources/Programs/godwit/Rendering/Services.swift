@@ -63,6 +63,7 @@ extension Presentation {
         fields.add("state", service.stateText, tone(of: service))
         fields.add("note", service.message)
         fields.add("version", version(service))
+        fields.add(service.delivery)
         fields.add("instances", "\(service.ready) ready, \(service.desired) wanted; set to \(bounds(service))")
         if service.guaranteeVcpus > 0 { fields.add("guarantee", "\(vcpus(service.guaranteeVcpus)) vCPUs each") }
         fields.add("scaling", limit(service), .warning)
@@ -96,7 +97,8 @@ extension Presentation {
                 version.number == service.stableVersion
                 ? "stable"
                 : !version.failure.isEmpty ? "failed" : version.number == service.targetVersion ? "target" : ""
-            let cause = version.secret.isEmpty ? version.cause : "secret \(version.secret) changed"
+            let commit = version.commit.isEmpty ? "" : " \(version.commit.prefix(7))"
+            let cause = version.secret.isEmpty ? version.cause + commit : "secret \(version.secret) changed"
             return [
                 .init("\(version.number)", .strong), .init(state, state == "failed" ? .bad : .plain),
                 .init(timeText(version.createdUnixSeconds)), .init(version.createdBy), .init(cause),
@@ -110,6 +112,7 @@ extension Presentation {
     /// The last lines of `service explain`: the service's current state and its problems.
     func serviceDiagnosis(_ service: WireService) -> [String] {
         [serviceLine(service)] + [service.message, limit(service)].filter { !$0.isEmpty }.map { oneLine($0) }
+            + service.delivery.notes.filter { $0 != service.message }.map { printable(oneLine($0)) }
     }
 
     private func tone(of service: WireService) -> Tone {

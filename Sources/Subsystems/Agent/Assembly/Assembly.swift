@@ -182,6 +182,7 @@ struct Assembly: Sendable {
         serviceSources.load = { await serviceLoads.current }
         serviceSources.recordActivity = { await serviceLoads.recordActivity(of: $0) }
         serviceSources.pinImage = { try await files.pinned($0, for: $1, of: $2) }
+        serviceSources.listBranch = { try await triggers.commit(of: $0, for: $1) }
         let internalSubsystems =
             coreSubsystems.compactMap(\.self) + parts.unknownData(replicator, content)
             + networking.subsystems.map(unlessUserOwned)

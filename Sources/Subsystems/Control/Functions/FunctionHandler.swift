@@ -29,6 +29,7 @@ package struct FunctionHandlerDependencies: Sendable {
 struct FunctionHandler: Sendable {
     let submitHandler: SubmitHandler
     let dependencies: FunctionHandlerDependencies
+    let deliveries: DeliveryService
     private var replica: Replica { submitHandler.replica }
 
     var routes: [Route] {
@@ -47,15 +48,25 @@ struct FunctionHandler: Sendable {
     private func applyOnce(_ request: WireFunctionApplyRequest, _ call: RPCCall) async throws -> WireFunctionApplyReply
     {
         let parsedFile = try DocumentReader().function(request.document)
-        let (specification, account) = try await submitHandler.checks.admit(parsedFile, .submission, call)
+        let state = await replica.state
+        let existing = state.function(named: parsedFile.name, of: call.user)
+        let file = state.withDeliveredImage(parsedFile, replacing: existing)
+        let (specification, account) = try await submitHandler.checks.admit(file, .submission, call)
         if let folder = specification.files.samples?.first(where: \.unpacks) {
             throw RPCFailure(.invalid, "the sample \(quoted(folder.target)) is a folder; name files in `samples`")
         }
-        let state = await replica.state
         try state.requireNoLoop(through: specification, of: call.user)
-        let existing = state.function(named: parsedFile.name, of: call.user)
         var reply = WireFunctionApplyReply()
         reply.warnings = await warnings(about: specification, of: call.user, state)
+        reply.warnings += try await deliveries.builds.check(
+            specification,
+            replacing: existing,
+            of: call.user,
+            allowsInfeasible: request.allowInfeasible
+        )
+        if specification.awaitsDelivery {
+            reply.warnings.append("it takes no calls until its first image is built; see `godwit function show`")
+        }
         var unchanged = specification
         unchanged.estimate = existing?.specification.estimate
         if let existing, existing.request == nil, existing.account == account,
@@ -157,7 +168,7 @@ struct FunctionHandler: Sendable {
         let state = await replica.state
         let record = try state.function(request.function, for: call)
         let report = await dependencies.triggers.report(of: record.id)
-        var function = record.wireFunction(for: call, report: report, in: state)
+        var function = await wire(record, for: call, state)
         if function.mayManage, function.hasTrigger {
             function.trigger.skippedFiles = report?.summary.skipped.wire ?? []
         }
@@ -165,15 +176,21 @@ struct FunctionHandler: Sendable {
     }
 
     private func wire(_ function: JobRecord, for call: RPCCall, _ state: ClusterState) async -> WireFunction {
-        function.wireFunction(for: call, report: await dependencies.triggers.report(of: function.id), in: state)
+        var wire = function.wireFunction(
+            for: call,
+            report: await dependencies.triggers.report(of: function.id),
+            in: state
+        )
+        if wire.mayManage, let delivery = await deliveries.wire(of: function) { wire.delivery = delivery }
+        return wire
     }
 
     // MARK: Changing
 
     func notify(_ request: WireFunctionNotifyRequest, _ call: RPCCall) async throws -> WireFunctionNotifyReply {
-        await dependencies.triggers.requestListing(
-            try await replica.state.managedFunction(request.function, for: call).id
-        )
+        let function = try await replica.state.managedFunction(request.function, for: call)
+        await dependencies.triggers.requestListing(function.id)
+        await deliveries.requestListing(function)
         return WireFunctionNotifyReply()
     }
 

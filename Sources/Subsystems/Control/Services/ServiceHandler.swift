@@ -1,4 +1,4 @@
-import ClusterState
+package import ClusterState
 import ControlMessages
 import JobFile
 package import JobModel
@@ -12,6 +12,11 @@ import Transport
 
 /// The dependencies of the service handlers on other subsystems.
 package struct ServiceHandlerDependencies: Sendable {
+    /// Finds the commit that a git source names, with the rights of a build job.
+    package typealias BranchLister = @Sendable (GitSource, JobRecord) async throws -> String
+
+    /// Lists the branches that services and functions follow.
+    package var listBranch: BranchLister = { _, _ in throw RPCFailure(.conflict, "this agent lists no branches") }
     /// The request load that the nodes have reported; nil unless this agent is the leader.
     package var load: @Sendable () async -> ServiceLoad? = { nil }
     /// Resets the idle timer of a service.
@@ -31,6 +36,7 @@ package struct ServiceHandlerDependencies: Sendable {
 struct ServiceHandler: Sendable {
     let submitHandler: SubmitHandler
     let dependencies: ServiceHandlerDependencies
+    let deliveries: DeliveryService
     private var replica: Replica { submitHandler.replica }
 
     var routes: [Route] {
@@ -38,6 +44,7 @@ struct ServiceHandler: Sendable {
             Route(.serviceApply) { try await apply($0, $1, isPlan: false) },
             Route(.servicePlan) { try await apply($0, $1, isPlan: true) },
             Route(.serviceList, list), Route(.serviceShow, show), Route(.serviceChange, change),
+            Route(.serviceNotify, notify),
         ] + WorkspaceHandler(services: self).routes
     }
 
@@ -77,12 +84,18 @@ struct ServiceHandler: Sendable {
         let projectWarning = try existing.flatMap { try Self.checkProject(of: parsedFile, replacing: $0) }
         try requireAllowedRoutes(parsedFile.service?.routes ?? [], of: owner, call, state)
         var (specification, account) = try await submitHandler.checks.admit(
-            parsedFile,
+            state.withDeliveredImage(parsedFile, replacing: existing?.record),
             isPlan ? .plan : .submission,
             call
         )
         try await requireCertificates(of: specification, owner: owner)
         var reply = WireServiceApplyReply()
+        reply.warnings = try await deliveries.builds.check(
+            specification,
+            replacing: existing?.record,
+            of: owner,
+            allowsInfeasible: allowsInfeasible
+        )
         if let projectWarning { reply.warnings.append(projectWarning) }
         do { specification = try await withPinnedImage(specification, owner: owner) } catch {
             guard allowsInfeasible else { throw error }
@@ -90,10 +103,10 @@ struct ServiceHandler: Sendable {
         }
         reply.warnings += await warnings(about: specification, state)
         if let existing, !existing.isRemoving,
-            let template = state.template(of: existing, version: existing.status.target)
+            let template = state.template(of: existing, version: state.appliedVersion(of: existing))
         {
-            reply.changedKeys = try await changedKeys(from: template, to: specification, account: account)
-            guard !reply.changedKeys.isEmpty else { return reply.describing(existing, "unchanged", state) }
+            reply.changedKeys = try await changedKeys(from: template, of: existing, to: specification, account: account)
+            guard !reply.changedKeys.isEmpty else { return await describe(existing, "unchanged", in: reply, state) }
         }
         var submission = submitHandler.submitter.submission(of: specification, by: owner)
         submission.account = account
@@ -123,7 +136,21 @@ struct ServiceHandler: Sendable {
         }
         let service = try Self.service(parsedFile.name, in: state)
         reply.warnings += service.updateWarnings(in: state, now: submitHandler.now())
-        return reply.describing(service, existing == nil ? "created" : "updated", state)
+        return await describe(service, existing == nil ? "created" : "updated", in: reply, state)
+    }
+
+    private func describe(
+        _ service: ServiceView,
+        _ change: String,
+        in reply: WireServiceApplyReply,
+        _ state: ClusterState
+    ) async -> WireServiceApplyReply {
+        var reply = reply
+        reply.service = service.wire(in: state)
+        if let delivery = await deliveries.wire(of: service.record) { reply.service.delivery = delivery }
+        reply.change = change
+        reply.version = UInt32(clamping: state.appliedVersion(of: service))
+        return reply
     }
 
     /// Refuses a service file whose project differs from that of the existing service.
@@ -206,6 +233,7 @@ struct ServiceHandler: Sendable {
     /// The top-level keys in which a file differs from a service version; empty if applying it would change nothing.
     private func changedKeys(
         from template: JobRecord,
+        of service: ServiceView,
         to new: JobSpecification,
         account: UnixUser?
     ) async throws -> [String] {
@@ -215,6 +243,8 @@ struct ServiceHandler: Sendable {
         old.after = new.after
         old.ifNever = new.ifNever
         old.allowedSites = new.allowedSites
+        // A rollback does not change which branch the service follows.
+        old.delivery = service.record.delivery?.settings
         // Ignore `isExclusive`, or an unchanged file would restart a service admitted by an earlier release.
         for (index, mount) in zip(old.volumes.indices, new.volumes) {
             old.volumes[index].isExclusive = mount.isExclusive
@@ -254,7 +284,17 @@ struct ServiceHandler: Sendable {
         if let load = await dependencies.load(), !service.settings.routes.isEmpty {
             wire.load = service.wireLoad(load, now: submitHandler.now())
         }
+        if let delivery = await deliveries.wire(of: service.record) { wire.delivery = delivery }
         return .with { $0.service = wire }
+    }
+
+    func notify(_ request: WireServiceNotifyRequest, _ call: RPCCall) async throws -> WireServiceNotifyReply {
+        let service = try Self.service(request.service, in: await replica.state).record
+        guard call.manages(service) else {
+            throw RPCFailure(.forbidden, "service \(quoted(request.service)) belongs to another user; use their token")
+        }
+        await deliveries.requestListing(service)
+        return WireServiceNotifyReply()
     }
 
     private static func service(_ reference: String, in state: ClusterState) throws -> ServiceView {
@@ -315,15 +355,5 @@ struct ServiceHandler: Sendable {
             return .job(.requestCancel(job: id, grace: nil, by: user, time: time))
         case nil: throw RPCFailure(.invalid, "the request names no change that this agent knows; upgrade the agent")
         }
-    }
-}
-
-extension WireServiceApplyReply {
-    fileprivate func describing(_ service: ServiceView, _ change: String, _ state: ClusterState) -> Self {
-        var reply = self
-        reply.service = service.wire(in: state)
-        reply.change = change
-        reply.version = UInt32(clamping: service.status.target)
-        return reply
     }
 }

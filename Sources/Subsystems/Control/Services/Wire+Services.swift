@@ -48,6 +48,10 @@ extension ServiceView {
                 wire.createdUnixSeconds = version.created.seconds
                 wire.failure = version.failure?.message ?? ""
                 wire.image = state.job(version.template)?.pinnedImageText ?? ""
+                let image = state.job(version.template)?.specification.imageDataset
+                let built = image.flatMap { image in image.number.flatMap { state.datasets[image.name]?.version($0) } }
+                wire.commit = built?.image?.build?.commit ?? ""
+                wire.awaitsImage = state.job(version.template)?.specification.awaitsDelivery == true
                 switch version.cause {
                 case .applied: wire.cause = "applied"
                 case .restarted: wire.cause = "restarted"

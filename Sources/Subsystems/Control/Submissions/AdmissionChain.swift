@@ -86,7 +86,17 @@ package struct AdmissionChain: Sendable {
         _ entry: Entry,
         _ call: RPCCall
     ) async throws -> (job: JobSpecification, account: UnixUser?) {
-        let owner = entry.owner ?? call.user
+        try await admit(specification, entry, by: call.peer)
+    }
+
+    /// Admits a job with the rights of `peer`, who need not have made a request.
+    func admit(
+        _ specification: JobSpecification,
+        _ entry: Entry,
+        by peer: PeerIdentity
+    ) async throws -> (job: JobSpecification, account: UnixUser?) {
+        let user = UserID(rawValue: peer.commonName)
+        let owner = entry.owner ?? user
         var job = specification
         var account = UnixUser?.none
         // A new cluster keeps an old state format so that older agents can join. Upgrade the format now, because the
@@ -104,7 +114,7 @@ package struct AdmissionChain: Sendable {
                 job = try await replica.state.shares.admit(
                     job,
                     of: owner,
-                    isAdministrator: call.peer.right == .admin,
+                    isAdministrator: peer.right == .admin,
                     at: now()
                 )
             case .attachments:
@@ -143,9 +153,9 @@ package struct AdmissionChain: Sendable {
             case .access:
                 // Administrators are exempt, unless the job runs on the host's files, where root can read the agent's
                 // keys.
-                let isExempt = call.peer.right == .admin && !job.runsOnNodeFiles
+                let isExempt = peer.right == .admin && !job.runsOnNodeFiles
                 // When an administrator restarts a user's job, it keeps its Unix user.
-                if isExempt, owner != call.user { continue }
+                if isExempt, owner != user { continue }
                 do {
                     if !isExempt { account = try await replica.state.access.admit(job, of: owner) }
                     try job.checkNesting(boundTo: account)
@@ -156,7 +166,7 @@ package struct AdmissionChain: Sendable {
                 let state = await replica.state
                 if job.execution.needsLoginNode {
                     // Only a standalone agent needs this check. In a cluster, such a job runs only on its owner's node.
-                    guard call.peer.right != .admin, state.isStandalone,
+                    guard peer.right != .admin, state.isStandalone,
                         state.nodes.contains(where: \.takesMirroredJobs)
                     else { continue }
                     throw RPCFailure(
@@ -165,7 +175,7 @@ package struct AdmissionChain: Sendable {
                     )
                 }
                 // When an administrator restarts a user's job, it keeps its isolation setting.
-                if call.peer.right != .admin {
+                if peer.right != .admin {
                     job.container.isIsolated = state.access.isEnforced(.privacy) ? true : nil
                 }
                 // A build gets SYS_ADMIN, which is safe only in the user namespace of an isolated job.
@@ -178,7 +188,7 @@ package struct AdmissionChain: Sendable {
                 job.allowedSites = nil
                 // A job that starts later may read data that other jobs have yet to write, so leave the check to the
                 // state machine, which sees those jobs too.
-                guard !job.startsOnEvent else { continue }
+                guard !job.startsOnEvent, !job.awaitsDelivery else { continue }
                 let state = await replica.state
                 _ = try state.admitDatasets(of: [job], for: owner, at: now())
                 job.allowedSites = try state.pins(of: job, for: owner, at: now()).sites
