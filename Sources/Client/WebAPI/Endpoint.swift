@@ -21,6 +21,8 @@ struct Endpoint: Sendable {
         case jobFile
         /// One file, or a form with several.
         case files
+        /// The input message as one line of JSON, and then the contents of files.
+        case listAndFiles
     }
 
     /// The kind of response to a successful request.

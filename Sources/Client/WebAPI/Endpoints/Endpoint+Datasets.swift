@@ -13,6 +13,6 @@ extension Endpoint {
             Endpoint(.POST, "/datasets/{name}/release", .datasetRelease, "Let a version leave its sites"),
             Endpoint(.POST, "/datasets/{name}/withdraw", .datasetWithdraw, "Withdraw versions"),
             Endpoint(.GET, "/lineage", .datasetLineage, "Show the lineage of a data set or a job"),
-        ]
+        ] + datasetFiles
     }
 }

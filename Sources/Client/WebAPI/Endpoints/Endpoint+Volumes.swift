@@ -22,6 +22,6 @@ extension Endpoint {
             Endpoint(.GET, "/unknown-data", .unknownList, "List data that the cluster has no record of"),
             Endpoint(.POST, "/unknown-data/adopt", .unknownAdopt, "Adopt unknown data"),
             Endpoint(.POST, "/unknown-data/delete", .unknownDelete, "Delete unknown data"),
-        ]
+        ] + volumeFiles
     }
 }

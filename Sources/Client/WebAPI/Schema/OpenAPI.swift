@@ -82,6 +82,16 @@ struct OpenAPI {
         case .none: return nil
         case .json: return ["content": ["application/json": ["schema": object(of: endpoint.bodyFields)]]]
         case .bytes: return ["content": ["application/octet-stream": raw]]
+        case .listAndFiles:
+            return [
+                "description":
+                    "`x-first-line` as one line of JSON, a newline, and the files in `contents` back to back.",
+                "content": [
+                    "application/octet-stream": [
+                        "schema": file, "x-first-line": reference(to: WireDatasetVersionRequest.self),
+                    ]
+                ],
+            ]
         case .jobFile, .files:
             let parts: JSON = endpoint.body == .files ? ["file": files] : ["file": file, "attachment": files]
             let form: JSON = ["schema": ["type": "object", "properties": parts]]

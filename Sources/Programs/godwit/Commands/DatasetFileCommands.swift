@@ -160,19 +160,30 @@ struct DatasetUpdate: GodwitCommand {
 struct DatasetGet: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "get",
-        abstract: "Download a version of a data set.",
+        abstract: "Download a version of a data set, or one of its files.",
         discussion: """
-            Repeat the command to resume a download. A withdrawal cannot reach this copy. JSON: DatasetTransferReply.
+            Repeat the command to resume a download. A withdrawal cannot reach this copy. JSON: DatasetTransferReply, \
+            or FileEntry with --file.
 
               godwit dataset get scans@3 ./scans
+              godwit dataset get scans . --file 2027/index.csv
             """
     )
 
     @Argument(help: "NAME or NAME@VERSION.")
     var name: String
 
-    @Argument(help: "A new or empty folder.", completion: .directory)
+    @Argument(
+        help: "A new or empty folder; with --file a file, a folder, or - for standard output.",
+        completion: .directory
+    )
     var folder: String
+
+    @Option(help: ArgumentHelp("Download only this file.", valueName: "path"))
+    var file: String?
+
+    @Flag(help: "With --file, replace a local file.")
+    var replace = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -181,12 +192,17 @@ struct DatasetGet: GodwitCommand {
 
     func validate() throws {
         if DatasetReference(text: name) == nil { throw ValidationError("For the data set, \(DatasetReference.syntax)") }
-        if ["", ".", ".."].contains(path.split(separator: "/").last ?? "") {
+        if replace, file == nil { throw ValidationError("--replace needs --file") }
+        if file == nil, ["", ".", ".."].contains(path.split(separator: "/").last ?? "") {
             throw ValidationError("Name the folder to create, such as ./scans")
         }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
+        if let file {
+            try await download(file, in: context)
+            return .success
+        }
         let reply = try await options.transfer(name, in: context) { try await $0.download(to: path) }
         try options.print(reply, in: context) { _ in [reply.line("is in \(path)", "received")] }
         return .success

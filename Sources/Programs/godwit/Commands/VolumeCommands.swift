@@ -12,6 +12,7 @@ struct VolumeGroup: ParsableCommand {
         abstract: "Keep writable folders for your jobs.",
         subcommands: [
             VolumeCreate.self, VolumeList.self, VolumeShow.self, VolumeResize.self, VolumeRemove.self,
+            VolumeListFiles.self, VolumeGet.self, VolumePut.self, VolumeSave.self, VolumeRestore.self,
             VolumeRelease.self, VolumeStorageGroup.self,
         ]
     )

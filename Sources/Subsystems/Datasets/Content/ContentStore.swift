@@ -139,12 +139,18 @@ package final class ContentStore: Sendable {
 
     /// Hard-links matching files from the first few complete `siblings`, and returns the files still missing.
     func prepare(_ target: TargetFolder, siblings: [Entry]) async throws -> Selection {
+        let others = await completeTrees(among: siblings)
+        return try await tryOnThread { try target.prepare(linkingFrom: others) }
+    }
+
+    /// The first few entries whose files can be linked.
+    func completeTrees(among siblings: [Entry]) async -> [TargetFolder] {
         var others: [TargetFolder] = []
         for sibling in siblings where others.count < Self.siblingLimit && sibling.hasTree && !sibling.isDamaged {
             guard let manifest = try? await sibling.manifest() else { continue }
             others.append(TargetFolder(root: sibling.treePath, manifest: manifest))
         }
-        return try await tryOnThread { [others] in try target.prepare(linkingFrom: others) }
+        return others
     }
 
     /// Renames a folder into the trash, so that a partly deleted folder is never mistaken for a complete version.

@@ -9,6 +9,7 @@ package enum DatasetQueries {
     /// The queries that the leader must answer.
     package static let all: [any StateQuery.Type] = [
         DatasetsQuery.self, DatasetAccessQuery.self, DatasetSourcesQuery.self, RestrictedDataQuery.self,
+        VolumeAccessQuery.self,
     ]
 }
 
