@@ -31,9 +31,11 @@ extension Submission {
     ///
     /// Without this check, the file's first services would be applied and connect to the other project's service.
     private func requireAvailableNames(of services: ArraySlice<ServiceDocument>) async throws {
+        var silent = self
+        silent.builds.report = { _ in }
         for service in services {
             do {
-                _ = try await perform(with: service.document, attaching: .digests) { agent, document in
+                _ = try await silent.perform(with: service.document, attaching: .digests) { agent, document in
                     try await agent.call(.servicePlan, .with { $0.document = document })
                 }
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .nameTaken {
@@ -53,7 +55,7 @@ extension Submission {
         receive: (Reply) throws -> Void,
         send: (any AgentConnection, WireDocument) async throws -> Reply
     ) async throws {
-        for service in services {
+        for service in try await withBuiltImages(services, scope: extent) {
             do {
                 do { try receive(await perform(with: service.document, attaching: extent, send)) } catch {
                     guard let compatibleDocument = service.forOlderAgents, Self.refusesNewerKeys(error) else {
@@ -68,6 +70,21 @@ extension Submission {
                 throw SubmissionFailure.infeasible(failure.rpcFailure)
             }
         }
+    }
+
+    /// Builds the images of all services, so that none is applied if a build fails.
+    private func withBuiltImages(
+        _ services: [ServiceDocument],
+        scope: AttachmentScope
+    ) async throws -> [ServiceDocument] {
+        guard scope == .content else { return services }
+        let documents: [WireDocument]
+        do { documents = try await ImageBuilder(for: self).resolve(services.map(\.document), scope: scope) } catch let
+            failure as any AgentFailure
+        {
+            throw failure.located(in: source)
+        }
+        return zip(services, documents).map { $0.document == $1 ? $0 : ServiceDocument(document: $1) }
     }
 
     private func perform<Reply>(

@@ -28,11 +28,14 @@ package struct Submission {
     /// Wraps the hashing of a file or folder, which can be slow, so that a front end can show progress.
     package var whileHashing: (String, () async throws -> Void) async throws -> Void = { try await $1() }
 
+    /// What the front end shows of builds, and whether it can wait for them.
+    package var builds = BuildFrontEnd()
+
     var source: WireDocument
     let submitter: SubmitterContext
     let now: () -> Double
     let sleep: (Duration) async throws -> Void
-    private let connect: () async throws -> any AgentConnection
+    let connect: () async throws -> any AgentConnection
 
     /// `now` gives seconds since 1970; `connect` is called for each step, and its connection is closed afterwards.
     package init(
@@ -87,8 +90,14 @@ package struct Submission {
         _ sendRequest: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
         let attacher = FileAttacher(extent, for: self)
+        let builder = ImageBuilder(for: self)
         func attempt(_ document: WireDocument) async throws -> Reply {
-            try await sendRequest(attacher.attach(to: document))
+            let built = try await builder.resolve([document], scope: extent)[0]
+            do { return try await sendRequest(attacher.attach(to: built)) } catch let failure as any AgentFailure
+                where built != document
+            {
+                throw failure.located(in: built)
+            }
         }
         if let job = try await foreignJob() { return try await perform(with: job, attempt) }
         try requireNoConversionOption()

@@ -11,6 +11,10 @@ struct ForegroundJob {
     let options: ClusterOptions
     let interactive: Bool
     let tty: Bool
+    /// The job's project; such a job outlives this process unless Ctrl-C cancels it.
+    var project: ProjectRun?
+    /// The build that the job waits for.
+    var build: WireImageBuildJob?
 
     private var isInteractive: Bool { interactive || tty }
 
@@ -22,31 +26,66 @@ struct ForegroundJob {
     ) async throws -> ExitStatus {
         let (interruptions, receiver) = interrupts
         context.onInterrupt("godwit: job \(reply.name) may still be running; see 'godwit job show \(reply.id)'\n")
-        async let interruption = cancel(reply, at: interruptions, in: context)
+        let hint = project.map { "; \($0.hint(for: reply))" } ?? ""
+        if project != nil, !isInteractive {
+            context.diagnostics.write("godwit: job \(reply.name) goes on if this terminal closes; Ctrl-C cancels it\n")
+        }
+        let building = Task(name: "run.build") { try await followBuild(in: context) }
+        async let interruption = cancel(reply, at: interruptions, thenStopping: building, in: context)
         let endedJob: WireJobShowReply
-        do { endedJob = try await attach(to: reply, in: context) } catch is OutputClosed {
+        do {
+            let buildFailure = try await building.value
+            if let buildFailure {
+                buildFailure.report(in: context)
+                return buildFailure.status
+            }
+            endedJob = try await attach(to: reply, in: context)
+        } catch is OutputClosed where project == nil {
             // The output pipe was closed, so stop the job, as SIGPIPE would stop a local program.
             try await cancel(reply.id, in: context)
             return .success
+        } catch is OutputClosed {
+            throw CommandFailure(.failure, "the output was closed, and job \(reply.name) goes on\(hint)")
         } catch var failure as CommandFailure {
-            failure.message = withoutFinalPeriod(failure.message) + "; job \(reply.name) may still be running"
+            failure.message = withoutFinalPeriod(failure.message) + "; job \(reply.name) may still be running\(hint)"
             throw failure
         }
         receiver.finish()
         if let status = await interruption { return status }
         JobFollower.warn(of: endedJob.job, in: context)
+        context.onInterrupt("godwit: job \(reply.name) has ended\(hint)\n")
+        do { try await project?.fetchResults(of: reply, options: options, in: context) } catch let failure
+            as CommandFailure
+        {
+            guard JobFollower.failure(of: endedJob.job) != nil else { throw failure }
+            // The program's own status matters more.
+            failure.report(in: context)
+        }
         return try Self.status(of: endedJob)
+    }
+
+    /// Prints the output of the build, and returns its failure; nil also if Ctrl-C has stopped this.
+    private func followBuild(in context: CommandContext) async throws -> CommandFailure? {
+        guard let build else { return nil }
+        do {
+            return JobFollower.failure(of: try await BuildFollower(options: options, context: context).follow(build))
+        } catch _ where Task.isCancelled {
+            // Other runs may wait for the same build, and the next one can use it.
+            context.diagnostics.write("godwit: the build goes on; 'godwit job cancel \(build.name)' stops it\n")
+            return nil
+        }
     }
 
     /// Prints the job's output until it has ended.
     private func attach(to job: WireJobSubmitReply, in context: CommandContext) async throws -> WireJobShowReply {
         let follower = JobFollower(options: options)
-        if job.node.isEmpty {
+        if job.node.isEmpty, build == nil {
             let reason = context.calendar.localized(oneLine(job.waitsFor))
             let suffix = reason.isEmpty ? " for its turn in the queue" : ": \(reason)"
             context.diagnostics.write("godwit: \(printable(job.name)) waits\(suffix)\n")
             _ = try await follower.wait(for: job.id, in: context) { $0.state != JobState.queued.rawValue }
         }
+        if build != nil { try await BuildFollower(options: options, context: context).waitForStart(job.id, job.name) }
         if isInteractive {
             try await runSession(job.id, in: context)
         } else {
@@ -78,15 +117,22 @@ struct ForegroundJob {
     private func cancel(
         _ job: WireJobSubmitReply,
         at interruptions: AsyncStream<ExitStatus>,
+        thenStopping building: Task<CommandFailure?, any Error>,
         in context: CommandContext
     ) async -> ExitStatus? {
         for await status in interruptions {
+            // A laptop that shuts down sends SIGTERM.
+            if let project, status != .interrupted {
+                context.diagnostics.write("godwit: job \(job.name) goes on; \(project.hint(for: job))\n")
+                endProcess(status)
+            }
             context.diagnostics.write(
                 "godwit: cancelling \(printable(job.name)); press Ctrl-C again to exit immediately\n"
             )
             do { try await cancel(job.id, in: context) } catch {
                 (error as? CommandFailure)?.report(in: context)
             }
+            building.cancel()
             return status
         }
         return nil

@@ -55,7 +55,7 @@ extension Endpoint {
             ) { (options: WireJobFileOptions, call) in
                 Response(.ok, try await JobFileUpload(options, call).converted(), type: "application/yaml")
             },
-        ]
+        ] + projects
     }
 
     /// Declares an endpoint whose body is a job file; the conversion's remarks are added to its reply or its error.
@@ -179,6 +179,8 @@ final class JobFileUpload {
     var submission: Submission {
         var submission = Submission(source, by: submitter, through: agent)
         submission.conversion = conversion
+        submission.builds.mayWait = false
+        submission.builds.report = { if case .note(let text) = $0 { self.remarks.append(text) } }
         submission.report = { event in
             switch event {
             case .remarks(let all): self.remarks += all.map { ($0.line > 0 ? "line \($0.line): " : "") + $0.text }

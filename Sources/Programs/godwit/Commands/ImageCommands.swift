@@ -11,7 +11,10 @@ struct ImageGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "image",
         abstract: "Build, list, scan and push images that are stored in the cluster.",
-        subcommands: [ImageList.self, ImageShow.self, ImageScanCommand.self, ImagePush.self, ImageRemove.self]
+        subcommands: [
+            ImageBuildCommand.self, ImageList.self, ImageShow.self, ImageScanCommand.self, ImagePush.self,
+            ImageRemove.self,
+        ]
     )
 }
 

@@ -12,7 +12,7 @@ struct JobGroup: ParsableCommand {
         abstract: "Submit, inspect and control jobs.",
         subcommands: [
             JobSubmit.self, JobPlan.self, JobList.self, JobShow.self, JobWatch.self, JobWait.self, JobExplain.self,
-            JobLogs.self, JobExec.self, JobCopy.self,
+            JobLogs.self, JobFetch.self, JobExec.self, JobCopy.self,
             JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self, JobEdit.self,
             JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
             JobRestart.self, JobTrigger.self, JobGraph.self, JobConvert.self,

@@ -18,6 +18,12 @@ struct RunCommand: GodwitCommand {
             the status is 128 plus its number. Without an exit code, godwit prints the reason and uses one of its own \
             statuses. JSON: one LogLine on each line; with --detach, JobSubmitReply.
 
+            With --project, the folder is uploaded, and the command after -- runs in a copy of it. Without an image, \
+            its environment is built from requirements.txt, pyproject.toml, environment.yml or a Dockerfile. Such a \
+            job has checkpoints, and only Ctrl-C cancels it: it goes on if the connection or the terminal is lost. \
+            See using/projects.md in the manual.
+
+              godwit run --project . --deadline 2h --fetch results -- python train.py
               godwit run debian:12-slim echo hello
               godwit run -it debian:12-slim bash
               godwit run -v ./data:/data:ro -e N=4 -m 2g --cpus 2 python:3.12 python /data/fit.py
@@ -25,6 +31,7 @@ struct RunCommand: GodwitCommand {
             """
     )
 
+    @OptionGroup var project: ProjectOptions
     @OptionGroup var job: RunOptions
 
     @Flag(name: .shortAndLong, help: "Print the job's id and exit.")
@@ -51,14 +58,21 @@ struct RunCommand: GodwitCommand {
     var arguments: [String] = []
 
     private var commandLine: [String] { arguments.withoutSeparator }
+    /// A project may name none.
+    private var image: String? { project.folder != nil && arguments.first == "--" ? nil : commandLine.first }
+    private var command: [String] { Array(commandLine.dropFirst(image == nil ? 0 : 1)) }
     private var isInteractive: Bool { interactive || tty }
 
     func validate() throws {
         // ArgumentParser puts every unrecognized argument into `arguments`, including mistyped options.
-        guard let image = commandLine.first else { throw ValidationError("Name an image") }
         if ["-h", "--help"].contains(image) { throw CleanExit.helpRequest(self) }
-        if image.hasPrefix("-") { throw ValidationError("Unknown option '\(image)'") }
-        if [".yaml", ".yml", ".json", ".sbatch"].contains(where: image.hasSuffix) {
+        if let image, image.hasPrefix("-") { throw ValidationError("Unknown option '\(image)'") }
+        if project.folder == nil, image == nil { throw ValidationError("Name an image") }
+        // Otherwise the `python` of `python train.py` would be taken for an image.
+        if project.folder != nil, !arguments.prefix(2).contains("--") || command.isEmpty {
+            throw ValidationError("With --project, write the command after --, as in: --project . -- python train.py")
+        }
+        if let image, [".yaml", ".yml", ".json", ".sbatch"].contains(where: image.hasSuffix) {
             throw ValidationError("This takes an image; for a job's file use 'godwit job submit \(image)'")
         }
         if isInteractive, detach || options.outputOptions.output == .json {
@@ -74,39 +88,42 @@ struct RunCommand: GodwitCommand {
         try await RawText.$isEnabled.withValue(options.outputOptions.raw) {
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
             // Divert Ctrl-C before the submission, so that a job whose request is in flight is cancelled too.
-            let reply = try await submit(in: context) { if !detach { context.divertInterrupt(receiver) } }
+            let projectRun = try ProjectRun(project)
+            let reply = try await submit(projectRun, in: context) { if !detach { context.divertInterrupt(receiver) } }
+            context.warn(reply.job.sizeWarning)
             guard !detach else {
-                try options.print(reply, in: context) { _ in [printable(reply.id)] }
+                if let projectRun { context.diagnostics.write("godwit: \(projectRun.hint(for: reply.job))\n") }
+                try options.print(reply.job, in: context) { _ in [printable(reply.job.id)] }
                 return .success
             }
-            return try await ForegroundJob(options: options, interactive: interactive, tty: tty)
-                .follow(reply, until: (interruptions, receiver), in: context)
+            var job = ForegroundJob(options: options, interactive: interactive, tty: tty)
+            job.project = projectRun
+            job.build = reply.builds.first
+            return try await job.follow(reply.job, until: (interruptions, receiver), in: context)
         }
     }
 
     private func submit(
+        _ projectRun: ProjectRun?,
         in context: CommandContext,
-        after prepare: @escaping () -> Void
-    ) async throws -> WireJobSubmitReply {
+        after prepare: () -> Void
+    ) async throws -> WireProjectRunReply {
         let source = try job.document(
-            image: commandLine[0],
-            command: Array(commandLine.dropFirst()),
+            image: image,
+            command: command,
             isInteractive: isInteractive,
+            isProject: projectRun != nil,
             in: context
         )
-        do {
-            return try await SubmitOptions(options: options, willSubmit: prepare).submit(
-                source,
-                as: .singleFile(source.name),
-                outcome: "",
-                in: context
-            )
-        } catch let failure as CommandFailure where !failure.problems.isEmpty {
-            // Omit the source excerpt, because the user never saw the generated job document.
-            throw CommandFailure(
-                .usage,
-                failure.problems.map { "\($0.path): \(withoutFinalPeriod($0.message))" }.joined(separator: "; ")
-            )
+        return try await CommandFailure.ofGeneratedDocument(options: options, in: context) {
+            guard let projectRun else {
+                var reply = WireProjectRunReply()
+                reply.job = try await options.submission(of: source, in: context).submit(willSubmit: prepare)
+                return reply
+            }
+            return try await context.reusingConnection { context in
+                try await projectRun.submit(options.submission(of: source, in: context), willSubmit: prepare)
+            }
         }
     }
 }

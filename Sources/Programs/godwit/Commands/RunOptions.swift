@@ -2,12 +2,10 @@ import JobClient
 import ArgumentParser
 import JobModel
 import ControlMessages
-import FoundationEssentials
-import SwiftProtobuf
 
 /// The options of `godwit run` that describe its job, named as `docker run` names them.
 struct RunOptions: ParsableArguments {
-    @Option(help: "The job's name. Default: run- and six random digits.")
+    @Option(help: "The job's name. Default: run- or the project's name, and six random digits.")
     var name: String?
 
     @Option(
@@ -125,17 +123,27 @@ struct RunOptions: ParsableArguments {
     }
 
     /// Generates a job document from the options, which the agent validates like any job file.
+    ///
+    /// That of a project lacks what `JobClient` adds, and may lack the image.
     func document(
-        image: String,
+        image: String?,
         command: [String],
         isInteractive: Bool,
+        isProject: Bool = false,
         in context: CommandContext
     ) throws -> WireDocument {
-        var job = Job(name: name ?? "run-\(Int.random(in: 100_000...999_999))", workingDirectory: workdir, user: user)
-        job.arguments = command.isEmpty ? nil : command
-        let isPath = image == "." || ["/", "./", "../"].contains(where: image.hasPrefix)
-        let isRoot = isPath && LocalFiles().isRootFolder(image)
-        job.image = isRoot ? .rootFolder(image) : .named(image)
+        var job = Job(name: name, workingDirectory: workdir, user: user)
+        if isProject {
+            job.command = command
+            if !isInteractive { job.checkpoint = nil }
+        } else {
+            job.name = name ?? "run-\(Int.random(in: 100_000...999_999))"
+            job.arguments = command.isEmpty ? nil : command
+        }
+        job.image = image.map { image in
+            let isPath = image == "." || ["/", "./", "../"].contains(where: image.hasPrefix)
+            return isPath && LocalFiles().isRootFolder(image) ? .rootFolder(image) : .named(image)
+        }
         let mounts = try volume.map(Job.Mount.init)
         job.mounts = mounts.filter { !isDNSLabel($0.source) }
         let volumes = mounts.filter { isDNSLabel($0.source) }.map {
@@ -145,10 +153,7 @@ struct RunOptions: ParsableArguments {
         let fileVariables = try CommandFailure.translatingErrors {
             try envFile.flatMap { try LocalFiles().variables(in: $0, namedBy: "--env-file") }
         }
-        for text in fileVariables + env {
-            let key = String(text.prefix { $0 != "=" })
-            job.env[key] = key == text ? context.environment(key) : String(text.dropFirst(key.count + 1))
-        }
+        job.env = context.variables(fileVariables + env)
         job.resources = .init(cpus: cpus, cpuLimit: cpus, memory: memory?.rawValue)
         if gpus != nil || gpuMemory != nil {
             job.resources.gpus = Job.GPUs(count: gpus ?? 1, share: gpuMemory?.rawValue, checkpoint: gpuCheckpoint)
@@ -158,13 +163,7 @@ struct RunOptions: ParsableArguments {
         job.hostname = hostname
         job.attended = isInteractive ? true : nil
         job.pull = pull
-        job.secrets =
-            secret.isEmpty
-            ? nil
-            : secret.map { text in
-                let name = String(text.prefix { $0 != "=" })
-                return name == text ? ["name": name] : ["env": name, "name": String(text.dropFirst(name.count + 1))]
-            }
+        job.secrets = secretEntries(secret)
         if !capAdd.isEmpty || !capDrop.isEmpty { job.capabilities = ["add": capAdd, "drop": capDrop] }
         var stop: [String: String] = [:]
         stop["signal"] = stopSignal
@@ -179,15 +178,7 @@ struct RunOptions: ParsableArguments {
         if let deadline { job.objective = ["deadline": deadline] }
         if let deadline, let cpuTime { job.objective = ["deadline": deadline, "cpuTime": cpuTime] }
         if let deadline, let runTime { job.objective = ["deadline": deadline, "runTime": runTime] }
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        let content = try encoder.encode(job)
-        let folder = try File.workingDirectory()
-        return .with {
-            $0.name = "<run>"
-            $0.content = content
-            $0.workingDirectory = folder
-        }
+        return try .generated("<run>", from: job)
     }
 }
 
@@ -265,10 +256,11 @@ private struct Job: Encodable {
         var sharedMemory: Int64?
     }
 
-    var name: String
+    var name: String?
     var workingDirectory: String?
     var user: String?
     var image: Image?
+    var command: [String]?
     var arguments: [String]?
     var mounts: [Mount] = []
     var volumes: [Volume]?
@@ -283,5 +275,5 @@ private struct Job: Encodable {
     var stop: [String: String]?
     var ulimits: [String: String]?
     /// Makes the job fail instead of being recovered, because the user does not expect the command to run twice.
-    var checkpoint = ["recovery": "fail"]
+    var checkpoint: [String: String]? = ["recovery": "fail"]
 }

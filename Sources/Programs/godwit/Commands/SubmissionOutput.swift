@@ -138,6 +138,7 @@ extension ClusterOptions {
         var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {
             try await context.connect(request)
         }
+        BuildFollower(options: self, context: context).attach(to: &submission.builds)
         submission.whileHashing = { try await withProgress("reading \(printable($0))", in: context, $1) }
         let showsProgress = context.diagnostics.isTerminal && outputOptions.output == .table
         var lastProgressAt: Double?
