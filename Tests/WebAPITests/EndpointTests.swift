@@ -9,7 +9,7 @@ import Testing
 
 /// The table of endpoints, and what is derived from it.
 struct EndpointTests {
-    private static let carriesData = "is part of a transfer whose files must not pass a server outside their sites"
+    private static let isStep = "is one of several steps, which only `godwit` takes"
     private static let withoutRoute: [WireMethod: String] = [
         .unspecified: "is no method",
         .echo: "measures the RPC layer",
@@ -26,8 +26,8 @@ struct EndpointTests {
         .jobRows: "serves Slurm's commands",
         .datasetFind: "is for agents", .datasetFetch: "is for agents", .datasetLogin: "is for agents",
         .datasetOrder: "is for agents", .datasetScanOrder: "is for agents", .imagePushOrder: "is for agents",
-        .datasetOpen: carriesData, .datasetUpload: carriesData, .datasetScan: carriesData, .datasetCommit: carriesData,
-        .datasetDownload: carriesData, .datasetSearch: carriesData, .datasetWithdrawFiles: carriesData,
+        .volumeOrder: "is for agents", .volumeFetch: "is for agents",
+        .datasetScan: isStep, .datasetSearch: isStep, .datasetWithdrawFiles: isStep,
     ]
 
     @Test func `Every method of users has a route, or a reason`() {

@@ -25,7 +25,7 @@ extension ContentService {
         }
         let user = replies.call.requester
         let dataset = try await writableDataset(request.name, by: user)
-        try await withTransferSlot(for: user, showsNames: true) {
+        let isComplete = try await withTransferSlot(for: user, showsNames: true) {
             try await replies.send(WireDatasetUploadReply())
             var pieces = laterRequests.makeAsyncIterator()
             var bytes = [UInt8]()
@@ -34,18 +34,32 @@ extension ContentService {
             }
             let manifest = try await tryOnThread { [bytes] in try Manifest(bytes: bytes) }
             if !request.allowWithdrawn { try dataset.refuseWithdrawnFiles(in: manifest) }
-            try await storeContent(manifest, of: dataset) { target, missing, requireSpace in
+            if request.dryRun, let missing = try await expectedSelection(of: manifest, in: dataset) {
                 try await replies.send(.with { $0.missing = missing.wire })
-                try await WritePipeline.fill(target, with: missing) { pipeline in
-                    while let piece = try await pieces.next(isolation: #isolation) {
-                        try requireSpace(.zero)
-                        try await pipeline.add(piece.data)
+                return false
+            }
+            var hasEndedEarly = false
+            do {
+                try await storeContent(manifest, of: dataset) { target, missing, requireSpace in
+                    try await replies.send(.with { $0.missing = missing.wire })
+                    var remainingBytes = missing.size(in: manifest)
+                    try await WritePipeline.fill(target, with: missing) { pipeline in
+                        while let piece = try await pieces.next(isolation: #isolation) {
+                            try requireSpace(.zero)
+                            try await pipeline.add(piece.data)
+                            remainingBytes -= Int64(piece.data.count)
+                        }
+                        hasEndedEarly = remainingBytes > 0
                     }
                 }
+            } catch let error as ContentError where request.allowPartial && hasEndedEarly && error.path == nil {
+                // What has arrived is kept. The error about a wrong or unwritable file would name it.
+                return false
             }
             recordDraft(Draft(user: user, name: dataset.name, content: DatasetContent(manifest)))
+            return true
         }
-        try await replies.send(.with { $0.isComplete = true })
+        if isComplete { try await replies.send(.with { $0.isComplete = true }) }
     }
 
     func download(_ request: WireDatasetReadRequest, _ replies: Replies<WireDatasetPiece>) async throws {
