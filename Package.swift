@@ -290,7 +290,8 @@ let layers: [[Target]] = [
             module(
                 "WebAPI",
                 [
-                    "JobModel", "LinuxSystem", "Digests", "HTTPClient", "TLS", "RPCMessages", "Transport",
+                    "JobModel", "LinuxSystem", "Digests", "DatasetFiles", "HTTPClient", "TLS", "RPCMessages",
+                    "Transport",
                     "ControlMessages", "Methods", "Joining", "HTTPServer", "ForeignJobs", "Reports", "JobClient",
                     "ControlAPI", "LoginClient", "Waiting", http, nio, protobuf,
                 ]
