@@ -96,6 +96,7 @@ struct JobKeyTests {
         ],
         ["name": "a", "image": "/i", "nodes": 2, "hostNetwork": true, "devices": ["example.com/rdma=all"]],
         ["name": "a", "image": "/i", "nestedContainers": true],
+        ["name": "a", "image": ["dataset": "ada~train@2"]],
         [
             "name": "a", "output": ["dataset": "image"],
             "build": [

@@ -98,6 +98,8 @@ readonly ruff_release=ruff==0.17.8
 readonly ruff_folder=${XDG_CACHE_HOME:-$HOME/.cache}/godwit/$ruff_release
 readonly actionlint_release=actionlint=1.7.12
 readonly actionlint_folder=${XDG_CACHE_HOME:-$HOME/.cache}/godwit/${actionlint_release/=/-}
+readonly scanner_release=osv-scanner=2.2.2
+readonly scanner_folder=${XDG_CACHE_HOME:-$HOME/.cache}/godwit/${scanner_release/=/-}
 
 # What has to do with sockets, processes and containers takes real time. The other tests, simulations most of all, compute for minutes on
 # every thread that there is: in one process with those, these would wait for a thread far longer than for what they test.
@@ -189,6 +191,9 @@ install_tools() {
     fi
     if [[ ! -x $actionlint_folder/bin/actionlint && -n $(command -v micromamba) ]]; then
         micromamba create --quiet --yes --prefix "$actionlint_folder" --channel conda-forge "$actionlint_release"
+    fi
+    if [[ ! -x $scanner_folder/bin/osv-scanner && -n $(command -v micromamba) ]]; then
+        micromamba create --quiet --yes --prefix "$scanner_folder" --channel conda-forge "$scanner_release"
     fi
 }
 
