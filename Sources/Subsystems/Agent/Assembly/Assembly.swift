@@ -112,6 +112,7 @@ struct Assembly: Sendable {
             unlessUserOwned(.secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now)),
             .files(files),
             unlessUserOwned(.datasetContent(content)),
+            unlessUserOwned(.volumeFiles(content)),
             unlessUserOwned(.functions(functions)),
             .triggers(triggers),
             .copies(replicator: replicator, sender: parts.copySender()),
