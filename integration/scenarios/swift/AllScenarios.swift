@@ -15,7 +15,7 @@ let scenarios: [any Scenario.Type] = [
     SharedDeadlines.self,
     EverythingAtOnce.self, LeastRights.self, Scrape.self, RulesNamesGuests.self, OtherSystemsFiles.self,
     DayCommands.self, Permissions.self, AllPermissions.self,
-    RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
+    RegistryRequests.self, TrustedImages.self, StoredImages.self, PrivateWork.self, MachineShutdown.self,
     GrowingMemory.self, MemoryBenchmark.self,
     LeaseLoss.self, NodeFaults.self, SharedFolders.self, MembershipIncidents.self,
     WorkerViews.self, ViewsAcrossUpgrade.self, HollowWorkers.self, ScaleBenchmark.self,
