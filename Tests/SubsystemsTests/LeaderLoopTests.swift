@@ -95,6 +95,35 @@ struct LeaderLoopTests {
         #expect(await rig.replica.state.node(NodeID(rawValue: "a"))?.state == .active, "a leader does not lose itself")
     }
 
+    @Test func `Jobs are assigned only as fast as their nodes begin them`() async throws {
+        let rig = try await Self.rig(["b", "c"], controllers: [PlacementController()])
+        let (bench, size) = (Bench(), AssignmentWindow.size)
+        try await rig.replica.propose(
+            (0..<2 * size + 10).map { number in
+                let job = Bench.specification("job\(number)")
+                return .job(
+                    .submit(.init(id: bench.newID(), specification: job, submitter: Bench.user, time: rig.clocks.now))
+                )
+            }
+        )
+        func assignedAfterPasses() async -> [JobRecord] {
+            for _ in 0..<3 { await rig.leader.runAllControllers() }
+            return await rig.replica.state.jobs(in: .live).filter { $0.assignedNode != nil }
+        }
+        let first = await assignedAfterPasses()
+        #expect(first.count == size)
+
+        for job in first.prefix(5) {
+            let node = try #require(job.assignedNode)
+            try await rig.replica.propose(.job(.begin(job: job.id, node: node, time: rig.clocks.now)))
+        }
+        #expect(await assignedAfterPasses().count == size + 5)
+
+        rig.clocks.advance(AssignmentWindow.timeout)
+        for node in [Self.b, Self.c] { _ = await rig.leadership.renew(node) }
+        #expect(await assignedAfterPasses().count == 2 * size + 5, "jobs that are never begun block no others")
+    }
+
     @Test(arguments: [false, true])
     func `Alone, the leader's looks may become rare while nothing is to begin`(isScheduled: Bool) async throws {
         let bench = try await Bench.started()

@@ -23,6 +23,7 @@ struct PlacementController: LeaderController {
     /// If nil, jobs are only assigned.
     private let controller: NodeController?
     private var schedulerBox: SchedulerBox?
+    private var window = AssignmentWindow()
 
     init(controller: NodeController? = nil) { self.controller = controller }
 
@@ -32,10 +33,13 @@ struct PlacementController: LeaderController {
         guard view.state.jobCount(in: .queued) > 0 else { return [] }
         let schedulerBox = schedulerBox ?? SchedulerBox(controller?.estimator.takePreloadedScheduler() ?? Scheduler())
         self.schedulerBox = schedulerBox
-        return schedulerBox.scheduler.withLock {
+        let limit = window.freeCount(in: view.state, now: view.now)
+        let commands = schedulerBox.scheduler.withLock {
             $0.sync(to: view.state, suspects: view.unresponsiveNodes, now: view.now)
-            return $0.plan()
-        }.map { .propose($0) }
+            return $0.plan(limit: limit)
+        }
+        window.record(commands)
+        return commands.map { .propose($0) }
     }
 
     func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome] {
