@@ -112,7 +112,13 @@ extension VolumeFileService {
         let use = await DiskUse.of([permit.folder.path], timeout: Self.measuringTimeout)
         let measured = use.map { max($0.bytes, $0.files * VolumeTree.chargedBytes(ofSize: 0)) }
         let usedBytes = (measured ?? volume.used.rawValue) + growth
-        try volume.requireQuota(for: usedBytes + otherBytes)
+        try volume.requireQuota(for: usedBytes)
+        guard usedBytes + otherBytes <= volume.quota.rawValue else {
+            throw RPCFailure(
+                .exhausted,
+                "the file fits the volume's quota only without the other uploads; wait for them"
+            )
+        }
         return (usedBytes, measured)
     }
 
