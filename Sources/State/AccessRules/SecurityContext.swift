@@ -142,7 +142,8 @@ extension AccessPolicy {
     package func admit(_ job: JobSpecification, of user: UserID) throws(AccessDenial) -> UnixUser? {
         guard isEnforced(.paths) || job.runsOnNodeFiles else { return nil }
         // With any transport except `docker://`, skopeo reads the node's files or image stores as root.
-        for case .registry(let reference) in job.images where !reference.hasPrefix("docker://") && job.hasContainer {
+        let named = job.images.filter { job.hasContainer && $0.nodeProgramNames == nil }
+        for case .registry(let reference) in named where !reference.hasPrefix("docker://") {
             throw AccessDenial(
                 "The image \(reference) would be read as root, which needs the admin role.",
                 remedy:
