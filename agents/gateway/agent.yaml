@@ -211,6 +211,8 @@ images:
   # The disk space for unpacked images; the least recently used are evicted first. (bytes;
   # 0...1048576TiB; default 20GiB)
   cacheLimit: 20GiB
+  # The disk space for users' layer caches between builds. (bytes; 0...1048576TiB; default 20GiB)
+  buildCacheLimit: 20GiB
   # How long a pull may go without receiving data. (duration; 1s...1d; default 15m)
   pullTimeout: 15m
 
@@ -348,6 +350,9 @@ limits:
   # Whether jobs may run Apptainer. They then get user namespaces and FUSE, as on a login node.
   # (true or false; default false)
   nestedContainers: false
+  # Whether this node builds images, if it has buildah. Builds may mount in a user namespace. (true
+  # or false; default true)
+  builds: true
   # Whether jobs with `checkpoint.portable`, which have no seccomp filter, may run on this node.
   # (true or false; default true)
   portableJobs: true
