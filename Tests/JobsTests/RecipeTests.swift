@@ -104,9 +104,12 @@ struct RecipeTests {
 
     @Test func aListFromWindowsIsRead() async throws {
         let text =
-            "\u{FEFF}--find-links=.\\wheels\r\nnumpy==2.0 \\\r\n --hash=sha256:0\r\npywin32==306\r\n.\\wheels\\a.whl\r\n"
+            "\u{FEFF}--no-index --find-links=.\\wheels\r\nnumpy==2.0 \\\r\n --hash=sha256:0\r\npywin32==306\r\n.\\wheels\\a.whl\r\n"
         let found = try await recipe(["requirements.txt": text, "wheels/a.whl": ""], isUTF16: true)
-        #expect(found.files?["requirements.txt"] == "-f './wheels'\nnumpy==2.0  --hash=sha256:0\n./wheels/a.whl \n")
+        #expect(
+            found.files?["requirements.txt"]
+                == "--no-index -f './wheels'\nnumpy==2.0  --hash=sha256:0\n./wheels/a.whl \n"
+        )
         #expect(found.warnings.map { $0.contains("line 4: pywin32") } == [true])
     }
 

@@ -49,7 +49,7 @@ struct GeneratedRecipe {
         text += "WORKDIR \(Recipe.projectFolder)\nCOPY . .\n"
         guard !requirements.editables.isEmpty else { return }
         // This restores what the build of a package writes into its folder, such as compiled extensions.
-        let indexOptions = requirements.lines.filter { $0.hasPrefix("'-") || $0.hasPrefix("-f") }
+        let indexOptions = requirements.lines.filter { $0.hasPrefix("-") && !$0.hasPrefix("-e") }
         files["editables.txt"] = (indexOptions + requirements.editables.map { "-e " + $0.argument.quotedForShell })
             .joined(separator: "\n")
         try addStep("pip-project", ["\(Self.pip) --no-deps -r \(Recipe.filesFolder)/editables.txt"])
@@ -176,7 +176,7 @@ struct GeneratedRecipe {
             "conda-create",
             [
                 "conda=$(command -v conda || command -v micromamba) || { echo 'The base image has no conda.'; exit 1; }",
-                "\"$conda\" create -y -q -p \(Self.condaPrefix) --override-channels \(arguments)",
+                "\"$conda\" create -y -p \(Self.condaPrefix) --override-channels \(arguments)",
                 "\"$conda\" clean -y -q --all",
             ]
         )

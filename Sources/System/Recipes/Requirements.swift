@@ -60,7 +60,8 @@ struct Requirements {
             var kept: [String] = []
             while let word = rest.popFirst() {
                 guard let option = Self.pathOptions[word], let value = rest.popFirst() else {
-                    kept.append(word.quotedForShell)
+                    // pip takes a word for an option only if it begins with a hyphen, not with a quote.
+                    kept.append(word.wholeMatch(of: /-[a-z-]+/) == nil ? word.quotedForShell : word)
                     continue
                 }
                 if Self.isRemote(value) {

@@ -87,7 +87,7 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     var isSkipped: Bool?
     /// Set once a target service has been ready, or a target job has started.
     var wasReady: Bool?
-    /// The message of a target that is a failed build of the same user; stored since state format 11.
+    /// The message of a target that is a failed build; stored since state format 11.
     var buildFailure: String?
 
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
@@ -121,6 +121,7 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
         job = record.id
         owner = record.submitter
         isSkipped = record.flow?.isSkipped
+        buildFailure = end == .failed && record.specification.build != nil ? record.message : nil
     }
 }
 

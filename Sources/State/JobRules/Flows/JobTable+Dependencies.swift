@@ -133,9 +133,6 @@ extension JobTable {
             where !awaited.isMet && dependent.dependsOn(job, through: awaited) {
                 // If a replacement lacks the awaited task, the dependency stays as it is.
                 try? change.record.flow?.awaited?[position].update(from: job)
-                let isOwnBuild = job.specification.build != nil && job.submitter == dependent.submitter
-                change.record.flow?.awaited?[position].buildFailure =
-                    isOwnBuild && job.state == .failed ? job.message : nil
             }
             guard change.record.flow?.awaited != dependent.flow?.awaited else { continue }
             change.evaluateDependencies()
@@ -170,7 +167,8 @@ extension JobChange {
 
     mutating func evaluateDependencies() {
         guard let awaited = record.flow?.awaited else { return }
-        if let broken = awaited.first(where: \.isUnsatisfiable), record.specification.ifNever != .wait {
+        if var broken = awaited.first(where: \.isUnsatisfiable), record.specification.ifNever != .wait {
+            if broken.owner != record.submitter { broken.buildFailure = nil }
             record.flow?.tasks?.cancel { $0.end == nil }
             record.flow?.schedule?.due = nil
             if has(.extendedDependencies), !awaited.contains(where: record.inheritsFailure) {
