@@ -157,7 +157,12 @@ package struct AdmissionChain: Sendable {
                 // When an administrator restarts a user's job, it keeps its Unix user.
                 if isExempt, owner != user { continue }
                 do {
-                    if !isExempt { account = try await replica.state.access.admit(job, of: owner) }
+                    var checked = job
+                    // A plan checks the job as it will be, with its image in a data set.
+                    if job.image == .unbuilt {
+                        checked.image = .dataset(DatasetReference(DatasetID(rawValue: "image")))
+                    }
+                    if !isExempt { account = try await replica.state.access.admit(checked, of: owner) }
                     try job.checkNesting(boundTo: account)
                 } catch {
                     throw RPCFailure(.forbidden, "\(error)")
