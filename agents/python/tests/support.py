@@ -66,6 +66,9 @@ class Case(unittest.TestCase):
         class Handler(http.server.BaseHTTPRequestHandler):
             def handle_any(self) -> None:
                 path, _, query = self.path.removeprefix("/api/v1").partition("?")
+                if int(self.headers.get("Content-Length", 0)) > 1 << 24:
+                    self.wfile.write(problem(413, "too large"))
+                    return
                 body = self.rfile.read(size := int(self.headers.get("Content-Length", 0)))
                 if len(body) < size:
                     return

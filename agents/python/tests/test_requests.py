@@ -36,6 +36,10 @@ class RequestTests(Case):
         with self.assertRaisesRegex(APIError, r"^no \\x1b\[2J$"):
             Client(self.script(problem(409, "no \x1b[2J")), "secret").request("GET", "/status")
 
+    def test_a_refusal_in_the_middle_of_a_body_is_shown(self) -> None:
+        with self.assertRaisesRegex(APIError, "too large"):
+            Client(self.script(), "secret", retry_seconds=0).volume("home").put("a", bytes(1 << 25))
+
     def test_a_redirect_is_not_followed(self) -> None:
         elsewhere = self.script({})
         client = Client(self.script(reply(b"", 302, f"Location: {elsewhere}/\r\n")), "secret")

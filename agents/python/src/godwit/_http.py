@@ -88,6 +88,32 @@ def _is_loopback(host: str) -> bool:
         return False
 
 
+class _Plain(http.client.HTTPConnection):
+    def request(self, *arguments: Any, **keywords: Any) -> None:
+        self.connect()
+        # A server that refuses a large body closes the connection, and its answer says why.
+        with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
+            super().request(*arguments, **keywords)
+
+
+class _Secure(_Plain, http.client.HTTPSConnection):
+    pass
+
+
+class _Handler(urllib.request.AbstractHTTPHandler):
+    def __init__(self, context: ssl.SSLContext | None = None) -> None:
+        super().__init__()
+        self._context = context
+
+    def http_open(self, request: urllib.request.Request) -> http.client.HTTPResponse:
+        return self.do_open(_Plain, request)
+
+    def https_open(self, request: urllib.request.Request) -> http.client.HTTPResponse:
+        return self.do_open(_Secure, request, context=self._context)
+
+    http_request = https_request = urllib.request.AbstractHTTPHandler.do_request_
+
+
 class Connection:
     """A server and a token. Threads may share it."""
 
@@ -100,7 +126,7 @@ class Connection:
         # This opener has no handler for redirects. Plain HTTP gets no proxy, which would see the token.
         self._opener = urllib.request.OpenerDirector()
         if self.url.startswith("http:"):
-            self._opener.add_handler(urllib.request.HTTPHandler())
+            self._opener.add_handler(_Handler())
             return
         self._context = context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         try:
@@ -108,7 +134,7 @@ class Connection:
         except (ssl.SSLError, TypeError) as error:
             raise Error("the CA file has no certificate in PEM; ask your administrator for ca.crt") from error
         self._opener.add_handler(urllib.request.ProxyHandler())
-        self._opener.add_handler(urllib.request.HTTPSHandler(context=context))
+        self._opener.add_handler(_Handler(context))
 
     @property
     def retry_seconds(self) -> float:

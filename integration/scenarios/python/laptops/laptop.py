@@ -68,7 +68,7 @@ class Laptop:
     def __init__(self, cluster: Cluster, name: str) -> None:
         self.cluster, self.server, self.commands = cluster, server_of(cluster), installed(cluster)
         self.home = self.folder = cluster.folder / "laptops" / name
-        self.home.mkdir(parents=True)
+        self.home.mkdir(parents=True, exist_ok=True)
         self.address = ("--url", self.server.url, "--ca-file", self.server.ca)
 
     def project(self, name: str, files: dict[str, str]) -> Path:

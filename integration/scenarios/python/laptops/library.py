@@ -86,7 +86,7 @@ def files(cluster: Cluster) -> None:
     laptop.project("files", {f"scans/{index % 7}/ä #{index}+%.txt": str(index) for index in range(500)})
     laptop.python(
         """
-        import filecmp, os, pathlib, sys, godwit
+        import filecmp, os, pathlib, sys, unittest, godwit
         client = godwit.Client()
         pathlib.Path("scans/large").write_bytes(os.urandom(70 << 20))
         pathlib.Path("scans/empty").touch(0o755)
@@ -99,9 +99,11 @@ def files(cluster: Cluster) -> None:
         assert os.access("copy/empty", os.X_OK) and os.readlink("copy/link") == "0"
         assert scans.read("1/ä #1+%.txt") == b"1" and len(scans.entries("1")) == 72
 
-        client.request("POST", "/volumes", {"name": "work", "quotaBytes": 1 << 20})
+        client.request("POST", "/volumes", {"name": "work", "quotaBytes": 1 << 26})
         volume = client.volume("work")
         volume.put("in/a b", b"words")
+        with unittest.TestCase().assertRaisesRegex(godwit.APIError, "exists"):
+            volume.put("in/a b", bytes(20 << 20))
         keys = {"name": "upper", "image": "./shell.tar", "volumes": [{"name": "work", "to": "/v"}]}
         keys["command"] = ["/bin/sh", "-c", "tr a-z A-Z <'/v/in/a b' >/v/out"]
         jobs = [client.submit(keys, attachments={"shell.tar": sys.argv[1]}, idempotency_key="once") for _ in "ab"]
