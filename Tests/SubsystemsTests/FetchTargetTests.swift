@@ -65,7 +65,11 @@ struct FetchTargetTests {
         try project.link("file", to: outside.root + "/a")
         let files = ["out/a": "new", "file": "new", ".git/config": "x", ".godwit/fetched.json": "x"]
         #expect(#expect(throws: FetchConflict.self) { try fetch(files) }?.paths == ["file", "out"])
-        try fetch(files, links: ["up": "../outside", "root": "/"], overwrites: true)
+        try fetch(
+            files,
+            links: ["up": "../outside", "root": "/", "out/top": "..", "by": "out/top/.."],
+            overwrites: true
+        )
         #expect(outside["a"] == "kept")
         #expect(project["out/a"] == "new")
         #expect(try FileSystem.list(project.root) == [".godwit", "file", "out", "train.py"])
