@@ -13,7 +13,7 @@ extension ContentService {
         guard !own.hasTree, !FileSystem.exists(own.partialPath) else { return nil }
         var known = Set<String>()
         let siblings = dataset.versions.reversed().filter(\.isUsable).map(entry(of:))
-        for other in await store.completeTrees(among: siblings) {
+        for other in await store.completeTrees(among: siblings, for: manifest) {
             for entry in other.manifest.entries where entry.size > 0 {
                 known.insert(entry.kind.rawValue + entry.content)
             }

@@ -139,16 +139,23 @@ package final class ContentStore: Sendable {
 
     /// Hard-links matching files from the first few complete `siblings`, and returns the files still missing.
     func prepare(_ target: TargetFolder, siblings: [Entry]) async throws -> Selection {
-        let others = await completeTrees(among: siblings)
+        let others = await completeTrees(among: siblings, for: target.manifest)
         return try await tryOnThread { try target.prepare(linkingFrom: others) }
     }
 
     /// The first few entries whose files can be linked.
-    func completeTrees(among siblings: [Entry]) async -> [TargetFolder] {
+    func completeTrees(among siblings: [Entry], for wanted: Manifest) async -> [TargetFolder] {
         var others: [TargetFolder] = []
+        var lacking = wanted.entries.filter { $0.size > 0 }
         for sibling in siblings where others.count < Self.siblingLimit && sibling.hasTree && !sibling.isDamaged {
             guard let manifest = try? await sibling.manifest() else { continue }
             others.append(TargetFolder(root: sibling.treePath, manifest: manifest))
+            lacking = await onThread { [lacking] in
+                let known = Set(manifest.entries.map(\.content))
+                return lacking.filter { !known.contains($0.content) }
+            }
+            // After a small change, the rest is sent sooner than a further manifest is read.
+            if lacking.reduce(0, { $0 + $1.size }) < manifest.bytes.count { break }
         }
         return others
     }
