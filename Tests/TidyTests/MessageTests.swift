@@ -6,7 +6,9 @@ struct MessageTests {
     /// The one file that reads what earlier releases stored or answered as text.
     static let reader = "Sources/Model/ClusterModel/LegacyMessages.swift"
     /// These parse what other programs print, or files of other systems.
-    static let foreign = ["Sources/System/", "Sources/Client/ForeignJobs/"]
+    static let foreign = [
+        "Sources/System/", "Sources/Client/ForeignJobs/", "Sources/Subsystems/Jobs/Scans/ScanReport.swift",
+    ]
 
     private static let message = #"([mM]essage|[sS]entence|[rR]eason|\.what|\.exit)\??"#
     private static let patterns = [

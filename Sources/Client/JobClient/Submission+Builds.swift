@@ -18,6 +18,7 @@ package struct BuildFrontEnd {
         case awaited(WireImageBuildJob)
     }
 
+    /// Receives the events in order.
     package var report: (Event) -> Void = { _ in }
     /// Shows a build's output until it has ended; it is called only if the submission cannot go on before.
     package var follow: (WireImageBuildJob) async throws -> Void = { _ in }

@@ -5,8 +5,8 @@ extension JobSpecification {
     /// The texts that are encrypted together with the environment's values.
     ///
     /// These are inline file contents, the query strings of file URLs, the webhook's URL after its host, private extra
-    /// keys, the environments of steps, the arguments of a build, and the input file names of a function call. The setter
-    /// expects the same number and order of strings that the getter returns.
+    /// keys, the environments of steps, the arguments of a build, and the input file names of a function call. The
+    /// setter expects the same number and order of strings that the getter returns.
     package var sensitiveFields: [String] {
         get {
             // A fast path, because this getter runs whenever a job record is stored.

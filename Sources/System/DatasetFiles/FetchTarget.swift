@@ -12,7 +12,7 @@ package struct FetchConflict: Error, CustomStringConvertible {
 
 /// Merges a version into a user's folder, which may hold other files.
 ///
-/// Files are downloaded beside the ``FetchRecord``, and renamed when all are verified. No link in the folder is followed.
+/// Files are downloaded beside the ``FetchRecord``, and renamed when all are verified. No link is followed.
 package final class FetchTarget {
     /// An entry to write, and what was in its place when the fetch was planned.
     private struct Change {

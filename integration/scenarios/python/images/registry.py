@@ -96,7 +96,7 @@ class Relay(http.server.BaseHTTPRequestHandler):
     def _body(self) -> bytes | None:
         return self.rfile.read(int(self.headers.get("Content-Length", 0))) or None
 
-    do_HEAD = do_POST = do_PUT = do_PATCH = do_GET  # noqa: N815 (the base class looks for these names)
+    do_HEAD = do_POST = do_PUT = do_PATCH = do_GET
 
     def log_message(self, *words: object) -> None:
         pass
