@@ -38,12 +38,12 @@ def invitation(cluster: Cluster) -> None:
 def project(cluster: Cluster) -> None:
     """A project runs without its secrets, also a failed run's results come back, and an edited result is kept."""
     laptop = laptop_of(cluster)
-    script = '#!/bin/sh\nls -A; mkdir results; echo "$WORD" >results/word; exit 3\n'
+    script = '#!/bin/sh\nls -A; mkdir results; echo "$WORD" >results/word; exit 42\n'
     files = {"run": script, ".env": "secret", ".gitignore": "*.log", "old.log": ""}
     folder = laptop.project("My Project", files)
     (folder / "run").chmod(0o755)
     options = ["--name", "first", "--fetch", "results", "-e", "WORD=é", shell_image(cluster)]
-    said = laptop.godwit("run", "--project", ".", *options, "--", "./run", status=3)
+    said = laptop.godwit("run", "--project", ".", *options, "--", "./run", status=42)
     expect(said.startswith(".gitignore\nrun\n"), said)
     expect_equal("the result", (folder / "results/word").read_text(), "é\n")
     (folder / "results/word").write_text("edited")
