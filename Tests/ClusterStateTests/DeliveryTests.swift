@@ -46,6 +46,7 @@ struct DeliveryTests {
 
     private mutating func run(_ digit: Character, passes: Bool) throws {
         let name = "shop-build-\(Self.commit(digit).prefix(7))"
+        flow.bench.apply(.job(.assign(job: try flow[name].id, node: Bench.node, reason: "It fits.", time: time)))
         try flow.run(name, code: nil)
         if passes {
             let content = DatasetContent(manifest: String(repeating: digit, count: 64), size: .bytes(1), fileCount: 1)
