@@ -15,5 +15,6 @@ struct SSHSessions: PythonScenario {
     static let folder = "ssh"
     static let module = "sessions"
     static let nodes = ["north2", "north3"]
+    static let settings = ["limits.schedulesJobs=true"]
     static let isLong = true
 }

@@ -19,7 +19,7 @@ from expectations import Late, eventually, expect
 @functools.cache
 def image(cluster: Cluster, *programs: str) -> dict[str, str]:
     """Static BusyBox and `web`. Without further programs it has no C library, and it never has an /etc/passwd."""
-    root = cluster.folder / f"image{len(programs)}"
+    root = cluster.folder / "-".join(["image", *(Path(program).name for program in programs)])
     for folder in ("bin", "tmp", "work"):
         (root / folder).mkdir(parents=True)
         (root / folder).chmod(0o755 if folder == "bin" else 0o1777)
@@ -42,7 +42,7 @@ def start(cluster: Cluster, name: str, **keys: Any) -> None:
 
 
 def await_running(cluster: Cluster, name: str) -> None:
-    eventually(f"the start of {name}", lambda: name in cluster.godwit("job", "list", "--state", "running"), pause=0.05)
+    eventually(f"the start of {name}", lambda: name in cluster.admin("job", "list", "--state", "running"), pause=0.05)
 
 
 class Session:

@@ -1,11 +1,12 @@
 """SSHSessions: ssh through migrations, sleeps, a restart of the agent and a reverse proxy."""
 
+import json
 import os
 import subprocess
 import sys
 import time
 
-from cluster import ADMINISTRATOR, Cluster
+from cluster import ADMINISTRATOR, NOBODY, Cluster, user_folder
 from expectations import eventually, expect, expect_equal, note
 from paths import REPOSITORY
 from ssh.openssh import Laptop, await_running, image, start
@@ -76,8 +77,8 @@ def work_space(cluster: Cluster) -> None:
         laptop, job = Laptop(cluster, "ada"), lab.open()["jobId"]
         with laptop.session("lab") as session:
             session.run(BACKGROUND)
-            for user in ("bo", ADMINISTRATOR):
-                expect("only its owner" in (said := Laptop(cluster, user).ssh(job, "true", status=255)), said)
+            for user, words in (("bo", "belongs to ada"), (ADMINISTRATOR, "only its owner")):
+                expect(words in (said := Laptop(cluster, user).ssh(job, "true", status=255)), said)
             for _ in range(12):
                 session.type(" ")
                 time.sleep(2)
@@ -124,4 +125,33 @@ def over_http(cluster: Cluster) -> None:
     eventually("the end of the servers", lambda: "dropbear" not in cluster.godwit("job", "exec", "far", "ps"))
 
 
-CHECKS = [migration, agent_restart, work_space, over_http]
+def kinds_of_jobs(cluster: Cluster) -> None:
+    """A Unix user without capabilities gets a terminal, and an administrator's root cannot change the node's server."""
+    cluster.allow_paths()
+    folder = user_folder(cluster.folder / "mounted")
+    start(cluster, "mapped", image=image(cluster, "/bin/bash"), mounts=[{"source": str(folder), "target": "/work"}])
+    with Laptop(cluster).session("mapped") as session:
+        expect("65534 /bin/bash" in (said := session.run('echo "$(id -u) $SHELL"; touch /work/made')), said)
+    expect_equal("the file's owner", (folder / "made").stat().st_uid, NOBODY)
+    document = {"name": "trusted", "image": image(cluster), "command": ["/bin/sleep", "600"], "hostNetwork": True}
+    cluster.jobs.append("trusted")
+    cluster.admin("job", "submit", "-", text=json.dumps(document | {"resources": {"cpus": 0.5}}))
+    await_running(cluster, "trusted")
+    Laptop(cluster, ADMINISTRATOR).ssh("trusted", "echo more >>/proc/$PPID/fd/6", status=1)
+
+
+def no_server(cluster: Cluster) -> None:
+    """A node without the server says so."""
+    start(cluster, "bare")
+    node = cluster.nodes[node_of(cluster, "bare")]
+    hide = 'for f in /opt/godwit/ssh /usr/lib/godwit/ssh; do [ ! -d $f ] || mount -t tmpfs none $f; done; exec "$@"'
+    node.kill()
+    node.start(within=["unshare", "--mount", "sh", "-c", hide, "sh"])
+    try:
+        eventually("the refusal", lambda: "has no ssh server" in Laptop(cluster).ssh("bare", "true", status=255))
+    finally:
+        node.kill()
+        node.start()
+
+
+CHECKS = [migration, agent_restart, work_space, over_http, kinds_of_jobs, no_server]
