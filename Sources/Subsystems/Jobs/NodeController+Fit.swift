@@ -12,7 +12,9 @@ extension NodeController {
         let gpus =
             savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; test a restore early" : nil
         let shortReads = ShortReads.warning(for: job)
-        let warnings = [cpuWarning(job, state), network, gpus, job.needsHostAccess ? checkpoints : nil, shortReads]
+        // Nobody expects checkpoints of a build.
+        let losesCheckpoints = job.needsHostAccess && job.build == nil
+        let warnings = [cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, shortReads]
             .compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
     }

@@ -15,7 +15,7 @@ actor BuildCaches {
         let bases: String
         /// An empty folder that is deleted after the build.
         let scratch: String
-        /// The size of the cache before the build.
+        /// The size of the layers and bases at their last measurement.
         let size: ByteCount
     }
 

@@ -39,7 +39,7 @@ struct BuildFailure {
         let place = step.map { showsContent ? $0 : String($0.prefix { $0 != ":" }) }
         var text = "The build failed" + (place.map { " at \($0)" } ?? "")
         text += showsContent && !lastLines.isEmpty ? lastLines.map { "\n  " + $0 }.joined() + "\n" : ". "
-        if !hasNetwork { text += "It had no network, because the cluster network is off. " }
+        if !hasNetwork { text += "It had no network; an administrator gives it one with `godwit network enable`. " }
         return text + "See `godwit job logs \(name)`."
     }
 }

@@ -58,7 +58,9 @@ struct BuildHook: JobHook {
         }
         let script = BuildScript(recipe: recipe, options: options, job: plan.specification, commit: commit)
         plan.buildMounts.append(try Self.mount(lease.layers, at: BuildScript.cacheFolder, isReadOnly: false))
-        plan.isolation?.buildCache = .init(folder: lease.layers, sizeBefore: lease.size)
+        // A limit needs the exact size. The last measurement is enough to find who fills the disk.
+        let measured = record.specification.container.disk == nil ? nil : await DiskUse.bytes(of: [lease.layers])
+        plan.isolation?.buildCache = .init(folder: lease.layers, sizeBefore: measured.map { .bytes($0) } ?? lease.size)
         plan.files += script.files
         plan.specification.command = script.command
         plan.specification.environment = script.environment
