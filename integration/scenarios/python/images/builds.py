@@ -65,6 +65,7 @@ def web_folder(cluster: Cluster) -> tuple[Path, str]:
     folder = write(cluster.folder / "served", {})
     server = http.server.ThreadingHTTPServer((HOST, 0), functools.partial(Quiet, directory=str(folder)))
     threading.Thread(target=server.serve_forever, daemon=True).start()
+    cluster.admin("site", "firewall", "add", "--from", "containers", "--to", HOST, "--port", server.server_port)
     return folder, f"http://{HOST}:{server.server_port}"
 
 
@@ -247,7 +248,9 @@ def conda(cluster: Cluster) -> None:
             tar.add(package / name, name)
     facts |= {"size": archive.stat().st_size, "sha256": hashlib.sha256(archive.read_bytes()).hexdigest()}
     write(folder, {"noarch/repodata.json": json.dumps({"packages": {archive.name: facts}})})
-    tools = programs_layer(program, **{"bin/micromamba": Path(program).read_bytes()})
+    tools = programs_layer(
+        program, "/etc/ssl/certs/ca-certificates.crt", **{"bin/micromamba": Path(program).read_bytes()}
+    )
     base = serve_python_base(cluster).push("conda", python_layer(), tools).removeprefix("docker://")
     text = f"channels: ['{url}', nodefaults]\ndependencies: [greet>=1]\nvariables: {{WORD: 'a \"$b'}}"
     expect_equal("its program", Build(cluster, {"environment.yml": text}, {"base": base}).run("greet"), 'a "$b')
@@ -312,7 +315,7 @@ def bases(cluster: Cluster) -> None:
 def disk(cluster: Cluster) -> None:
     """`resources.disk` holds for the layers, a build outlasts its agent, and the caches shrink to their limit."""
     text = "FROM python:3.12-slim\nRUN head -c 400000000 /dev/zero >/large; sleep 600"
-    expect_in("resources.disk", Build(cluster, {"Dockerfile": text}, resources={"disk": "300MiB"}).end("failed"))
+    expect_in("resources.disk", Build(cluster, {"Dockerfile": text}, resources={"disk": "100MiB"}).end("failed"))
     folder, url = web_folder(cluster)
     text = f"FROM python:3.12-slim\nRUN echo begun; until wget -q {url}/word; do sleep 1; done"
     build = Build(cluster, {"Dockerfile": text})
