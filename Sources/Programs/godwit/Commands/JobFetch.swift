@@ -5,6 +5,7 @@ import JobClient
 import JobModel
 import Reports
 import SwiftProtobuf
+import Transport
 
 /// `godwit job fetch`.
 struct JobFetch: GodwitCommand {
@@ -35,7 +36,7 @@ struct JobFetch: GodwitCommand {
     func validate() throws { try validateJobNames([job]) }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let results = try await options.withConnection(in: context) { try await $0.results(of: job) }
+        let results = try await options.results(of: job, in: context)
         let summary = try await options.fetch(results, into: folder, overwrites: overwrite, in: context)
         if results.state != JobState.completed.rawValue {
             context.warn("job \(results.name) did not complete, so its results may be incomplete")
@@ -46,6 +47,14 @@ struct JobFetch: GodwitCommand {
 }
 
 extension ClusterOptions {
+    func results(of job: String, in context: CommandContext) async throws -> WireJobResults {
+        do { return try await withConnection(in: context) { try await $0.results(of: job) } } catch let failure
+            as RPCFailure
+        {
+            throw CommandFailure(failure.wire)
+        }
+    }
+
     /// Merges a job's results into a folder, and returns a line that says so.
     func fetch(
         _ results: WireJobResults,

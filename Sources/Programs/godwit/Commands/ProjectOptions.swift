@@ -5,7 +5,6 @@ import JobClient
 import JobModel
 import LinuxSystem
 import SwiftProtobuf
-import Transport
 
 /// The options of `godwit run` for a project.
 struct ProjectOptions: ParsableArguments {
@@ -68,11 +67,11 @@ struct ProjectRun {
         guard !project.fetchedPaths.isEmpty else { return }
         let results: WireJobResults
         do {
-            results = try await options.withConnection(in: context) { try await $0.results(of: job.id) }
+            results = try await options.results(of: job.id, in: context)
         } catch let failure as CommandFailure where failure.status == .notFound {
             // The job's own warning or failure says why.
             return
-        } catch let failure as RPCFailure where failure.code == .notFound { return }
+        }
         let summary = try await fetchGuard.checking { isTaken in
             if isTaken {
                 context.warn("another run has fetched its results meanwhile, so these get a folder of their own")
