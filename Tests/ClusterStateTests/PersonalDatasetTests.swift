@@ -93,24 +93,24 @@ struct PersonalDatasetTests {
         #expect(kept(Self.results, day: end) == [])
     }
 
-    @Test func aNewProjectEveryFewHoursNeverReachesALimit() throws {
+    @Test func aHundredNewProjectsEachMonthNeverReachALimit() throws {
         var table = DatasetTable()
         var count = 0
-        for day in 0..<70 {
-            for _ in 0..<25 {
+        for day in stride(from: 0, through: 310, by: 31) {
+            for _ in 0..<100 {
                 count += 1
                 let name = DatasetID(personal: "p\(count)", of: Bench.user)
                 try table.create(Dataset(name: name, owner: Bench.user, created: Self.day(day)))
                 _ = try table.add(Self.version(count), to: #require(table[name]), by: Bench.user, at: Self.day(day))
             }
-            for minute in 1...3 {
+            for minute in 1...2 {
                 let time = Self.day(day) + .seconds(60 * minute)
                 _ = table.prune(table.pruning(sparing: DatasetNeeds(), at: time), sparing: DatasetNeeds(), at: time)
             }
         }
         let first = DatasetID(personal: "p1", of: Bench.user)
         #expect(table[first] == nil)
-        try table.create(Dataset(name: first, owner: Bench.user, created: Self.day(70)))
+        try table.create(Dataset(name: first, owner: Bench.user, created: Self.day(311)))
         #expect(table[first]?.lastNumber ?? 0 >= 1, "a version number was used again")
     }
 }

@@ -81,7 +81,9 @@ struct UploadRulesTests {
                 "[a-]", "[z-a]", "[", "\\[s]", "\\#n", "\\!i", "e\\ ", "\\", "",
             ]
         func line() -> String {
+            // Only git lets a bracket expression span a slash.
             let path = (0..<pick([1, 1, 2, 2, 3])).map { _ in pick(parts) }.joined(separator: "/")
+                .replacing("[/", with: "x/")
             return pick(["", "", "!"]) + pick(["", "", "/"]) + path + pick(["", "", "", "/", " "])
                 + pick(["\n", "\r\n"])
         }
