@@ -45,7 +45,9 @@ class Workstation:
         namespace = ["nsenter", f"--mount=/proc/{self._holder.pid}/ns/mnt", f"--wdns={HOME}/{folder}"]
         user = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
         agents = self.cluster.environment()["GODWIT_AGENT"]
-        variables = ["env", "-i", f"HOME={HOME}", f"GODWIT_AGENT={agents}", f"GODWIT_IDENTITY={HOME}/identity.pem"]
+        # A scenario that runs in the background inherits ignored signals.
+        variables = ["env", "-i", "--default-signal", f"HOME={HOME}", f"GODWIT_AGENT={agents}"]
+        variables.append(f"GODWIT_IDENTITY={HOME}/identity.pem")
         return [*namespace, *user, *variables, "/mnt/bin/godwit", *map(str, words)]
 
 
