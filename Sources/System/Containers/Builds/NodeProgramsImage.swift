@@ -61,7 +61,7 @@ struct NodeProgramsImage {
             try makeFolder(FileSystem.parent(of: path))
             let copy = try FileSystem.create(root + path, mode: 0o755)
             try OwnedDescriptor(opening: source, O_RDONLY).copy(to: copy, path: path)
-            try FileSystem.closeExecutable(copy, path: path)
+            try FileSystem.closeExecutable(copy, path: root + path)
         }
         for folder in ["/tmp", "/var/tmp"] {
             try makeFolder(folder)
