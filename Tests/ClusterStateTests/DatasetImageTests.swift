@@ -80,6 +80,7 @@ struct DatasetImageTests {
         let build = try flow.submission("build") { $0.files.output = JobOutput(.dataset(Self.app)) }
         flow.submit(build)
         try submit("late", after: "build")
+        apply(.job(.assign(job: build.id, node: Bench.node, reason: "It fits.", time: Self.time)))
         try flow.run("build", code: nil)
         let incarnation = try flow["build"].incarnation
         let facts = ImageFacts(digest: "sha256:2", build: .init(key: "k"))
