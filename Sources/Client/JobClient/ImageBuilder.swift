@@ -76,9 +76,8 @@ final class ImageBuilder {
                 return ended == nil
             }
             guard ended?.state == JobState.completed.rawValue else {
-                let outcome = ended?.state == JobState.cancelled.rawValue ? "was cancelled" : "has failed"
                 let reason = withoutFinalPeriod(oneLine(ended?.message ?? "its end is unknown"))
-                throw RPCFailure(.conflict, "the build \(outcome): \(reason); see `godwit job logs \(build.job)`")
+                throw RPCFailure(.conflict, "job \(build.name) made no image: \(reason)")
             }
             return try await agent.results(of: build.job).version
         }
