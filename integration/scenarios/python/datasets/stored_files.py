@@ -320,7 +320,7 @@ def incremental_uploads(cluster: Cluster) -> None:
 
 def archives(cluster: Cluster) -> None:
     """`tar | curl` uploads a folder in each format of tar, and a truncated or compressed archive is refused."""
-    folder = local(cluster, f"packed/{'long' * 30}/{'name' * 20}", b"long").parent.parent
+    folder = local(cluster, f"packed/{'long' * 20}/{'name' * 20}", b"long").parent.parent
     local(cluster, "packed/run ä", b"#!/bin/sh\n").chmod(0o755)
     (folder / "link").symlink_to("run ä")
     (folder / "second").hardlink_to(local(cluster, "packed/first", random.Random(4).randbytes(700_000)))
