@@ -33,6 +33,7 @@ struct ScanReportTests {
             (report, python, "Debian/all.zip"),
             (report, both + "could not load db for Debian ecosystem: zip: not a valid zip file", "Debian/all.zip"),
             (report, both + "Filtered 2 local/unscannable package/s from the scan.", "unknown distribution"),
+            (nil, python + "could not load db for Debian ecosystem: unable to fetch", "Debian/all.zip"),
             (nil, "No package sources found, --help for usage information.", "no packages"),
             (Array("{}".utf8), both, "no packages"), (Array(report.dropLast()), both, "cannot be read"),
         ] as [([UInt8]?, String, String)]

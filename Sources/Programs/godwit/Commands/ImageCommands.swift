@@ -89,9 +89,9 @@ struct ImageScanCommand: GodwitCommand {
         }
         context.diagnostics.write("godwit: job \(printable(reply.job)) scans \(printable(reply.image))\n")
         let job = try await JobFollower(options: options).wait(for: reply.job, in: context) { $0.hasEnded }
-        // The image may have an earlier result, which must not pass for that of this scan.
-        if let failure = JobFollower.failure(of: job) { throw failure }
         let version = try await options.image(reply.image, in: context)
+        // The image may have an earlier result, which must not pass for that of this scan.
+        if version.image.scan.job != job.id, let failure = JobFollower.failure(of: job) { throw failure }
         try options.print(version, in: context) { $0.imageDetails(version) }
         return version.image.scan.state == "clean" && !version.image.scan.outdated ? .success : .failure
     }

@@ -16,13 +16,15 @@ struct ScanHook: JobHook {
         lastSample: CgroupSample?,
         in context: HookContext
     ) async -> [Command] {
-        guard exit.isSuccess, let host, let record = await context.newestState.job(key.job),
+        guard !exit.isInterruption, let host, let record = await context.newestState.job(key.job),
             record.specification.scansImage, record.incarnation == key.incarnation, record.state != .stopping,
             let inputs = record.datasets?.inputs, inputs.count == 2
         else { return [] }
         var scan = ImageScan(job: record.id, advisories: inputs[1], time: context.now())
         do {
             let report = try await report(of: key, for: record, on: host)
+            // osv-scanner fails if it lacks advisories and finds nothing. Its exit code would not tell why.
+            guard exit.isSuccess || report.lacksAdvisories else { return [] }
             scan = ImageScan(
                 job: scan.job,
                 advisories: scan.advisories,
@@ -31,7 +33,7 @@ struct ScanHook: JobHook {
                 problem: report.problem
             )
         } catch {
-            if Task.isCancelled { return [] }
+            if Task.isCancelled || !exit.isSuccess { return [] }
             scan.problem = "Node \(context.node) could not read the report: \("\(error)".prefix(300))"
         }
         return [.dataset(.recordImageScan(scan, of: inputs[0]))]

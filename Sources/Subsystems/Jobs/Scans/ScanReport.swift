@@ -3,7 +3,7 @@ import JobModel
 
 /// What osv-scanner has found, and whether it could check every package.
 ///
-/// When the advisories of an ecosystem are missing or damaged, osv-scanner still succeeds and reports those packages
+/// When the advisories of an ecosystem are missing or damaged, osv-scanner may succeed and report those packages
 /// without findings. Only its messages tell, so an ecosystem counts as checked only if they say that it was loaded.
 struct ScanReport {
     private struct Document: Decodable {
@@ -36,9 +36,12 @@ struct ScanReport {
         var results: [Source]?
     }
 
+    private static let loadFailure = "could not load db for "
+
     private(set) var findings: [ImageScan.Finding] = []
     /// Why the image does not count as scanned.
     private(set) var problem: String?
+    let lacksAdvisories: Bool
 
     /// Reads the JSON report, which is nil if osv-scanner wrote none.
     init(_ report: [UInt8]?, messages: String) {
@@ -54,10 +57,13 @@ struct ScanReport {
         }
         let lines = messages.split(separator: "\n")
         let ecosystems = Set(entries.map { String($0.package.ecosystem.prefix { $0 != ":" }) })
-        let unchecked = ecosystems.filter { name in
-            !lines.contains { $0.hasPrefix("Loaded \(name) local db") }
-                || lines.contains { $0.hasPrefix("could not load db for \(name) ") }
+        let failed = lines.compactMap { line in
+            line.hasPrefix(Self.loadFailure)
+                ? line.dropFirst(Self.loadFailure.count).split(separator: " ecosystem").first.map(String.init) : nil
         }
+        let unchecked = ecosystems.filter { name in !lines.contains { $0.hasPrefix("Loaded \(name) local db") } }
+            .union(failed)
+        lacksAdvisories = !unchecked.isEmpty
         if report != nil, document == nil {
             problem = "The report of osv-scanner cannot be read; an administrator must check its version."
         } else if !unchecked.isEmpty {
