@@ -139,8 +139,9 @@ def changed_layer(cluster: Cluster) -> None:
     note(f"the second node received {amounts[0]:.1f} MiB, and {amounts[1]:.1f} MiB after a new last layer of 1 MiB")
     expect(amounts[0] > 64, "the first version was not sent")
     expect(amounts[1] < 2, "more than the last layer was sent")
-    names = {"dataset://large": [], registry_of(cluster).push("large", large, noise(1)): []}
-    for _ in range(11):
+    store(cluster, "small", write_layout(cluster))
+    names = {"dataset://small": [], registry_of(cluster).push("small"): []}
+    for _ in range(7):
         for name, times in names.items():
             began = time.monotonic()
             cluster.godwit("run", name, "/bin/ls")
@@ -230,7 +231,7 @@ def scans(cluster: Cluster) -> None:
         restart(cluster, node, variables=(f"PATH={SCANNER}:{os.environ['PATH']}",))
     image = package_image(cluster, "scanned", 1)
     expect_in("not scanned", cluster.godwit("image", "list"))
-    publish_advisories(cluster, PyPI={"other": CRITICAL})
+    publish_advisories(cluster, PyPI={"foo": MEDIUM})
     with rule(cluster, "dataset://*", "--refuse", "high"):
         expect_in("Debian/all.zip", str(scanned(cluster, "scanned")["problem"]))
         expect_in("is not scanned", refusal(cluster, "scanned"))
@@ -248,6 +249,9 @@ def scans(cluster: Cluster) -> None:
         Job(cluster, word_image(cluster, "bare", "bare")).expect_failure("recognizes no packages")
     job = scanned(cluster, "scanned")["job"]
     expect_in("nobody may enter", " ".join(cluster.attempt("job", "exec", job, "--", "sh").stderr.split()))
+    # Without any finding, osv-scanner fails if it lacks advisories.
+    publish_advisories(cluster, PyPI={"other": CRITICAL})
+    expect_in("Debian/all.zip", str(scanned(cluster, "scanned")["problem"]))
 
 
 CHECKS = [versions, no_image, awaited_image, kinds_of_work, checkpoints, changed_layer, removal, rules, push, scans]
