@@ -239,14 +239,15 @@ def scans(cluster: Cluster) -> None:
         Job(cluster, image).output()
         expect_equal("the findings", scanned(cluster, "scanned")["counts"], {"medium": 1})
         publish_advisories(cluster, PyPI={"foo": CRITICAL}, Debian={"other": CRITICAL})
-        Job(cluster, image).expect_failure("TEST-foo (critical)")
+        expect_in("TEST-foo (critical)", refusal(cluster, "scanned"))
         note(cluster.godwit("image", "scan", "scanned", status=1))
         report = cluster.godwit("job", "logs", scanned(cluster, "scanned")["job"])
         expect_in("TEST-foo", report)
         package_image(cluster, "scanned", 2)
         Job(cluster, image).output()
         expect_in("no findings", cluster.godwit("image", "scan", "scanned"))
-        Job(cluster, word_image(cluster, "bare", "bare")).expect_failure("recognizes no packages")
+        word_image(cluster, "bare", "bare")
+        expect_in("recognizes no packages", refusal(cluster, "bare"))
     job = scanned(cluster, "scanned")["job"]
     expect_in("nobody may enter", " ".join(cluster.attempt("job", "exec", job, "--", "sh").stderr.split()))
     # Without any finding, osv-scanner fails if it lacks advisories.
