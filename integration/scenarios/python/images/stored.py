@@ -94,7 +94,6 @@ def kinds_of_work(cluster: Cluster) -> None:
         expect_in("kind", cluster.godwit("job", "logs", f"{job.name}[1]"))
     schedule = Job(cluster, image, "cat /word", schedule={"when": "R1//PT1M"})
     eventually("a run", lambda: cluster.godwit("job", "logs", f"{schedule.name}[1]").strip() == "kind")
-    schedule.do("cancel")
     service = cluster.service("stored", image=image).begin()
     expect_in("dataset://kinds@1", service.command("show"))
     function = {"function": "reader", "image": image, "command": ["/bin/sh", "-c", "cat /word >$TMP_OUTPUT_DIR/r"]}
