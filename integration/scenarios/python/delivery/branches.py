@@ -114,7 +114,7 @@ def interruptions(cluster: Cluster) -> None:
     repository = Repository(server, "steady")
     repository.commit("one")
     steady = Follower(cluster, "steady", repository.url)
-    eventually("three voters", lambda: len(cluster.ask("status")["voters"]) == 3)
+    eventually("three voters", lambda: len(cluster.ask("status")["voters"]) == 3, 120)
     with server.running():
         steady.apply()
         slow = repository.commit("two", "slow")

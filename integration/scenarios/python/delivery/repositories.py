@@ -47,6 +47,9 @@ class Repository:
             subprocess.run(["cc", "-O1", "-static", "-o", check, HERE / "check.c"], check=True)
         for program in (check, server.cluster.root / "web"):
             shutil.copy(program, self.context)
+        # A build starts its test through the image's shell.
+        (self.context / "bin").mkdir()
+        shutil.copy("/bin/busybox", self.context / "bin/sh")
 
     def git(self, *words: str, text: str = "") -> str:
         variables = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}

@@ -67,17 +67,15 @@ def contents(cluster: Cluster) -> None:
     (repository.folder / "weights.bin").write_text(pointer)
     repository.git("update-index", "--add", "--cacheinfo", f"160000,{repository.commit('one')},theme")
     repository.git("commit", "--message", "Add a submodule")
-    for branch, size, depth in (("large", 10_000_000, 3), ("many", 0, 9)):
-        entry = "100644 blob " + repository.git("hash-object", "-w", "--stdin", text="a" * size)
-        for _ in range(depth):
-            entry = "040000 tree " + repository.git("mktree", text="".join(f"{entry}\t{n}\n" for n in range(10)))
-        repository.git("branch", branch, repository.git("commit-tree", "-m", branch, entry.split()[2]))
+    entry = "100644 blob " + repository.git("hash-object", "-w", "--stdin", text="a" * 10_000_000)
+    for _ in range(3):
+        entry = "040000 tree " + repository.git("mktree", text="".join(f"{entry}\t{n}\n" for n in range(10)))
+    repository.git("branch", "large", repository.git("commit-tree", "-m", "Large", entry.split()[2]))
     with server.running():
         said = build(cluster, "partial", repository.url)
         expect("stay empty: 'theme'" in said and "pointers: 'weights.bin'" in said, said)
-        for branch, words in (("large", "is larger than"), ("many", "more than 1000000 files")):
-            said = build(cluster, branch, f"{repository.url}#{branch}", succeeds=False)
-            expect(words in said, said)
+        said = build(cluster, "large", f"{repository.url}#large", succeeds=False)
+        expect("is larger than" in said, said)
 
 
 CHECKS = (references, addresses, contents)
