@@ -16,7 +16,7 @@ from . import _task
 from ._bodies import StrPath
 from ._client import Client
 from ._errors import JSON, APIError, Error, JobFailed, printable, warn
-from ._http import segment
+from ._http import is_transient, segment
 from ._jobs import Job, ending
 
 T = TypeVar("T")
@@ -125,7 +125,7 @@ class Executor(concurrent.futures.Executor):
             failure = error
         if future.set_running_or_notify_cancel():
             future.set_result(value) if failure is None else future.set_exception(failure)
-        elif isinstance(failure, Error):
+        elif isinstance(failure, Error) and is_transient(failure):
             warn(f"a cancelled call of {label} may still be running: {failure}")
         with self._lock:
             self._open.discard(future)
@@ -166,7 +166,7 @@ def _cancel(job: Job) -> None:
     except APIError as error:
         # The job has ended meanwhile.
         if error.status != 409:
-            raise
+            warn(f"job {job.name} may still be running: {error}")
 
 
 def _explained(job: Job, summary: JSON) -> str:

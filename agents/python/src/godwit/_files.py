@@ -83,10 +83,10 @@ class Volume(_Store):
     def __init__(self, connection: Connection, name: str) -> None:
         super().__init__(connection, "volumes", name)
 
-    def put(self, path: str, content: bytes | StrPath, *, overwrite: bool = False) -> None:
+    def put(self, path: str, content: bytes | StrPath, *, replace: bool = False) -> None:
         """Stores bytes or a local file."""
         body = joined([part(content)])
-        query = {"replace": overwrite, "executable": not isinstance(content, bytes) and is_executable(Path(content))}
+        query = {"replace": replace, "executable": not isinstance(content, bytes) and is_executable(Path(content))}
         self._connection.json("PUT", f"{self._path}/files/{segment(path)}", body, **query)
 
 

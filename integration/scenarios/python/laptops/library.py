@@ -22,7 +22,7 @@ def from_git(cluster: Cluster) -> None:
     commit = "git init -q && git add . && git -c user.name=test -c user.email= commit -qm test"
     subprocess.run(commit, shell=True, cwd=source, check=True)
     python = new_environment(cluster.folder / "from-git")
-    pip(python, "install", f"godwit[executor] @ git+file://{source}#subdirectory=agents/python")
+    pip(python, "install", f"godwit[executor] @ git+file://localhost{source}#subdirectory=agents/python")
     expect(list(python.parents[1].glob("lib/*/site-packages/godwit/py.typed")), "the package is not marked as typed")
     for path, is_python in [(python.parent, True), (f"{python.parent}:{cluster.programs}", False)]:
         said = subprocess.check_output([python.with_name("godwit"), "--version"], env={"PATH": str(path)}, text=True)
@@ -81,7 +81,9 @@ def followed_log(cluster: Cluster) -> None:
 def files(cluster: Cluster) -> None:
     """Data sets and volumes give back what was stored, and a repeated submission makes one job."""
     (cluster.folder / "storage").mkdir()
-    cluster.admin("volume", "storage", "set", "shared", cluster.folder / "storage", "--site", "north")
+    cluster.admin(
+        "volume", "storage", "set", "shared", cluster.folder / "storage", "--site", "north", "--user-limit", "1GiB"
+    )
     laptop = laptop_of(cluster)
     laptop.project("files", {f"scans/{index % 7}/ä #{index}+%.txt": str(index) for index in range(500)})
     laptop.python(
@@ -102,7 +104,7 @@ def files(cluster: Cluster) -> None:
         client.request("POST", "/volumes", {"name": "work", "quotaBytes": 1 << 26})
         volume = client.volume("work")
         volume.put("in/a b", b"words")
-        with unittest.TestCase().assertRaisesRegex(godwit.APIError, "exists"):
+        with unittest.TestCase().assertRaisesRegex(godwit.APIError, "already"):
             volume.put("in/a b", bytes(20 << 20))
         keys = {"name": "upper", "image": "./shell.tar", "volumes": [{"name": "work", "to": "/v"}]}
         keys["command"] = ["/bin/sh", "-c", "tr a-z A-Z <'/v/in/a b' >/v/out"]
@@ -119,7 +121,9 @@ def files(cluster: Cluster) -> None:
 def function_call(cluster: Cluster) -> None:
     """A function's results come back by name, and its failure is an exception."""
     script = 'read word <"$INPUT_FILE_PATH" && echo "$word $END" >"$TMP_OUTPUT_DIR/a b"'
-    document = f"function: echo\nimage: {shell_image(cluster)}\ncommand: [/bin/sh, -c, '{script}']\nretries: 0\n"
+    document = (
+        f"function: echo\nimage: {shell_image(cluster)}\ncommand: [/bin/sh, -c, '{script}']\nretries: {{limit: 0}}\n"
+    )
     cluster.godwit("function", "apply", "-", text=document + "parameters: [{name: END, type: text}]\ncallers: ['*']")
     laptop_of(cluster).python(
         """
