@@ -14,7 +14,9 @@ package struct DatasetPruning: Sendable, Codable, Equatable {
 
 /// The versions and names that work which has not ended depends on.
 package struct DatasetNeeds: Sendable {
+    /// The versions that are pinned or named by number.
     package var versions: Set<DatasetVersionID> = []
+    /// The data sets that are named without a version, or will get one.
     package var names: Set<DatasetID> = []
 
     package init() {}

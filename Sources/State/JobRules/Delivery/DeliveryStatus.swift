@@ -13,6 +13,7 @@ package struct DeliveryStatus: Sendable, Codable, Equatable {
             case delivered
         }
 
+        /// The commit's full ID.
         package var commit: String
         package var job: JobID
         /// The name of the job.
@@ -23,6 +24,7 @@ package struct DeliveryStatus: Sendable, Codable, Equatable {
 
     /// A commit whose image was rolled out.
     package struct Delivered: Sendable, Codable, Equatable {
+        /// The commit's full ID.
         package var commit: String
         package var image: DatasetVersionID
     }
