@@ -61,7 +61,7 @@ actor Logins {
             throw APIError(
                 .conflict,
                 "provider \(name) has no device flow; sign in at \(address?.text ?? "the web page"), create a token "
-                    + "there, and give it to `godwit login --token-file`"
+                    + "there, and give it to `python -m godwit login --token-file -`"
             )
         }
         await deviceLogins.add(login.state) { [pool] in
