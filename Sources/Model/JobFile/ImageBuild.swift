@@ -121,6 +121,7 @@ extension JobSpecificationParser {
                 "it cannot be combined with `follow`; use `args` or `secrets`"
             )
         }
+        let problemCount = reader.problems.count
         if case .git = source {
         } else {
             for key in ["login", "follow"] where key == "login" || isFollowed {
@@ -128,7 +129,6 @@ extension JobSpecificationParser {
                 reader.report(other.position, "image.\(key)", "it needs a git URL in `build`; remove it")
             }
         }
-        let problemCount = reader.problems.count
         var options = buildOptions(mapping, "image")
         // Only the context is uploaded, and its own .dockerignore applies.
         if case .folder(let path) = source, let context = options.folder.take() {
