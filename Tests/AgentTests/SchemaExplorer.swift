@@ -1,4 +1,5 @@
 import ClusterState
+import JobModel
 
 /// Lists every key and enum case that a `Decodable` type reads, as lines such as `state.access.isPrivate?: Bool`.
 ///
@@ -32,6 +33,7 @@ final class SchemaExplorer {
         var queue: [(path: String, type: (any Decodable.Type)?)] = [(name, root)]
         while !queue.isEmpty {
             let (path, type) = queue.removeFirst()
+            if let type { _ = try sample(of: type) }
             guard let type, let own = fields[ObjectIdentifier(type)], !own.isEmpty else {
                 lines.append(type.map { "\(path): \($0)" } ?? path)
                 continue
@@ -161,6 +163,15 @@ private struct KeyedProbe<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func contains(_: Key) -> Bool { true }
     func decodeNil(forKey key: Key) -> Bool { child(key).decodeNil() }
     func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value { try child(key).decode(type) }
+
+    func decodeIfPresent<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value? {
+        _ = decodeNil(forKey: key)
+        guard type == DeliverySettings.self else { return try decode(type, forKey: key) }
+        // A specification contains it and it contains a specification, so it is explored when it is listed.
+        probe.attempt.explorer.note(child(key).path + "?", type, in: probe.attempt.owner)
+        return nil
+    }
+
     func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedDecodingContainer { child(key).unkeyedContainer() }
     func superDecoder(forKey key: Key) -> any Decoder { child(key) }
     func superDecoder() -> any Decoder { probe.child(".super") }
