@@ -48,7 +48,8 @@ extension Endpoint {
                 fields: ["create", "sites", "replicas", "allowWithdrawn"],
                 output: .json([WireDatasetTransferReply.self])
             ) { (request: WireDatasetVersionRequest, call) in
-                try .json(await namingOptions { try await DatasetUpload.uploadArchive(request, call) })
+                try await call.requireSubmitRole()
+                return try .json(await namingOptions { try await DatasetUpload.uploadArchive(request, call) })
             },
             Endpoint(
                 .POST,
@@ -59,7 +60,8 @@ extension Endpoint {
                 fields: [],
                 output: .json([WireDatasetVersionReply.self])
             ) { (request: WireDatasetVersionRequest, call) in
-                try .json(await namingOptions { try await DatasetUpload.uploadChanges(to: request.name, call) })
+                try await call.requireSubmitRole()
+                return try .json(await namingOptions { try await DatasetUpload.uploadChanges(to: request.name, call) })
             },
         ]
     }

@@ -17,6 +17,7 @@ extension Endpoint {
                 fields: ["fetch"],
                 output: .json([WireProjectReply.self])
             ) { (request: WireProjectRequest, call) in
+                try await call.requireSubmitRole()
                 let dataset = try Project(request).dataset(.code, of: call.agent.user)
                 return try .json(WireProjectReply.with { $0.dataset = dataset.rawValue })
             },
@@ -43,6 +44,7 @@ extension Endpoint {
     }
 
     @Sendable private static func run(_ request: WireProjectRequest, _ call: APICall) async throws -> Response {
+        try await call.requireSubmitRole()
         guard request.version > 0 else {
             throw APIError(.badRequest, "upload the project first, and give its number as the parameter version")
         }

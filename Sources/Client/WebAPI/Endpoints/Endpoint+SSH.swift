@@ -22,10 +22,7 @@ extension Endpoint {
                 status: .switchingProtocols,
                 output: .webSocket
             ) { (input: WireJobExecRequest, call) in
-                // This needs the same role, whose lack should get status 403. Other failures recur after the upgrade.
-                do { _ = try await call.agent.call(.workspaceList) } catch {
-                    if (error as? RPCFailure)?.code == .forbidden { throw error }
-                }
+                try await call.requireSubmitRole()
                 let headers = try WebSocketFrames.accepting(call.request)
                 let body = Response.Body.stream { write in
                     try await SSHSocket(call: call, write: write).serve(input.job.nameOrID)
@@ -113,5 +110,16 @@ private struct SSHSocket: Sendable {
 
     private func send(_ opcode: WebSocketFrames.Opcode, _ payload: [UInt8]) async throws {
         try await writing.run { try await write(WebSocketFrames.frame(opcode, payload)) }
+    }
+}
+
+extension APICall {
+    /// Throws if the caller may not submit, so that a handler answers with 403 before it reads its input.
+    ///
+    /// Other failures recur at the handler's own calls.
+    func requireSubmitRole() async throws {
+        do { _ = try await agent.call(.workspaceList) } catch {
+            if (error as? RPCFailure)?.code == .forbidden { throw error }
+        }
     }
 }

@@ -73,6 +73,7 @@ extension Endpoint {
     }
 
     private static func putInVolume(_ input: WireVolumeFileRequest, _ call: APICall) async throws -> Response {
+        try await call.requireSubmitRole()
         guard let size = call.contentLength else {
             throw APIError(.lengthRequired, "send the file with a Content-Length")
         }
