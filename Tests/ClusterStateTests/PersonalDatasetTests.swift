@@ -57,6 +57,23 @@ struct PersonalDatasetTests {
         }
     }
 
+    @Test(arguments: [false, true])
+    mutating func aCopyOfASharedFolderIsRefusedAtSubmission(startsLater: Bool) throws {
+        var content = Self.version(5).content
+        content.origin = .folder(path: "/mnt/export")
+        let dataset = Dataset(name: DatasetID(rawValue: "export"), owner: Bench.user, created: Bench.start)
+        flow.bench.apply(.dataset(.createDataset(dataset, first: NewDatasetVersion(content, holder: Bench.node))))
+        func admit(isCopy: Bool) throws {
+            var job = JobSpecification(name: "a", kind: .batch, image: .rootFolder(path: "/i"))
+            job.datasets = [DatasetUse(DatasetReference(dataset.name, nil), target: "/data", isCopy: isCopy)]
+            if startsLater { job.schedule = .init(when: "R//P1D") }
+            _ = try state.admitDatasets(of: [job], for: Bench.user, at: Bench.start)
+        }
+        try admit(isCopy: false)
+        let refusal = #expect(throws: Refusal.self) { try admit(isCopy: true) }
+        #expect(refusal?.message.contains("cannot be copied") == true)
+    }
+
     @Test mutating func uploadsExpireAfterTheirLastUse() {
         #expect(kept(day: 6) == [1, 2, 3, 4])
         #expect(kept(day: 7) == [4])

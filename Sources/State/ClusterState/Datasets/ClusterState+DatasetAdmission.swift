@@ -46,6 +46,7 @@ extension ClusterState {
                     _ = try dataset.usableVersion(number)
                 }
             }
+            try requireCopyable(job.datasetReferences.map { try? datasets[$0.name]?.usableVersion($0.number) }, by: job)
         }
         return created
     }
@@ -65,6 +66,7 @@ extension ClusterState {
             let written = producers.isEmpty ? nil : dataset.versions.last { $0.job.map(producers.contains) == true }
             inputs.append(try dataset.usableVersion(reference.number ?? written?.id.number).id)
         }
+        try requireCopyable(inputs.map { datasets[$0] }, by: job)
         if job.imageDataset != nil, let image = inputs.last { try requireImage(image, for: job) }
         let sites = allowedSites(of: job, for: user, reading: inputs)
         guard sites != [] else {
@@ -76,6 +78,17 @@ extension ClusterState {
             )
         }
         return (inputs, sites)
+    }
+
+    /// Refuses a copy of a shared folder, which the agent would read as root while a user can change it.
+    private func requireCopyable(_ versions: [DatasetVersion?], by job: JobSpecification) throws(Refusal) {
+        for (use, version) in zip(job.datasets ?? [], versions) where use.isCopy == true {
+            guard let version, case .folder = version.content.origin else { continue }
+            let message =
+                "Data set \(version.id) is a shared folder, which cannot be copied. Remove `copy`, and copy the files "
+                + "in the job's command."
+            throw Refusal(.invalid, .datasetUnavailable, dataset: version.id.name, message)
+        }
     }
 
     /// Refuses a job whose owner may no longer read these versions or write its output.
