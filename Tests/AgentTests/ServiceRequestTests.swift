@@ -121,6 +121,9 @@ struct ServiceRequestTests {
             #expect(await failure { _ = try await agent.ask(.serviceChange, removal, as: eve) }?.code == .notFound)
             _ = try await agent.ask(.accessGates, .with { ($0.gates, $0.open) = (["privacy"], true) })
             #expect(await failure { _ = try await agent.ask(.serviceChange, removal, as: eve) }?.code == .forbidden)
+            let event = WireServiceNotifyRequest.with { $0.service = "shop" }
+            #expect(await failure { _ = try await agent.ask(.serviceNotify, event, as: eve) }?.code == .forbidden)
+            _ = try await agent.ask(.serviceNotify, event, as: Self.bo)
             for method in [Method.servicePlan, .serviceApply] {
                 #expect(await failure { _ = try await agent.ask(method, Self.file(), as: eve) }?.code == .forbidden)
             }

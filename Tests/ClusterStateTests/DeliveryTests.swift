@@ -83,6 +83,7 @@ struct DeliveryTests {
         #expect(try !test.shop.mayQueueChildren)
         try test.build("a", passes: false)
         #expect(try test.shop.message.contains("Commit aaaaaaaaaaaa is not delivered"))
+        #expect(try test.shop.message.ranges(of: "godwit job logs").count == 1)
         #expect(try !test.status.needsBuild(of: Self.commit("a")))
         try test.build("b")
         #expect(try test.shop.mayQueueChildren)

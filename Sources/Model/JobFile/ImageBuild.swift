@@ -118,7 +118,7 @@ extension JobSpecificationParser {
             reader.report(
                 variables.position,
                 "image.env",
-                "it cannot be combined with `follow`; use `args` or `secrets`"
+                "it cannot be combined with `follow`; use `secrets`, or `args` for values that are not private"
             )
         }
         let problemCount = reader.problems.count

@@ -57,10 +57,7 @@ extension ClusterState {
         }
         guard let version else {
             let cause = job.map { $0.state == .completed ? "Its image is gone." : $0.message } ?? "Its build is gone."
-            return failure(
-                "\(cause) See `godwit job logs \(build.name)`. Push a correction, or repeat the build with "
-                    + "`godwit job restart \(build.name)`."
-            )
+            return failure("\(cause) Push a correction, or repeat the build with `godwit job restart \(build.name)`.")
         }
         var updated = deliveryBase(of: parent).specification
         updated.setImage(version.id.name, number: version.id.number)

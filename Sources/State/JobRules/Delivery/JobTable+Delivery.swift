@@ -18,7 +18,7 @@ extension JobTable {
         case .failBuild(let id, let revision, let reason, let time):
             var status = try advancedDelivery(of: id, from: revision)
             guard status.build?.phase == .running else { throw Refusal(.stale, "No build of \(id) is running.") }
-            status.build?.phase = .failed(reason: String(reason.unicodeScalars.prefix(2000)))
+            status.build?.phase = .failed(reason: String(reason.unicodeScalars.prefix(3000)))
             table.set(status, of: id, at: time, in: cluster, into: &acceptance)
         case .deliverImage(let id, let revision, let image, let time):
             var status = try advancedDelivery(of: id, from: revision)

@@ -55,14 +55,24 @@ struct DeliveryBuilds: Sendable {
     ) async throws -> [String] {
         guard let settings = file.delivery else { return [] }
         _ = try await admit(settings.job(building: Self.anyCommit, for: file), .plan, of: owner)
+        var warnings: [String] = []
+        // The leader compares the settings of builds in the state, which cannot read encrypted values.
+        if settings.job.build?.options.arguments.isEmpty == false {
+            warnings.append(
+                "with `follow`, `args` are not encrypted, and whoever sees '\(file.name)' can read them; put private "
+                    + "values into `image.secrets`"
+            )
+        }
         let old = existing?.delivery?.settings
-        guard old?.branch != settings.branch || old?.job.build?.login != settings.job.build?.login else { return [] }
+        guard old?.branch != settings.branch || old?.job.build?.login != settings.job.build?.login else {
+            return warnings
+        }
         do { _ = try await requests.run(owner) { try await head(of: settings, for: file, of: owner) } } catch {
             try Task.checkCancellation()
             guard allowsInfeasible else { throw RPCFailure.infeasible(nil, cause: Reason(.missingPath), "\(error).") }
-            return ["\(error)"]
+            warnings.append("\(error)")
         }
-        return []
+        return warnings
     }
 
     /// The commit that a user's build of this source would fetch now.

@@ -14,8 +14,8 @@ actor DeliveryService: Service {
     /// What this leader knows about one branch.
     struct Report {
         fileprivate var revision: Int?
-        /// When the last listing began.
-        fileprivate var listed: ContinuousClock.Instant?
+        /// When the last listing began, or the last pass failed.
+        fileprivate var attempted: ContinuousClock.Instant?
         fileprivate var hasEvent = false
         var lastListing: Timestamp?
         /// Why the last pass failed.
@@ -121,10 +121,17 @@ actor DeliveryService: Service {
             } catch {
                 guard !Task.isCancelled else { return nil }
                 problem = String("\(error)".prefix(600))
+                // The next attempt waits, even if this one has failed before its listing.
+                reports[id]?.attempted = .now
             }
             reports[id]?.error = problem
-            let isPolled = parent.lock != nil || status.build?.phase == .running
-            if let next = isPolled ? .now + Self.retryDelay : nextListing(of: id, status) { due.append(next) }
+            // Nothing announces the end of a lock or scan, or a new image rule.
+            if parent.lock != nil || status.build?.phase ?? .delivered != .delivered {
+                due.append(.now + Self.retryDelay)
+            }
+            if parent.lock == nil, status.build?.phase != .running, let next = nextListing(of: id, status) {
+                due.append(next)
+            }
         }
         return due.min().map { max(.milliseconds(50), ContinuousClock.now.duration(to: $0)) }
     }
@@ -132,7 +139,7 @@ actor DeliveryService: Service {
     private func nextListing(of id: JobID, _ status: DeliveryStatus) -> ContinuousClock.Instant? {
         guard let report = reports[id] else { return nil }
         let interval = report.error == nil ? status.settings.interval : min(status.settings.interval, Self.retryDelay)
-        return report.listed.map { $0 + (report.hasEvent ? Self.eventSpacing : interval) } ?? .now
+        return report.attempted.map { $0 + (report.hasEvent ? Self.eventSpacing : interval) } ?? .now
     }
 
     /// Delivers or fails a build that has ended, or lists the branch and builds a new commit.
@@ -159,7 +166,7 @@ actor DeliveryService: Service {
             return false
         }
         reports[parent.id]?.hasEvent = false
-        reports[parent.id]?.listed = .now
+        reports[parent.id]?.attempted = .now
         let base = await replica.state.deliveryBase(of: parent).specification
         let commit = try await builds.head(of: status.settings, for: base, of: parent.submitter)
         reports[parent.id]?.lastListing = builds.submitter.now()
