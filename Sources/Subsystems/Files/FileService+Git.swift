@@ -6,16 +6,14 @@ import Replication
 
 // Git repositories as the source of a build.
 extension FileService {
-    /// Writes the files of a commit to an empty folder, with the rights of the job's owner, and returns the commit.
+    /// Writes the files of a source to an empty folder, with the rights of the job's owner, and returns their commit.
     package func fetchCommit(
-        of url: String,
-        reference: String?,
+        of source: GitSource,
         login: String?,
         into folder: String,
         for id: JobID
     ) async throws -> String {
         let job = try await record(id)
-        let source = try GitSource(text: url + (reference.map { "#\($0)" } ?? ""))
         var credentials: [UInt8]?
         if let login { credentials = try await secret(login, of: job) }
         let git = GitClient(

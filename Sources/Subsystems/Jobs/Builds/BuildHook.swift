@@ -20,7 +20,6 @@ struct BuildHook: JobHook {
             of: record.submitter,
             keepsLayers: context.newestState.hasOwnSource(record)
         )
-        var options = build.options
         var commit: String?
         let source: (manifest: Manifest, folder: String)
         switch build.source {
@@ -29,19 +28,16 @@ struct BuildHook: JobHook {
             let folder = lease.scratch + "/source"
             try FileSystem.createFolder(folder)
             commit = try await host.supplier.fetchCommit(
-                of: repository.repository,
-                reference: repository.reference,
+                of: repository,
                 login: build.login,
                 into: folder,
                 for: record.id
             )
             source = (try await tryOnThread { try SourceFolder(PathDescriptor(folder)).manifest { _, _ in } }, folder)
-            let parts = [repository.folder, options.folder].compactMap(\.self)
-            options.folder = parts.isEmpty ? nil : parts.joined(separator: "/")
             plan.buildMounts.append(try Self.mount(folder, at: BuildSettings.sourceFolder))
         }
         let recipe = try await Self.recipe(
-            options,
+            build.options,
             of: source,
             isConfidential: record.specification.allowedSites != nil
         )
@@ -56,7 +52,7 @@ struct BuildHook: JobHook {
                 await context.report([.dataset(.reportImage(job: record.id, digest: pulled.digest))])
             }
         }
-        let script = BuildScript(recipe: recipe, options: options, job: plan.specification, commit: commit)
+        let script = BuildScript(recipe: recipe, options: build.options, job: plan.specification, commit: commit)
         plan.buildMounts.append(try Self.mount(lease.layers, at: BuildScript.cacheFolder, isReadOnly: false))
         // A limit needs the exact size. The last measurement is enough to find who fills the disk.
         let measured = record.specification.container.disk == nil ? nil : await DiskUse.bytes(of: [lease.layers])

@@ -8,14 +8,8 @@ package protocol JobSupplier: Sendable {
     func imageAccess(of job: JobID) async -> ImageAccess
     /// The credentials and rules for fetching a base image of a build.
     func imageAccess(of job: JobID, forBase reference: String) async -> ImageAccess
-    /// Writes the files of a commit to an empty folder, with the rights of the job's owner, and returns the commit.
-    func fetchCommit(
-        of url: String,
-        reference: String?,
-        login: String?,
-        into folder: String,
-        for job: JobID
-    ) async throws -> String
+    /// Writes the files of a source to an empty folder, with the rights of the job's owner, and returns their commit.
+    func fetchCommit(of source: GitSource, login: String?, into folder: String, for job: JobID) async throws -> String
     /// The input files of a new container, and `environment` with the job's secrets added.
     func fetchInputs(
         of job: JobID,

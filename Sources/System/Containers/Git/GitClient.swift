@@ -6,15 +6,13 @@ import LinuxSystem
 package struct GitCheckout: Sendable {
     /// The commit's full ID.
     package let commit: String
-    /// The total size of the files.
-    package let size: ByteCount
     /// Sentences about content that is missing: submodules, and files of Git LFS.
     package let warnings: [String]
 }
 
 /// Lists and fetches a user's repository with the node's `git`, and with no more access than that user has.
 package struct GitClient: Sendable {
-    /// The default for the largest download, and for the largest total of a commit's files.
+    /// The largest download, and the largest total of a commit's files.
     package static let sizeLimit = ByteCount.bytes(4 << 30)
     /// The most files and folders of a checkout.
     private static let entryLimit = 1_000_000
@@ -41,11 +39,7 @@ package struct GitClient: Sendable {
     ///
     /// `folder.git` is used meanwhile. Symbolic links among the files may lead anywhere.
     @concurrent
-    package func fetch(
-        _ source: GitSource,
-        into folder: String,
-        sizeLimit: ByteCount = sizeLimit
-    ) async throws -> GitCheckout {
+    package func fetch(_ source: GitSource, into folder: String, sizeLimit: ByteCount) async throws -> GitCheckout {
         let scratch = folder + ".git"
         try FileSystem.removeAll(scratch)
         try FileSystem.createFolder(scratch, mode: 0o700)
@@ -70,7 +64,7 @@ package struct GitClient: Sendable {
         guard FileSystem.exists(files) else { throw GitError("commit \(commit.prefix(12)) has no files") }
         let warnings = Self.warnings(about: entries, in: files)
         try FileSystem.move(files, to: folder, durably: false)
-        return GitCheckout(commit: commit, size: .bytes(size), warnings: warnings)
+        return GitCheckout(commit: commit, warnings: warnings)
     }
 
     private func program(for source: GitSource, in folder: String?, sizeLimit: Int64) -> GitProgram {

@@ -128,6 +128,14 @@ struct GitProgram: Sendable {
         return parts.count == 2 ? (parts[0], parts[1]) : ("x-access-token", parts[0])
     }
 
+    /// Git does not say that the limit on the size of files has ended a download, but it leaves the file.
+    private var hasOversizedDownload: Bool {
+        guard let packs = folder.map({ "\($0)/.git/objects/pack" }), let names = try? FileSystem.list(packs) else {
+            return false
+        }
+        return names.contains { FileSystem.status("\(packs)/\($0)")?.size.rawValue ?? 0 > sizeLimit }
+    }
+
     private func failure(_ result: ProgramResult, refusal: String?) -> GitError {
         if result.hasTimedOut { return GitError("\(repository) took too long to answer; check its server") }
         // The server chooses the lines after `remote:`, and could repeat the password there.
@@ -137,10 +145,7 @@ struct GitProgram: Sendable {
         func mentions(_ phrases: String...) -> Bool { phrases.contains { text.contains($0) } }
         if let refusal, mentions("connect") { return GitError("\(repository) was not read: \(refusal)") }
         if mentions("unadvertised object", "not our ref") { return .commitNotOffered }
-        // Signal 25 is SIGXFSZ.
-        if mentions("died of signal 25") || result.exit == .signalled(number: 25, hasDumpedCore: false) {
-            return .tooLarge(.bytes(sizeLimit))
-        }
+        if hasOversizedDownload { return .tooLarge(.bytes(sizeLimit)) }
         if mentions("could not read Username", "Authentication failed", "error: 401", "error: 403") {
             let remedy =
                 login == nil
