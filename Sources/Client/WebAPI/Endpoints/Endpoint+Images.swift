@@ -7,7 +7,6 @@ extension Endpoint {
         [
             Endpoint(.GET, "/images", .imageList, "List the images that are stored as data sets"),
             Endpoint(.GET, "/images/{name}", .imageList, "Show the versions of an image, with their scans"),
-            Endpoint(.DELETE, "/images/{name}", .datasetRemove, "Remove an image or a version"),
             Endpoint(.POST, "/images/{name}/scan", .imageScan, "Submit a job that scans an image"),
             Endpoint(.POST, "/images/{name}/push", .imagePush, "Copy an image to a registry"),
             Endpoint(

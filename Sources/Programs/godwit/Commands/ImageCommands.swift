@@ -153,11 +153,20 @@ struct ImageRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // This refuses a data set that is no image.
+        // This refuses a data set without any image.
         _ = try await options.image(name, in: context)
         var request = WireDatasetRemoveRequest()
         request.name = String(name.trimmingPrefix(JobSpecification.ImageSource.datasetPrefix))
         request.force = force
+        let shown = try await options.withConnection(in: context) { [name = request.name] connection in
+            try await connection.call(.datasetShow, .with { $0.name = name })
+        }
+        if let other = shown.dataset.versions.first(where: { !$0.hasImage && $0.state != "removed" }) {
+            throw CommandFailure(
+                .failure,
+                "\(printable(other.id)) holds no image; name a version that does, or use `godwit dataset remove`"
+            )
+        }
         return try await options.callAndPrint(.datasetRemove, request, in: context) {
             [$0.outcome("image \(request.name) is removed", $1)]
         }
