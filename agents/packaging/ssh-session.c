@@ -13,17 +13,21 @@
 #include <glob.h>
 #include <netinet/in.h>
 #include <nss.h>
+#include <poll.h>
 #include <pthread.h>
 #include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/prctl.h>
+#include <sys/select.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 enum { LOADER = 3, DROPBEAR, SFTP_SERVER, HOST_KEY, FIRST_LIBRARY };
@@ -112,6 +116,40 @@ int execv(const char *path, char *const arguments[]) {
     execve(*start, start, environ);
     dprintf(STDERR_FILENO, "godwit: cannot start %s: %s. Without a shell in the image, only sftp, scp and forwarding work.\n", shell, strerror(errno));
     _exit(127);
+}
+
+/* --- Terminals: Dropbear closes one when its command or its input ends, and drops the output that it has not read ---------------------- */
+
+/* POLLIN if a terminal holds output, and POLLHUP if no process can add any. Other files count as terminals that are finished. */
+static int terminal_state(int file) {
+    unsigned number;
+    struct pollfd state = {file, POLLIN, 0};
+    return ioctl(file, TIOCGPTN, &number) == 0 && poll(&state, 1, 0) >= 0 ? state.revents : POLLHUP;
+}
+
+/* Hides the end of a command until its output has been read. A terminal that is still in use may never be empty, so it gets a limited time. */
+pid_t waitpid(pid_t process, int *status, int options) {
+    static int steps, has_timer;
+    static timer_t timer;
+    for (int file = 0; file < FD_SETSIZE && options & WNOHANG; file++) {
+        int state = terminal_state(file);
+        if (!(state & POLLIN) || (!(state & POLLHUP) && steps++ >= GRACE_STEPS)) continue;
+        if (!has_timer) has_timer = !timer_create(CLOCK_MONOTONIC, &(struct sigevent){.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGCHLD}, &timer);
+        if (has_timer && !timer_settime(timer, 0, &(struct itimerspec){.it_value = {0, 10000000}}, NULL)) return 0;
+    }
+    pid_t ended = wait4(process, status, options, NULL);
+    if (ended <= 0) steps = 0;
+    return ended;
+}
+
+/* The end of the input cannot be hidden from Dropbear, so the user is told. */
+int close(int file) {
+    int error = errno;
+    siginfo_t child;
+    if (terminal_state(file) != POLLHUP && waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0)
+        dprintf(STDERR_FILENO, "ssh's input has ended, which closes the terminal: the command is stopped and its output is lost. Leave out -tt.\n");
+    errno = error;
+    return (int)syscall(SYS_close, file);
 }
 
 /* --- The supervisor -------------------------------------------------------------------------------------------------------------------- */

@@ -28,8 +28,12 @@ def commands(cluster: Cluster) -> None:
         with laptop.session(name) as session:
             said = session.run('echo "$(tty) $TERM $PATH $PWD"')
             expect("/dev/pts/0 vt220 /bin:/own /work" in said, said)
-            session.type("exit 3\n")
+            session.type("seq 20000; exit 3\n")
+            expect_equal("the last output", session.process.stdout.read().split()[-1], b"20000")
             expect_equal("the shell's exit code", session.process.wait(30), 3)
+    unattended = ["ssh", "-F", laptop.config, "-tt", "root.godwit", "sleep 1"]
+    said = subprocess.run(unattended, input=b"", env=laptop.variables, capture_output=True, timeout=30, check=False)
+    expect(b"Leave out -tt" in said.stderr, f"a terminal was closed without a warning: {said}")
     events = cluster.godwit("audit", "search", "-o", "json", user=ADMINISTRATOR)
     expect("/.godwit-ssh in job 'nameless'" in events, f"the audit log lacks the connection: {events}")
     other = subprocess.check_output(["ssh", "-F", laptop.config, "-G", "example.org"], text=True)
