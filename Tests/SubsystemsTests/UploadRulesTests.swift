@@ -78,12 +78,10 @@ struct UploadRulesTests {
         let parts =
             folders + names + [
                 "*", "*", "**", "**", "?", "??", "a*", "*.?", "*b*", "[a-c]", "[!a]*", "[^x]", "[[:digit:]]", "[]x]",
-                "[a-]", "[z-a]", "[", "\\[s]", "\\#n", "\\!i", "e\\ ", "\\", "",
+                "[a-]", "[z-a]", "[a/x]", "[!/]", "[.-9]", "[", "\\[s]", "\\#n", "\\!i", "e\\ ", "\\", "",
             ]
         func line() -> String {
-            // Only git lets a bracket expression span a slash.
             let path = (0..<pick([1, 1, 2, 2, 3])).map { _ in pick(parts) }.joined(separator: "/")
-                .replacing("[/", with: "x/")
             return pick(["", "", "!"]) + pick(["", "", "/"]) + path + pick(["", "", "", "/", " "])
                 + pick(["\n", "\r\n"])
         }
@@ -128,11 +126,33 @@ struct UploadRulesTests {
         let (snapshot, warnings) = try project.snapshot()
         #expect(snapshot.manifest.entries.filter { $0.kind == .link }.map(\.content) == ["../d/a", "./../d/a"])
         for name in ["outer", "pipe", ".env"] { #expect(warnings.contains(name)) }
-        #expect(throws: ContentError.self) { try project.snapshot(.everything(except: ["outer", "whole"])) }
-        #expect(throws: ContentError.self) { try project.snapshot(.everything(except: ["pipe", "whole"])) }
-        let rules = UploadRules.everything(except: ["pipe", "outer", "whole"])
-        #expect(try project.uploaded(rules) == [".env", "d/a", "d/inner"])
+        #expect(throws: ContentError.self) { try project.snapshot(.everything(except: ["outer"])) }
+        #expect(throws: ContentError.self) { try project.snapshot(.everything(except: ["pipe"])) }
+        let rules = UploadRules.everything(except: ["pipe", "outer"])
+        #expect(try project.uploaded(rules) == [".env", "d/a", "d/inner", "d/whole"])
         #expect(try project.snapshot(rules).warnings.contains(".env"))
+    }
+
+    @Test func `A chain of links cannot lead out, and a detour within the folder is shortened`() throws {
+        let project = try folder(["d/a": ""])
+        try project.link("d/top", to: "..")
+        try project.link("chain", to: "d/top/..")
+        try project.link("detour", to: "d/top/d/../d/a")
+        #expect(throws: ContentError.self) { try project.snapshot(.everything(except: [])) }
+        for rules in [UploadRules.project(except: []), .everything(except: ["chain"])] {
+            let links = try project.snapshot(rules).0.manifest.entries.filter { $0.kind == .link }
+            #expect(links.map { "\($0.path) \($0.content)" } == ["d/top ..", "detour ./d/a"])
+        }
+    }
+
+    @Test func `Patterns in UTF-16 are read`() throws {
+        let project = try folder(["\u{E4}": "", "b": "", "c": ""])
+        func save(_ name: String, _ text: String, as encoding: String.Encoding) throws {
+            try FileSystem.writeAtomically(Array(#require(text.data(using: encoding))), to: "\(project.root)/\(name)")
+        }
+        try save(".gitignore", "\u{FEFF}\u{E4}\r\n", as: .utf16LittleEndian)
+        try save(".godwitignore", "\u{FEFF}b\r\n.g*\r\n", as: .utf16BigEndian)
+        #expect(try project.uploaded() == ["c"])
     }
 
     @Test func `Files that grow, shrink or go while a project is read do not stop it`() throws {

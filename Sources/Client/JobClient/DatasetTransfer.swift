@@ -185,6 +185,10 @@ package final class DatasetTransfer {
             try await receive(missing, of: manifest, read, with: ContentWriter(missing, into: target), through: agent)
             try TargetFolder.flush(target.root)
             try FileSystem.move(target.root, to: path)
+            // They are kept, because the version may be the only copy of a volume or of a job's output.
+            if case let links = manifest.entries.filter(\.leadsOut).map(\.path), !links.isEmpty {
+                report(.warning("links may lead out of \(path) (\(shortList(links))); check them before you use them"))
+            }
             return openReply.version
         }
     }

@@ -117,7 +117,7 @@ package final class FetchTarget {
             let (parent, name) = Manifest.split(entry.path)
             let isInSkipped = parent.map(skippedFolders.contains) == true
             // git runs programs that files in `.git` name.
-            if isInSkipped || [".git", FetchRecord.folderName].contains(name.lowercased()) || Self.mayLeadOut(entry) {
+            if isInSkipped || [".git", FetchRecord.folderName].contains(name.lowercased()) || entry.leadsOut {
                 if !isInSkipped { skipped.append(entry.path) }
                 skippedFolders.insert(entry.path)
                 continue
@@ -141,14 +141,6 @@ package final class FetchTarget {
         }
         guard conflicts.isEmpty || overwrites else { throw FetchConflict(paths: conflicts) }
         if !skipped.isEmpty { warning = "\(shortList(skipped)): .git, .godwit and links that lead out are not fetched" }
-    }
-
-    /// Whether a link leads out, or could: a `..` after a name leaves wherever a link of that name leads.
-    private static func mayLeadOut(_ entry: Manifest.Entry) -> Bool {
-        guard entry.kind == .link else { return false }
-        let up = Array("..".utf8)
-        let names = PathPatterns.names(of: entry.content).filter { $0 != Array(".".utf8) }
-        return entry.leadsOut || names.drop { $0 == up }.contains(up)
     }
 
     /// The digest or link target of what is in an entry's place; nil if it has none that can be read.

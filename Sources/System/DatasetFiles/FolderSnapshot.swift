@@ -150,29 +150,43 @@ package struct FolderSnapshot: Sendable {
         _ report: (TransferEvent) -> Void
     ) throws -> [Manifest.Entry] {
         var dropped: [String] = []
-        let inside = (realPath ?? "\0") + "/"
         let kept: [Manifest.Entry] = try entries.compactMap { entry in
             guard entry.leadsOut else { return entry }
+            if let link = realPath.flatMap({ direct(entry, within: $0) }) { return link }
             guard rules.isWorkingFolder else {
                 throw ContentError(
                     "\(path)/\(entry.path) is a link that would lead out of the data set; leave it out with --exclude, "
                         + "or upload a copy made with `cp -rL`"
                 )
             }
-            var link = entry
-            if link.content.utf8.starts(with: inside.utf8) {
-                let up = String(repeating: "../", count: PathPatterns.names(of: link.path).count - 1)
-                link.content =
-                    "./" + up + String(decoding: link.content.utf8.dropFirst(inside.utf8.count), as: UTF8.self)
-            }
-            if link.leadsOut { dropped.append(link.path) }
-            return link.leadsOut ? nil : link
+            dropped.append(entry.path)
+            return nil
         }
         if !dropped.isEmpty {
             let remedy = "copy what the program needs into it, or make that a data set"
             report(.warning("links that lead out of \(path) are not uploaded (\(shortList(dropped))); \(remedy)"))
         }
         return kept
+    }
+
+    /// The link with a direct, relative target, if one that is absolute or has a `..` ends within the folder `root`.
+    private static func direct(_ link: Manifest.Entry, within root: String) -> Manifest.Entry? {
+        let isAbsolute = link.content.utf8.first == UInt8(ascii: "/")
+        let start = isAbsolute ? "" : "\(root)/\(Manifest.split(link.path).folder ?? "")"
+        var names = PathPatterns.names(of: "\(start)/\(link.content)")
+        if let last = names.lastIndex(of: Array("..".utf8)) {
+            let folder = try? PathDescriptor("/" + PathPatterns.path(of: names[...last]))
+            guard let resolved = folder?.realPath else { return nil }
+            names.replaceSubrange(...last, with: PathPatterns.names(of: resolved))
+        }
+        let inside = PathPatterns.names(of: root)
+        guard names.starts(with: inside) else { return nil }
+        let up = String(repeating: "../", count: PathPatterns.names(of: link.path).count - 1)
+        return Manifest.Entry(
+            .link,
+            path: link.path,
+            content: "./" + up + PathPatterns.path(of: names[inside.count...])
+        )
     }
 
     private static func warnings(

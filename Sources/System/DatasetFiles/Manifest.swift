@@ -32,15 +32,15 @@ package struct Manifest: Sendable {
         /// Whether the entry is a regular file.
         package var isFile: Bool { kind == .file || kind == .executable }
 
-        /// Whether it is a link whose target is absolute, or leaves the tree with `..`.
+        /// Whether it is a link that could lead out of the tree, by itself or through other links.
+        ///
+        /// A `..` after a name could, because that name may be a link too.
         package var leadsOut: Bool {
             guard kind == .link else { return false }
-            let slash = UInt8(ascii: "/")
-            var depth = path.utf8.count { $0 == slash }
-            for name in content.utf8.split(separator: slash) where !name.elementsEqual(".".utf8) && depth >= 0 {
-                depth += name.elementsEqual("..".utf8) ? -1 : 1
-            }
-            return depth < 0 || content.utf8.first == slash
+            let names = PathPatterns.names(of: content).filter { $0 != Array(".".utf8) }
+            let rest = names.drop { $0 == Array("..".utf8) }
+            return content.utf8.first == UInt8(ascii: "/") || rest.contains(Array("..".utf8))
+                || names.count - rest.count >= PathPatterns.names(of: path).count
         }
 
         /// Whether two entries have the same metadata, ignoring file digests.

@@ -42,7 +42,7 @@ package struct PathPatterns: Sendable {
                 return Pattern(segments: segments, excludes: excludes, isForFolders: isForFolders, isUnanchored: true)
             }
             if line.first == Self.slash { line.removeFirst() }
-            var segments = line.split(separator: Self.slash, omittingEmptySubsequences: false).map { part in
+            var segments = Wildcard.split(line).map { part in
                 part.count > 1 && part.allSatisfy { $0 == Self.star } ? Segment.anyDepth : .name(Wildcard(part))
             }
             // `a/**` matches what is in `a`, but not `a`.
@@ -100,6 +100,10 @@ package struct PathPatterns: Sendable {
 
     static func names(of path: String) -> [Name] { Array(path.utf8).split(separator: slash).map { Name($0) } }
 
+    static func path(of names: ArraySlice<Name>) -> String {
+        String(decoding: Array(names.joined(separator: [slash])), as: UTF8.self)
+    }
+
     private func matches(_ segments: [Segment], _ path: ArraySlice<Name>) -> Bool {
         var next = 0
         var position = path.startIndex
@@ -122,6 +126,14 @@ package struct PathPatterns: Sendable {
         }
         // No pattern ends with `anyDepth`.
         return next == segments.count
+    }
+
+    /// Converts a file of patterns from the UTF-16 that Windows PowerShell writes, or appends without a mark.
+    static func utf8(_ text: [UInt8]) -> [UInt8] {
+        let isLittleEndian = text.starts(with: [0xFF, 0xFE])
+        guard isLittleEndian || text.starts(with: [0xFE, 0xFF]) else { return text.filter { $0 != 0 } }
+        let units = stride(from: 0, to: text.count - 1, by: 2).map { UInt16(text[$0]) << 8 | UInt16(text[$0 + 1]) }
+        return Array(String(decoding: isLittleEndian ? units.map(\.byteSwapped) : units, as: UTF16.self).utf8)
     }
 
     /// The lines that are neither empty nor comments, without a byte order mark and carriage returns.

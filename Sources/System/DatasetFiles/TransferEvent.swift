@@ -11,6 +11,6 @@ package enum TransferEvent: Sendable, Equatable {
 }
 
 /// The first few paths, and the number of the others.
-func shortList(_ paths: [String]) -> String {
+package func shortList(_ paths: [String]) -> String {
     paths.sorted().prefix(3).joined(separator: ", ") + (paths.count > 3 ? " and \(paths.count - 3) more" : "")
 }

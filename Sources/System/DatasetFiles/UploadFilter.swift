@@ -137,9 +137,7 @@ final class UploadFilter {
     /// Reads the rules of the git repository that holds the root, unless they ignore the root itself.
     private func readRepository(around path: String) throws {
         let names = PathPatterns.names(of: path)
-        func folder(_ depth: Int) -> String {
-            String(decoding: names[..<depth].flatMap { [UInt8(ascii: "/")] + $0 }, as: UTF8.self)
-        }
+        func folder(_ depth: Int) -> String { depth == 0 ? "" : "/" + PathPatterns.path(of: names[..<depth]) }
         guard let top = (0...names.count).last(where: { FileSystem.status(folder($0) + "/.git") != nil }) else {
             return
         }
@@ -160,7 +158,7 @@ final class UploadFilter {
     /// Reads a file of patterns; nil if there is none.
     private static func read(_ path: String, named name: String, followingLinks: Bool) throws -> [UInt8]? {
         guard FileSystem.status(path, followingLinks: followingLinks)?.kind == .file else { return nil }
-        do { return try FileSystem.read(path) } catch {
+        do { return PathPatterns.utf8(try FileSystem.read(path)) } catch {
             throw ContentError(
                 error.code == EFBIG ? "it is larger than 1 MiB; shorten it" : "it cannot be read (\(error.reason))",
                 path: name

@@ -33,6 +33,20 @@ struct Wildcard: Sendable {
         self.tokens = tokens
     }
 
+    /// Splits the pattern for a path at its slashes, except those within `[...]`.
+    static func split(_ pattern: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
+        var parts: [ArraySlice<UInt8>] = []
+        var start = pattern.startIndex
+        var rest = pattern
+        while case let end = rest.startIndex, let first = rest.popFirst() {
+            if first == UInt8(ascii: "[") { _ = readSet(&rest) }
+            guard (first == UInt8(ascii: "\\") ? rest.popFirst() : first) == UInt8(ascii: "/") else { continue }
+            parts.append(pattern[start..<end])
+            start = rest.startIndex
+        }
+        return parts + [pattern[start...]]
+    }
+
     func matches(_ name: [UInt8]) -> Bool {
         // Most patterns end with a suffix that most names lack.
         if !tokens.isEmpty, !name.isEmpty, case .byte(let last) = tokens[tokens.count - 1], last != name[name.count - 1]

@@ -33,6 +33,8 @@ class RuleTests(Case):
     def test_random_patterns_mean_what_they_mean_to_git(self) -> None:
         chance, files = random.Random(1), {}
         names, globs = ["a", "b.py", "é", "c d"], ["a", "*", "**", "*.py", "?", "??", "[ab]*", "[!a]", "c d", "é"]
+        globs += ["[a/b]*", "a[!x]b.py", "[[:lower:]]", "[b-a].py", "c\\ d", "["]
+        globs += ["[a-c].p[]y]", "[z-a]", "[[:alpha:]]*", "[^[:punct:]]", "[", "[]", "\\a", "c\\ d", "b**", "***", "a[/]*"]
         for case in range(60):
             for folder in ("", "a/"):
                 lines = [
@@ -62,6 +64,24 @@ class RuleTests(Case):
         (root / "a/full").symlink_to(root / "a/b")
         self.assertEqual(uploaded(root), ["a/b", "a/full", "a/inside"])
         self.assertEqual(len(self.warnings), 4)
+
+    def test_a_chain_of_links_cannot_lead_out(self) -> None:
+        root = self.write({"d/a": ""})
+        for name, target in {"d/top": "..", "chain": "d/top/..", "detour": "d/top/d/../d/a"}.items():
+            (root / name).symlink_to(target)
+        links = {entry["path"]: entry["target"] for entry in scan(root, Rules.of_project(root)) if "target" in entry}
+        self.assertEqual(links, {"d/top": "..", "detour": "./d/a"})
+
+    def test_patterns_in_utf_16_are_read(self) -> None:
+        root = self.write({"ä": "", "b": "", "c": ""})
+        (root / ".gitignore").write_text("\ufeffä\r\n", "utf-16-le")
+        (root / ".godwitignore").write_text("\ufeffb\r\n.g*\r\n", "utf-16-be")
+        self.assertEqual(uploaded(root), ["c"])
+
+    def test_on_macos_a_decomposed_name_matches(self) -> None:
+        root = self.write({".gitignore": "\u00e4\n.g*", "a\u0308": "", "b": ""})
+        with mock.patch("sys.platform", "darwin"):
+            self.assertEqual(uploaded(root), ["b"])
 
     def test_on_windows_a_script_is_executable(self) -> None:
         root = self.write({"run.sh": "#!/bin/sh\r\n", "text": "a"})

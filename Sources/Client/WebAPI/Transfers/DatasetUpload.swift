@@ -175,7 +175,7 @@ extension Manifest {
                 }
                 guard !entry.leadsOut else {
                     throw ContentError(
-                        "a link would lead out of the data set; upload the file itself",
+                        "a link could lead out of the data set; give it a relative target with '..' only at its start",
                         path: entry.path
                     )
                 }

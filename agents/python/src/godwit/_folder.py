@@ -41,6 +41,19 @@ def leads_out(path: str, target: str) -> bool:
     return is_absolute or ups > path.count("/") or ".." in parts[ups:]
 
 
+def _direct_target(root: Path, path: str, target: str) -> str | None:
+    """A direct, relative target for a link whose own is absolute or has a `..`, if it ends within `root`."""
+    end = (root / path).parent / target
+    if ".." in end.parts:
+        count = len(end.parts) - end.parts[::-1].index("..")
+        if not os.path.isdir(folder := Path(*end.parts[:count])):
+            return None
+        end = folder.resolve().joinpath(*end.parts[count:])
+    if not end.is_relative_to(root):
+        return None
+    return "./" + "../" * path.count("/") + "/".join(end.relative_to(root).parts)
+
+
 def digest(path: Path) -> tuple[str, int]:
     """The SHA-256 of a file, and the size that was read."""
     running, size = hashlib.sha256(), 0
@@ -81,7 +94,7 @@ class Fetched:
 
 class _Scan:
     def __init__(self, root: Path) -> None:
-        self._inside = f"{root.as_posix()}/"
+        self._root = root
         self.entries: list[JSON] = []
         self.warnings: list[str] = []
         self.results: list[str] = []
@@ -120,8 +133,8 @@ class _Scan:
             return
         if kind == "link":
             content = link_target(local)
-            if rules.is_project and content.startswith(self._inside):
-                content = "./" + "../" * path.count("/") + content.removeprefix(self._inside)
+            if leads_out(path, content):
+                content = _direct_target(self._root, path, content) or content
             entry["target"] = content
             if leads_out(path, content):
                 if not rules.is_project:

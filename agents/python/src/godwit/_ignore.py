@@ -1,69 +1,87 @@
 """Which files of a project are uploaded. The rules are those of the Linux CLI, and both have the same test cases."""
 
-import contextlib
 import os
 import re
+import sys
+import unicodedata
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-# pathspec applies a folder's pattern to all that is in it, which git does not. So each pattern and each path gets a
-# last component, which also tells folders from files.
-_FOLDER, _FILE, _EITHER = "/\0d", "/\0f", "/\0?"
-
 _CLASSES = {
     "alnum": "0-9A-Za-z",
     "alpha": "A-Za-z",
-    "blank": " \t",
-    "cntrl": "\x01-\x1f\x7f",
+    "blank": r" \t",
+    "cntrl": r"\x00-\x1f\x7f",
     "digit": "0-9",
-    "graph": '"-.0-~!',
+    "graph": "!-~",
     "lower": "a-z",
-    "print": " -.0-~",
-    "punct": '"-.:-@\\-`{-~![',
-    "space": "\t-\r ",
+    "print": " -~",
+    "punct": r"!-/:-@\[-`{-~",
+    "space": r" \t\n\r",
     "upper": "A-Z",
     "xdigit": "0-9A-Fa-f",
 }
+_NOTHING = "(?!)"
+# A class, a range or one byte within brackets.
+_MEMBER = re.compile(r"\[:([^]]*):\]|(\\?.)(?:-(\\.|[^]]))?", re.DOTALL)
 
 
-def _without_classes(glob: str) -> str:
-    """Spells out [:digit:] and the like, which pathspec lacks. Raises where git cannot read the pattern."""
+def _bracket(glob: str) -> tuple[str, str]:
+    """Translates what follows a `[`, and returns the rest of the pattern with it."""
+    is_negated, members = glob.startswith(("!", "^")), ""
+    glob = glob[is_negated:]
+    while not (members and glob.startswith("]")):
+        if not (found := _MEMBER.match(glob)) or found[1] not in (None, *_CLASSES):
+            return _NOTHING, ""
+        if found[1]:
+            members += _CLASSES[found[1]]
+        else:
+            first, last = found[2][-1], (found[3] or found[2])[-1]
+            members += f"{re.escape(first)}-{re.escape(max(first, last))}"
+        glob = glob[found.end() :]
+    return f"(?!/)[{'^' * is_negated}{members}]", glob[1:]
 
-    def spelled(found: re.Match[str]) -> str:
-        if found[0] == "[":
-            raise ValueError("the bracket is not closed")
-        return re.sub(r"(?<=.)\[:(\w+):\]", lambda name: _CLASSES[name[1]], found[0])
 
-    return re.sub(r"\\.|\[[!^]?\]?(?:\[:\w+:\]|[^\]])*\]|\[", spelled, glob)
+def _expression(glob: str) -> str:
+    """The regular expression for a pattern that begins at its folder; a malformed one matches nothing, as in git."""
+    names: list[list[str]] = [[]]
+    while glob:
+        letter, glob = glob[0], glob[1:]
+        if letter == "[":
+            token, glob = _bracket(glob)
+        elif letter == "\\":
+            token, glob = re.escape(glob[:1]) or _NOTHING, glob[1:]
+        else:
+            token = {"*": "[^/]*", "?": "[^/]"}.get(letter, re.escape(letter))
+        if token == "/":
+            names.append([])
+        else:
+            names[-1].append(token)
+    parts = ["(?:.*/)?" if len(name) > 1 and set(name) == {"[^/]*"} else "".join(name) + "/" for name in names]
+    # `a/**` matches what is in `a`, but not `a`.
+    return "".join(parts[:-1]) + (parts[-1][:-1] if parts[-1].endswith("/") else ".+")
 
 
 def _as_bytes(text: str) -> str:
-    """One character for each byte, since git's wildcards match bytes."""
-    return os.fsencode(text).decode("latin-1")
+    """One character for each byte, since git's wildcards match bytes. On macOS, git also composes accents."""
+    text = unicodedata.normalize("NFC", text) if sys.platform == "darwin" else text
+    return text.encode(errors="replace").decode("latin-1")
 
 
 class Patterns:
     """The lines of a .gitignore file in the folder `base`, which is an absolute path that ends with a slash."""
 
     def __init__(self, lines: Iterable[str], base: str) -> None:
-        # The import is slow, and most commands do not need it.
-        import pathspec
-
         self._base = base
-        patterns: list[pathspec.Pattern] = []
+        # The expression, whether it excludes, and whether it is only for folders. The last line wins, and comes first.
+        self._patterns: list[tuple[re.Pattern[str], bool, bool]] = []
         for line in lines:
-            line = re.sub(r"(?<!\\)((?:\\\\)*) +$", r"\1", line.removesuffix("\r"))
-            negation = "!" if line.startswith("!") else ""
+            line = re.sub(r"(?<!\\)((?:\\\\)*) +$", r"\1", _as_bytes(line).removesuffix("\r"))
             glob = line.removeprefix("!").removesuffix("/")
-            if not glob or line.startswith("#"):
-                continue
-            glob = (glob if "/" in glob else f"**/{glob}") + ("/*" if glob.endswith("/**") else "")
-            # git ignores a pattern that it cannot read.
-            with contextlib.suppress(KeyError, ValueError, re.error):
-                exact = negation + _without_classes(glob) + (_FOLDER if line.endswith("/") else _EITHER)
-                patterns += pathspec.PathSpec.from_lines("gitignore", [exact], backend="simple").patterns
-        self._spec = pathspec.PathSpec(patterns, backend="simple")
+            if glob and not line.startswith("#"):
+                expression = _expression(glob.removeprefix("/") if "/" in glob else f"**/{glob}")
+                self._patterns.insert(0, (re.compile(expression, re.DOTALL), line[0] != "!", line[-1] == "/"))
 
     @staticmethod
     def of(file: Path, folder: Path) -> "tuple[Patterns, ...]":
@@ -71,14 +89,18 @@ class Patterns:
         if not file.is_file() or file.name != ".godwitignore" and file.is_symlink():
             return ()
         text = file.read_bytes()
-        # Windows PowerShell writes UTF-16.
-        text = text.decode("utf-16", "replace").encode() if text.startswith(b"\xff\xfe") else text
-        return (Patterns(text.removeprefix(b"\xef\xbb\xbf").decode("latin-1").split("\n"), _base(folder)),)
+        # Windows PowerShell writes UTF-16, or appends it without a mark.
+        text = text.decode("utf-16", "replace").encode() if text[:2] in (b"\xff\xfe", b"\xfe\xff") else text
+        lines = text.removeprefix(b"\xef\xbb\xbf").replace(b"\0", b"").decode(errors="replace").split("\n")
+        return (Patterns(lines, _base(folder)),)
 
     def excludes(self, path: Path, is_folder: bool) -> bool | None:
         """None if no line matches."""
         relative = _as_bytes(path.as_posix().removeprefix(self._base))
-        return self._spec.check_file(relative + (_FOLDER if is_folder else _FILE), separators=()).include
+        for expression, excludes, is_for_folders in self._patterns:
+            if (is_folder or not is_for_folders) and expression.fullmatch(relative):
+                return excludes
+        return None
 
 
 def _base(folder: Path) -> str:
@@ -100,7 +122,7 @@ class Rules:
     @staticmethod
     def of_dataset(root: Path, exclude: Iterable[str]) -> "Rules":
         """Only the given lines apply. `root` is an absolute path."""
-        return Rules(git=(Patterns(map(_as_bytes, exclude), _base(root)),))
+        return Rules(git=(Patterns(exclude, _base(root)),))
 
     @staticmethod
     def of_project(root: Path) -> "Rules":
