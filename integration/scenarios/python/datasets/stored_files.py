@@ -54,6 +54,18 @@ def expect_no_leftovers(volume: Volume) -> None:
     eventually("the removal of staged files", lambda: not list(recovery.glob("incoming.*")))
 
 
+def own_files(cluster: Cluster) -> None:
+    """Only its owner puts, lists and gets the files of a volume, and no path leads out of it."""
+    volume, source = Volume(cluster, "private"), local(cluster, "note", b"mine")
+    volume.command("put", source, "in/")
+    expect("in/note" in volume.command("ls", "in") and volume.command("get", "in/note", "-") == "mine", "it is lost")
+    for user in ("bo", ADMINISTRATOR):
+        expect_refused(cluster, "has no volume", "volume", "get", "private", "in/note", "-", user=user)
+    (volume.folder / "out").symlink_to(source.parent)
+    expect_refused(cluster, "is a link", "volume", "get", "private", "out/note", "-")
+    expect_refused(cluster, "without '..'", "volume", "put", "private", str(source), "../note")
+
+
 def single_files(cluster: Cluster) -> None:
     """A file goes into a volume and comes back, also on a worker at another site; an isolated job can change it."""
     large = random.Random(1).randbytes(9_000_001)
@@ -77,8 +89,6 @@ def single_files(cluster: Cluster) -> None:
         listed = cluster.ask("volume", "ls", volume.name, "deep/er", user="ada")["entries"]
         expect([entry["path"] for entry in listed] == ["deep/er/large.bin", "deep/er/new"], f"it lists {listed}")
         expect(int(volume.show()["usedBytes"]) > len(large), "its use is not reported")
-        for user in ("bo", ADMINISTRATOR):
-            expect_refused(cluster, "has no volume", "volume", "get", volume.name, "a b.txt", "-", user=user)
         expect_no_leftovers(volume)
     note(volume.command("ls"))
     cluster.godwit("volume", "put", "home", back, user="bo")
@@ -198,6 +208,8 @@ def save_and_restore(cluster: Cluster) -> None:
     cluster.godwit("dataset", "grant", "backup", "--user", "bo", user="ada")
     cluster.godwit("volume", "restore", "theirs", "backup@1", user="bo")
     expect_refused(cluster, "may only read", "volume", "save", "theirs", "backup", user="bo")
+    got = cluster.attempt("dataset", "get", "backup@1", cluster.folder / "whole", user="bo")
+    expect(tree(cluster.folder / "whole") == first and "links may lead out" in got.stderr, f"it said {got}")
     target = cluster.folder / "one-file"
     cluster.godwit("dataset", "get", "backup@1", target, "--file", "data/big", user="bo")
     expect((target.read_bytes(), False) == first["data/big"], "the single file differs")
@@ -307,7 +319,8 @@ def incremental_uploads(cluster: Cluster) -> None:
         wrong = json.dumps({"entries": [entry], "contents": ["a"]}).encode() + b"\nb"
         expect("SHA-256" in client.ask("POST", "datasets/code/uploads", wrong, status=409)["detail"], "another error")
         link = {"path": "l", "kind": "link", "target": "../x"}
-        for entries in ([], [entry, entry], [entry, link], *([entry | {"path": path}] for path in ("../a", "/a", ""))):
+        chain = [entry, link | {"target": "."}, link | {"path": "m", "target": "l/.."}]
+        for entries in ([], [entry] * 2, [entry, link], chain, *([entry | {"path": path}] for path in ("../a", "/a", ""))):
             client.ask("POST", "datasets/code/uploads", {"entries": entries}, status=400)
         client.ask("POST", "datasets/none/uploads", {"entries": [entry]}, status=404)
         restricted = {"entries": [entry], "create": True, "sites": ["north"]}
@@ -356,5 +369,5 @@ def hanging_storage(cluster: Cluster) -> None:
     expect(volume.command("get", "there", "-") == "there", "it has not recovered")
 
 
-CHECKS = [single_files, odd_entries, quota_and_atomicity, other_writers, save_and_restore, residency]
+CHECKS = [own_files, single_files, odd_entries, quota_and_atomicity, other_writers, save_and_restore, residency]
 CHECKS += [volumes_over_http, incremental_uploads, archives, hanging_storage]

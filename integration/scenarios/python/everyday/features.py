@@ -1,6 +1,7 @@
 """EverydayFeatures: checks that disturb no agent, on one cluster. Most are also part of a long scenario."""
 
 from cluster import Cluster, reachable
+from datasets.stored_files import own_files
 from isolation.tenants import Job, enrol
 from isolation.volumes import owners
 from services.calls import containers, warm
@@ -16,4 +17,4 @@ def privacy(cluster: Cluster) -> None:
     expect_hidden(cluster, job.id, MARKER)
 
 
-CHECKS = (reachable, containers, warm, rolling, owners, privacy)
+CHECKS = (reachable, containers, warm, rolling, owners, own_files, privacy)
