@@ -11,7 +11,7 @@ from pathlib import Path
 
 from . import __version__, _login, _run, _ssh
 from ._client import Client
-from ._console import local_time, print_log, print_table, say
+from ._console import discard_output, local_time, print_log, print_table, say
 from ._errors import APIError, Error, Unreachable, printable
 
 OPEN_STATES = "queued starting restoring running checkpointing migrating suspended stopping"
@@ -171,8 +171,7 @@ def main() -> int:
     except KeyboardInterrupt:
         return 130
     except BrokenPipeError:
-        # Otherwise Python reports the pipe again when it flushes at its exit.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        discard_output()
         return 0
     except APIError as error:
         say(error)

@@ -1,6 +1,7 @@
 """The command's output."""
 
 import codecs
+import os
 import sys
 import time
 from collections.abc import Iterable
@@ -11,6 +12,11 @@ from ._jobs import LogLine
 
 def say(text: object) -> None:
     print(f"godwit: {printable(text)}", file=sys.stderr, flush=True)
+
+
+def discard_output() -> None:
+    """For a closed pipe, which Python would otherwise report again when it flushes at its exit."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def print_log(lines: Iterable[LogLine], *, raw: bool, all_to_stderr: bool = False) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ._client import Client
-from ._console import print_log, say, show_progress
+from ._console import discard_output, print_log, say, show_progress
 from ._errors import JSON, APIError, Error, FetchConflict, printable
 from ._folder import Fetched
 from ._http import segment
@@ -86,6 +86,7 @@ def run(options: argparse.Namespace) -> int:
             say(_hint(job, project.fetch))
             print(printable(job.id))
             return 0
+        say(f"job {job.name} goes on if this terminal closes; Ctrl-C cancels it")
         for build in job.builds:
             _follow(build, raw=options.raw, all_to_stderr=True)
             if (built := build.wait(check=False))["state"] != "completed":
@@ -93,7 +94,7 @@ def run(options: argparse.Namespace) -> int:
                 return 1
         _follow(job, raw=options.raw)
         job.wait(check=False)
-    except (KeyboardInterrupt, BrokenPipeError):
+    except KeyboardInterrupt:
         if job is None:
             say("the job may have been submitted; see `godwit job list`")
             raise
@@ -101,9 +102,13 @@ def run(options: argparse.Namespace) -> int:
         say(f"cancelling {job.name}; press Ctrl-C again to exit immediately")
         job.cancel()
         raise
-    except Error:
+    except (Error, OSError) as error:
         if job:
             say(f"job {job.name} may still be running; {_hint(job, project.fetch)}")
+        # Unlike that of other commands, the closed output of a run is a failure: its results are missing.
+        if isinstance(error, BrokenPipeError):
+            discard_output()
+            return 1
         raise
     shown = job.show()
     if shown["job"]["state"] != "completed":
