@@ -226,6 +226,8 @@ client() {
     local tools
     tools=$(integration/stages/python/install)
     "$tools/bin/mypy" --config-file agents/python/pyproject.toml --cache-dir "$tools/cache" agents/python/{src,tests}
+    # This finds a function that Windows lacks.
+    "$tools/bin/mypy" --config-file agents/python/pyproject.toml --cache-dir "$tools/cache/win32" --platform win32 agents/python/src
     bounded env PYTHONPATH=agents/python/src "$tools/bin/python" -B -m unittest discover --start-directory agents/python/tests
 }
 
