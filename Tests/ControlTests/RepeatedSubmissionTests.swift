@@ -1,10 +1,12 @@
 import ControlAPI
 import ControlMessages
+import JobModel
 import Methods
 import Testing
 import Transport
 
 @testable import AgentTestSupport
+@testable import Control
 
 /// What becomes of a submission whose answer was lost on the way.
 @Suite struct RepeatedSubmissionTests {
@@ -19,5 +21,17 @@ import Transport
             let other = await control.failure { _ = try await $0.call(.jobSubmit, .document(text, key: "another")) }
             #expect(other?.code == .conflict)
         }
+    }
+
+    @Test(arguments: [
+        ("a", "[first, build]", true), ("a", "[first, rebuild]", true), ("a@2", "[first]", true),
+        ("b@2", "[first]", false), ("a@2", "[other]", false), ("a@2", "[first, other]", false),
+    ])
+    func aRepetitionMayNameTheImageThatWasBuiltMeanwhile(image: String, after: String, isRetry: Bool) throws {
+        func job(_ image: String, after: String) throws -> JobSpecification {
+            let text = "{name: train, image: {dataset: \(image)}, after: \(after)}"
+            return try DocumentReader().jobSpecification(Array(text.utf8), name: "job", baseFolder: "/")
+        }
+        #expect(try job(image, after: after).isRetry(of: job("a", after: "[first, build]")) == isRetry)
     }
 }

@@ -16,9 +16,19 @@ extension JobSpecification {
         job.resources.memory = resources.memory ?? stored.resources.memory
         job.container.isIsolated = stored.container.isIsolated
         if job.hasOnlyLoopback, stored.network == Network() { job.network = stored.network }
+        // A client names the data set and the build job while the image is built, and the version afterwards.
+        if let name = stored.awaitedImage, name == imageDataset?.name, let given = stored.after?.dropLast(),
+            (after ?? []).dropLast(awaitedImage == nil ? 0 : 1) == given
+        {
+            job.image = stored.image
+            job.after = stored.after
+        }
         for (index, mount) in zip(volumes.indices, stored.volumes) {
             job.volumes[index].nodes = mount.nodes
         }
         return job == stored.withoutValues()
     }
+
+    /// The data set of an image that the job's last dependency may be building.
+    var awaitedImage: DatasetID? { after != nil && imageDataset?.number == nil ? imageDataset?.name : nil }
 }

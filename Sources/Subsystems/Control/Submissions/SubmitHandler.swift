@@ -32,7 +32,8 @@ struct SubmitHandler: Sendable {
 
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
         let work = try DocumentReader().jobFile(request.document)
-        guard let job = work.singleJob else { return try await submit(work, request, call) }
+        guard let job = work.singleJob, try await !hasAwaitedImage(job, key: request.idempotencyKey, by: call.user)
+        else { return try await submit(work, request, call) }
         let (specification, account) = try await checks.admit(job, .submission, call)
         if let problem = await controller.reasonItCannotRun(specification) {
             throw RPCFailure.neverRuns(specification.name, on: node.node, problem)
@@ -52,6 +53,12 @@ struct SubmitHandler: Sendable {
             reply.missing = await paths.missingPath(of: specification, on: NodeID(rawValue: reply.node))?.path ?? ""
         }
         return reply
+    }
+
+    /// Whether an earlier attempt made this job depend on the build of its image, which has ended since.
+    private func hasAwaitedImage(_ job: JobSpecification, key: String, by user: UserID) async throws -> Bool {
+        guard job.imageDataset != nil, !key.isEmpty else { return false }
+        return try await replica.job(submittedBy: user, withKey: key)?.specification.awaitedImage != nil
     }
 
     /// Runs admission control and commits the submission.
