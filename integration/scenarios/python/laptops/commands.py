@@ -42,7 +42,7 @@ def project(cluster: Cluster) -> None:
     files = {"run": script, ".env": "secret", ".gitignore": "*.log", "old.log": ""}
     folder = laptop.project("My Project", files)
     (folder / "run").chmod(0o755)
-    options = ["--name", "first", "--fetch", "results", "-e", "WORD=é", shell_image(cluster)]
+    options = ["--name", "first", "--fetch", "results", "-e", "WORD=é", laptop.copy_of(shell_image(cluster))]
     said = laptop.godwit("run", "--project", ".", *options, "--", "./run", status=42)
     expect(said.startswith(".gitignore\nrun\n"), said)
     expect_equal("the result", (folder / "results/word").read_text(), "é\n")
@@ -52,15 +52,22 @@ def project(cluster: Cluster) -> None:
 
 
 def interrupt(cluster: Cluster) -> None:
-    """Ctrl-C cancels a run."""
+    """Ctrl-C cancels a run, and a closed pipe does not."""
     laptop = laptop_of(cluster)
     laptop.project("waiting", {"a": ""})
-    words = ["--project", ".", "--name", "waiting", shell_image(cluster), "--", "sh", "-c", "echo up; sleep 100 & wait"]
+    shell = (laptop.copy_of(shell_image(cluster)), "--", "sh", "-c")
+    words = ["--project", ".", "--name", "waiting", *shell, "echo up; sleep 100 & wait"]
     with laptop.start("godwit", "run", *words) as process:
         expect_equal("the first line", process.stdout and process.stdout.readline(), "up\n")
         process.send_signal(signal.SIGINT)
         laptop.finish(process, status=130)
     eventually("its end", lambda: laptop.godwit("job", "list", "--state", "cancelled", "-o", "name") == "waiting\n")
+    words = ["--project", ".", "--name", "piped", *shell, "echo up; sleep 1"]
+    with laptop.start("godwit", "run", *words) as process:
+        assert process.stdout
+        process.stdout.close()
+        expect_equal("the status after a closed pipe", process.wait(60), 1)
+    laptop.python("import godwit; godwit.Client().job('piped').wait()")
 
 
 CHECKS = [invitation, project, interrupt]

@@ -1,4 +1,4 @@
-"""A person's machine: the Python package in a new virtual environment, and a web server with the cluster's own CA."""
+"""A person's home on the workstation, with the Python package, and a web server with the cluster's own CA."""
 
 import atexit
 import contextlib
@@ -13,6 +13,7 @@ from typing import Any
 from cluster import LATE, Cluster
 from expectations import Failure, Late
 from paths import REPOSITORY
+from projects.workstation import workstation_of
 from web.server import free_port, shared_server
 
 
@@ -21,10 +22,11 @@ def tools() -> Path:
     return Path(subprocess.check_output([REPOSITORY / "integration/stages/python/install"], text=True).strip())
 
 
-def pip(python: Path, *words: object) -> None:
+def pip(python: Path, *words: object) -> list[str]:
+    """The command line of a pip without a network."""
     options = ["--isolated", "--quiet", "--disable-pip-version-check", "--no-cache-dir", "--python", python]
     offline = ["--no-index", "--find-links", tools() / "wheels"]
-    subprocess.run([tools() / "bin/pip", *map(str, [*options, *words, *offline])], check=True)
+    return [*map(str, [tools() / "bin/pip", *options, *words, *offline])]
 
 
 def new_environment(folder: Path) -> Path:
@@ -36,11 +38,12 @@ def new_environment(folder: Path) -> Path:
 @functools.cache
 def installed(cluster: Cluster) -> Path:
     """Builds the wheel from a copy of the package, installs it, and returns the folder of the commands."""
-    source = shutil.copytree(REPOSITORY / "agents/python", cluster.folder / "source")
-    pip(tools() / "bin/python", "wheel", "--no-build-isolation", "--no-deps", "--wheel-dir", cluster.folder, source)
-    shutil.rmtree(source)
-    python = new_environment(cluster.folder / "environment")
-    pip(python, "install", f"{next(cluster.folder.glob('godwit-*.whl'))}[executor]")
+    machine, source = workstation_of(cluster), shutil.copytree(REPOSITORY / "agents/python", cluster.folder / "source")
+    options = ("--no-build-isolation", "--no-deps", "--wheel-dir", cluster.folder)
+    subprocess.run(pip(tools() / "bin/python", "wheel", *options, source), check=True)
+    wheel = shutil.copy(next(cluster.folder.glob("godwit-*.whl")), machine.home)
+    python = new_environment(machine.home / "environment")
+    subprocess.run(machine.inside(machine.home, *pip(python, "install", f"{wheel}[executor]")), check=True)
     return python.parent
 
 
@@ -67,9 +70,16 @@ server_of = functools.cache(Server)
 class Laptop:
     def __init__(self, cluster: Cluster, name: str) -> None:
         self.cluster, self.server, self.commands = cluster, server_of(cluster), installed(cluster)
-        self.home = self.folder = cluster.folder / "laptops" / name
+        self._machine = workstation_of(cluster)
+        self.home = self.folder = self._machine.home / "laptops" / name
         self.home.mkdir(parents=True, exist_ok=True)
-        self.address = ("--url", self.server.url, "--ca-file", self.server.ca)
+        self.address = ("--url", self.server.url, "--ca-file", self.copy_of(self.server.ca))
+
+    def copy_of(self, file: Path) -> Path:
+        """Puts a file into the home."""
+        copy = Path(shutil.copy(file, self.home))
+        self._machine.hand_over()
+        return copy
 
     def project(self, name: str, files: dict[str, str]) -> Path:
         """Writes files into a folder, in which further commands run."""
@@ -77,14 +87,14 @@ class Laptop:
         for path, text in files.items():
             (self.folder / path).parent.mkdir(parents=True, exist_ok=True)
             (self.folder / path).write_text(textwrap.dedent(text))
+        self._machine.hand_over()
         return self.folder
 
     @contextlib.contextmanager
     def start(self, program: str, *words: object) -> Iterator[subprocess.Popen[str]]:
         pipes: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        variables = {"HOME": str(self.home), "PATH": str(self.commands)}
-        command = [self.commands / program, *map(str, words)]
-        with subprocess.Popen(command, cwd=self.folder, env=variables, text=True, **pipes) as process:
+        command = self._machine.as_user(self.folder, program, *words, HOME=self.home, PATH=self.commands)
+        with subprocess.Popen(command, text=True, **pipes) as process:
             try:
                 yield process
             finally:

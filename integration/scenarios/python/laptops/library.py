@@ -11,7 +11,7 @@ from laptops.commands import shell_image
 from laptops.laptop import Laptop, laptop_of, new_environment, pip
 from login.people import provider_of
 from paths import REPOSITORY
-from projects import digits
+from projects import digits, large_project
 from web.server import Client
 
 
@@ -22,7 +22,8 @@ def from_git(cluster: Cluster) -> None:
     commit = "git init -q && git add . && git -c user.name=test -c user.email= commit -qm test"
     subprocess.run(commit, shell=True, cwd=source, check=True)
     python = new_environment(cluster.folder / "from-git")
-    pip(python, "install", f"godwit[executor] @ git+file://localhost{source}#subdirectory=agents/python")
+    url = f"git+file://localhost{source}#subdirectory=agents/python"
+    subprocess.run(pip(python, "install", f"godwit[executor] @ {url}"), check=True)
     expect(list(python.parents[1].glob("lib/*/site-packages/godwit/py.typed")), "the package is not marked as typed")
     for path, is_python in [(python.parent, True), (f"{python.parent}:{cluster.programs}", False)]:
         said = subprocess.check_output([python.with_name("godwit"), "--version"], env={"PATH": str(path)}, text=True)
@@ -64,7 +65,8 @@ def followed_log(cluster: Cluster) -> None:
     """A run prints each line once, and fetches its result, although the web server restarts and the job migrates."""
     laptop = laptop_of(cluster)
     folder = laptop.project("counting", {"count": "for i in $(seq 100); do echo $i; sleep 0.2; done; echo $i >last"})
-    words = ["--project", ".", "--name", "counting", "--fetch", "last", shell_image(cluster), "--", "sh", "count"]
+    image = laptop.copy_of(shell_image(cluster))
+    words = ["--project", ".", "--name", "counting", "--fetch", "last", image, "--", "sh", "count"]
     with laptop.start("godwit", "run", *words) as process:
         lines = []
         for line in process.stdout or []:
@@ -114,7 +116,7 @@ def files(cluster: Cluster) -> None:
         volume.get("out", "out")
         assert open("out").read() == "WORDS" and [entry["path"] for entry in volume.entries()] == ["in", "out"]
         """,
-        shell_image(cluster),
+        laptop.copy_of(shell_image(cluster)),
     )
 
 
@@ -167,23 +169,61 @@ def executor(cluster: Cluster) -> None:
     )
 
 
+def builds(laptop: Laptop) -> list[str]:
+    """The jobs that have built the image of the present project."""
+    names = laptop.godwit("job", "list", "--all", "-o", "name").split()
+    return [name for name in names if name.startswith(f"build-{laptop.folder.name}-")]
+
+
 def scikit_learn(cluster: Cluster) -> None:
-    """A project with local wheels is built and trained; after a change of one line, nothing is built."""
+    """A model is trained with scikit-learn from local wheels, and comes back."""
     serve_python_base(cluster)
     laptop = laptop_of(cluster)
-    folder = laptop.project("digits", {f"notes/{index}.txt": str(index) for index in range(1000)})
+    folder = laptop.project("digits", {".venv/pyvenv.cfg": ""})
     digits.write(folder)
-    laptop.godwit("run", "--project", ".", "--deadline", "2h", "--fetch", "results", "--", "python", "train.py")
-    digits.expect_results(folder)
-    builds = laptop.godwit("job", "list", "--all", "-o", "name").count("build-")
-    for number in range(3):
-        (folder / "notes/0.txt").write_text(f"change {number}\n")
+    for run in ("the first run, with its build", "the second run"):
         began = time.monotonic()
-        with laptop.start("godwit", "run", "--project", ".", "--", "cat", "notes/0.txt") as process:
-            expect_equal("the line", process.stdout and process.stdout.readline(), f"change {number}\n")
-            note(f"from the command to the program's first line: {time.monotonic() - began:.2f} s")
-            laptop.finish(process)
-    expect_equal("the builds", laptop.godwit("job", "list", "--all", "-o", "name").count("build-"), builds)
+        laptop.godwit("run", "--project", ".", "--deadline", "2h", "--fetch", "results", "--", "python", "train.py")
+        note(f"{run}: {time.monotonic() - began:.1f} s")
+        digits.expect_results(folder)
+        shutil.rmtree(folder / "results")
+    expect_equal("the number of builds", len(builds(laptop)), 1)
 
 
-CHECKS = [from_git, tokens, device_login, followed_log, files, function_call, executor, scikit_learn]
+def changed_line(cluster: Cluster) -> None:
+    """After a change of one line among 1,000 files, the program soon starts, without a build."""
+    serve_python_base(cluster)
+    laptop = laptop_of(cluster)
+    large_project.time_starts(laptop.project("large", large_project.FILES) / "main.py", laptop.godwit)
+    expect_equal("the number of builds", len(builds(laptop)), 1)
+
+
+def repeated_run(cluster: Cluster) -> None:
+    """A run that is sent again with its idempotency key is the first job, before and after its build has ended."""
+    serve_python_base(cluster)
+    laptop = laptop_of(cluster)
+    laptop.project("again", {"Dockerfile": "FROM python:3.12-slim\nRUN sleep 3\n"})
+    laptop.python(
+        """
+        import godwit, unittest
+        client = godwit.Client()
+        project = client.upload_project(".", fetch=["out"])
+        def run(seconds="3"):
+            keys = {"command": ["sleep", seconds], "objective": {"deadline": "1h"}}
+            return client.submit(keys, project=project, idempotency_key="again")
+        first = run()
+        for awaited in (first.builds[0], first):
+            assert run().id == first.id
+            awaited.wait()
+        assert run().id == first.id
+        with unittest.TestCase().assertRaisesRegex(godwit.APIError, "another specification"):
+            run("4")
+        """
+    )
+    expect_equal("the number of builds", len(builds(laptop)), 1)
+
+
+CHECKS = [
+    *(from_git, tokens, device_login, followed_log, files, function_call),
+    *(executor, scikit_learn, changed_line, repeated_run),
+]

@@ -2,12 +2,11 @@
 
 import json
 import signal
-import statistics
 import time
 
 from cluster import Cluster
-from expectations import eventually, expect, expect_equal, expect_in_time, note
-from projects import digits
+from expectations import eventually, expect, expect_equal, note
+from projects import digits, large_project
 from projects.built_images import compose, from_git, schedule, service, workflow
 from projects.workstation import Project, python_project
 
@@ -35,18 +34,9 @@ def scikit_learn(cluster: Cluster) -> None:
 
 def changed_line(cluster: Cluster) -> None:
     """After a change of one line among 1,000 files, the program soon starts, without a build."""
-    files = {f"package/part{number // 50}/module{number}.py": f"VALUE = {number}\n" * 200 for number in range(998)}
-    folder = python_project(cluster, "large", files | {"requirements.txt": ""})
-    delays = []
-    for number in range(8):
-        folder.write({"main.py": f"import time; print({number}, time.time())"})
-        began = time.time()
-        printed, moment = folder.run("--", "python", "main.py")[0].split()
-        expect_equal("the line that ran", printed, str(number))
-        delays.append(float(moment) - began)
-    note(f"seconds until the program's first line: {', '.join(f'{delay:.2f}' for delay in delays)}")
+    folder = python_project(cluster, "large", large_project.FILES)
+    large_project.time_starts(folder.folder / "main.py", lambda *words: folder.godwit(*words)[0])
     expect_equal("the number of builds", len(folder.builds()), 1)
-    expect_in_time("the start", statistics.median(delays[1:]), 10)
 
 
 def closed_laptop(cluster: Cluster) -> None:

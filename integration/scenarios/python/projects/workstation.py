@@ -17,11 +17,13 @@ from typing import Any
 from cluster import LATE, NOBODY, USER, Cluster
 from expectations import Failure, Late, expect
 from images.python_base import serve_python_base
+from paths import REPOSITORY
 
 HOME = "/mnt/home"
-# In a mount namespace, the home exists only here and the cluster's folder is hidden.
+# In a mount namespace, the home exists only here and the cluster's folder and the checkout are hidden.
 SETUP = f"""
-    mount -t tmpfs laptop /mnt && mkdir /mnt/bin {HOME} && mount --bind "$1" /mnt/bin && mount -t tmpfs hidden "$2"
+    mount -t tmpfs laptop /mnt && mkdir /mnt/bin {HOME} && mount --bind "$1" /mnt/bin &&
+        mount -t tmpfs hidden "$2" && mount -t tmpfs hidden "$3"
     echo $? && exec cat
 """
 
@@ -29,11 +31,12 @@ SETUP = f"""
 class Workstation:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        command = ["unshare", "--mount", "sh", "-c", SETUP, "sh", cluster.programs, cluster.folder]
+        command = ["unshare", "--mount", "sh", "-c", SETUP, "sh", cluster.programs, cluster.folder, REPOSITORY]
         self._holder = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         atexit.register(self._holder.communicate)
         expect(self._holder.stdout and self._holder.stdout.readline() == "0\n", "the workstation has no mounts")
-        self.home = Path(f"/proc/{self._holder.pid}/root{HOME}")
+        self._root = f"/proc/{self._holder.pid}/root"
+        self.home = Path(self._root + HOME)
         shutil.copy(cluster.folder / f"{USER}.pem", self.home / "identity.pem")
 
     def project(self, name: str, files: dict[str, str]) -> "Project":
@@ -41,14 +44,25 @@ class Workstation:
         project.write(files)
         return project
 
-    def command(self, folder: str, *words: object) -> list[str]:
-        namespace = ["nsenter", f"--mount=/proc/{self._holder.pid}/ns/mnt", f"--wdns={HOME}/{folder}"]
+    def hand_over(self) -> None:
+        """Gives the user what a check has written into the home."""
+        subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", self.home], check=True)
+
+    def inside(self, folder: Path, *words: object) -> list[str]:
+        """A command line that runs there as root; paths below `home` become those that the machine sees."""
+        namespace = ["nsenter", f"--mount=/proc/{self._holder.pid}/ns/mnt", f"--wdns={folder}"]
+        return [str(word).replace(self._root, "") for word in (*namespace, *words)]
+
+    def as_user(self, folder: Path, *words: object, **variables: object) -> list[str]:
         user = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
-        agents = self.cluster.environment()["GODWIT_AGENT"]
         # A scenario that runs in the background inherits ignored signals.
-        variables = ["env", "-i", "--default-signal", f"HOME={HOME}", f"GODWIT_AGENT={agents}"]
-        variables.append(f"GODWIT_IDENTITY={HOME}/identity.pem")
-        return [*namespace, *user, *variables, "/mnt/bin/godwit", *map(str, words)]
+        environment = ["env", "-i", "--default-signal", *(f"{name}={value}" for name, value in variables.items())]
+        return self.inside(folder, *user, *environment, *words)
+
+    def command(self, folder: Path, *words: object) -> list[str]:
+        """The command line of the Linux CLI."""
+        login = {"GODWIT_AGENT": self.cluster.environment()["GODWIT_AGENT"], "GODWIT_IDENTITY": f"{HOME}/identity.pem"}
+        return self.as_user(folder, "/mnt/bin/godwit", *words, HOME=HOME, **login)
 
 
 workstation_of = functools.cache(Workstation)
@@ -69,7 +83,7 @@ class Project:
         for path, text in files.items():
             (self.folder / path).parent.mkdir(parents=True, exist_ok=True)
             (self.folder / path).write_text(textwrap.dedent(text))
-        subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", self.workstation.home], check=True)
+        self.workstation.hand_over()
 
     def read(self, path: str) -> str:
         expect((self.folder / path).exists(), f"{path} is missing among {sorted(os.listdir(self.folder))}")
@@ -90,7 +104,7 @@ class Project:
     @contextlib.contextmanager
     def start(self, *words: object) -> Iterator["Command"]:
         pipes: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-        with subprocess.Popen(self.workstation.command(self.name, *words), bufsize=0, **pipes) as process:
+        with subprocess.Popen(self.workstation.command(self.folder, *words), bufsize=0, **pipes) as process:
             try:
                 yield Command(process)
             finally:
