@@ -102,6 +102,36 @@ struct RecipeTests {
         #expect(one.dockerfile != other.dockerfile)
     }
 
+    @Test(arguments: [
+        "RUN --mount=type=bind,source=/list,target=/l cat /l", "COPY list /\nFROM b\nRUN --mount=from=s,target=/s ls",
+    ])
+    func aChangeInAMountChangesItsStep(steps: String) async throws {
+        func dockerfile(_ change: Folder) async throws -> String {
+            let folder = ["Dockerfile": "FROM a AS s\n\(steps)", "list": "1", "other": "1"]
+            return try await recipe(folder.merging(change) { $1 }).dockerfile
+        }
+        let original = try await dockerfile([:])
+        #expect(try await dockerfile(["list": "2"]) != original)
+        #expect(try await dockerfile(["other": "2"]) == original)
+    }
+
+    @Test func buildahAndPythonGetPlainUTF8() async throws {
+        let folder = [".dockerignore": "\u{FEFF}.env\r\n", "pyproject.toml": "[project]\rname\u{A0}= 'a'"]
+        for isUTF16 in [false, true] {
+            let found = try await recipe(folder, isUTF16: isUTF16) { $0.isEnvironmentOnly = false }
+            #expect(found.ignoreRules == ".env\n")
+            #expect(found.files?["pyproject.toml"] == "[project]\nname = 'a'")
+        }
+    }
+
+    @Test func aNamedProjectFileInstallsItsOwnFolder() async throws {
+        let package = "[project]\n[build-system]"
+        let found = try await recipe(["pyproject.toml": package, "a b/pyproject.toml": package]) {
+            $0.file = "a b/pyproject.toml"
+        }
+        #expect(found.files?["requirements.txt"] == "-e './a b'\n")
+    }
+
     @Test func aListFromWindowsIsRead() async throws {
         let text =
             "\u{FEFF}--no-index --find-links=.\\wheels\r\nnumpy==2.0 \\\r\n --hash=sha256:0\r\npywin32==306\r\n.\\wheels\\a.whl\r\n"

@@ -53,9 +53,11 @@ struct BuildContext {
     func isFolder(_ path: String) -> Bool { resolve(path) != nil && !isFile(path) }
 
     /// The paths that give `path` its content: itself, what is below it, and the links on the way.
-    func closure(of path: String) -> Set<String> {
+    func closure(of path: String) -> Set<String> { closure(of: [path]) }
+
+    func closure(of roots: [String]) -> Set<String> {
         var found: Set<String> = []
-        var pending = [path]
+        var pending = roots
         while let next = pending.popLast() {
             guard let (target, links) = resolve(next) else { continue }
             if target.isEmpty { return paths }
@@ -69,21 +71,38 @@ struct BuildContext {
         return found
     }
 
+    /// The paths that a source of COPY may stand for; a pattern is matched loosely, so that no file is missed.
+    func matches(of source: String) -> [String] {
+        let parts = source.split(separator: "/").filter { $0 != "." }
+        if parts.isEmpty || parts.contains("..") { return ["."] }
+        let path = parts.joined(separator: "/")
+        guard let first = path.firstIndex(where: "*?[".contains), let last = path.lastIndex(where: "*?[]".contains)
+        else { return [path] }
+        return entries.keys.filter { $0.hasPrefix(path[..<first]) && $0.hasSuffix(path[last...].dropFirst()) }
+    }
+
     /// Reads a small text file in any of the encodings that editors and shells write.
-    func text(of path: String, _ read: (String) async throws -> [UInt8]) async throws -> String {
+    ///
+    /// With `isVerbatim`, unusual spaces and lone carriage returns are kept, since commands and file names may have them.
+    func text(
+        of path: String,
+        isVerbatim: Bool = false,
+        _ read: (String) async throws -> [UInt8]
+    ) async throws -> String {
         guard let entry = resolve(path).flatMap({ entries[$0.path] }), entry.isFile else {
             throw RecipeError("the build's files have no such file; check its name and the ignore rules", in: path)
         }
         guard entry.size <= Self.fileLimit else { throw RecipeError("it is larger than 1 MiB; shorten it", in: path) }
-        let bytes = try await read(entry.path)
-        // `TextDecoder` would also change the spaces in a Dockerfile's commands.
-        guard !bytes.contains(0) else {
-            do { return try TextDecoder.read(bytes) } catch {
-                throw RecipeError("it is not a text file; save it as UTF-8", in: path)
-            }
+        var bytes = try await read(entry.path)
+        if !bytes.contains(0) {
+            // Bytes that are not UTF-8 are replaced instead of refused, because comments in Latin-1 are common.
+            let text = String(decoding: bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]), as: UTF8.self)
+            if isVerbatim, bytes.contains(UInt8(ascii: "\n")) { return text.replacing("\r\n", with: "\n") }
+            bytes = Array(text.utf8)
         }
-        let text = String(decoding: bytes.trimmingPrefix([0xEF, 0xBB, 0xBF]), as: UTF8.self)
-        return text.replacing("\r\n", with: "\n")
+        do { return try TextDecoder.read(bytes) } catch {
+            throw RecipeError("it is not a text file; save it as UTF-8", in: path)
+        }
     }
 
     /// The SHA-256 of some texts, and of the names and content of some paths.

@@ -1,5 +1,4 @@
 import ClusterModel
-import FoundationEssentials
 import JobFile
 import JobModel
 
@@ -9,14 +8,17 @@ import JobModel
 /// with the BuildKit syntax replaced that Debian 12's buildah lacks.
 struct Dockerfile {
     private static let baseLimit = 64
+    /// Beyond this many sources all files count as read, which bounds the time for matching them.
+    private static let sourceLimit = 256
 
     private(set) var text = ""
     private(set) var bases: [Recipe.Base] = []
-    /// The paths and patterns that it reads from the context; nil if it may read any.
-    private(set) var sources: [String]? = []
+    /// The paths and patterns that it reads from the context; `.` stands for all files.
+    private var sources: [String] = []
     private(set) var hasHealthCheck = false
 
     private let name: String
+    private let context: BuildContext
     private let given: [String: String]
     private var globals = Self.platformArguments
     /// The variables of the current stage.
@@ -24,8 +26,9 @@ struct Dockerfile {
     private var stages: [String?] = []
     private var shells: [Int: [String]] = [:]
 
-    init(_ source: String, named name: String, options: BuildOptions) throws {
+    init(_ source: String, named name: String, in context: BuildContext, options: BuildOptions) throws {
         self.name = name
+        self.context = context
         given = Dictionary(options.arguments.map { ($0.name, $0.value) }) { $1 }
         let target = options.target?.lowercased()
         let (instructions, directive) = try Instruction.all(in: source, named: name)
@@ -45,6 +48,13 @@ struct Dockerfile {
         }
     }
 
+    /// The paths of the context that it reads.
+    var paths: [String] { paths(of: sources) }
+
+    private func paths(of sources: [String]) -> [String] {
+        sources.count > Self.sourceLimit ? ["."] : sources.flatMap(context.matches)
+    }
+
     private mutating func read(_ instruction: inout Instruction) throws {
         if stages.isEmpty, !["FROM", "ARG"].contains(instruction.keyword) {
             throw RecipeError("only ARG may precede the first FROM; move this line", in: name, line: instruction.line)
@@ -56,7 +66,7 @@ struct Dockerfile {
         case "RUN": try readRun(&instruction)
         case "SHELL": shells[stages.count - 1] = instruction.list
         case "HEALTHCHECK": hasHealthCheck = instruction.rest.uppercased() != "NONE"
-        case "ONBUILD": sources = nil
+        case "ONBUILD": sources.append(".")
         default: break
         }
     }
@@ -95,20 +105,35 @@ struct Dockerfile {
             instruction.flags[index] = "--from=" + (try localName(of: image, line: instruction.line))
             return
         }
-        for source in (instruction.list ?? instruction.rest.words).dropLast() { add(source: source) }
+        sources += (instruction.list ?? instruction.rest.words).dropLast().compactMap(Self.pattern)
     }
 
-    private mutating func readRun(_ instruction: inout Instruction) throws {
+    /// Reads the mounts of a RUN, and puts a digest of their content before it, because buildah's cache ignores that.
+    private mutating func readMounts(_ instruction: inout Instruction) throws {
+        var mounted: [String] = []
+        var mountsStage = false
         for (index, flag) in instruction.flags.enumerated() where flag.hasPrefix("--mount=") {
             var fields = flag.dropFirst("--mount=".count).split(separator: ",").map(String.init)
             if let from = fields.firstIndex(where: { $0.hasPrefix("from=") }) {
-                fields[from] = "from=" + (try localName(of: String(fields[from].dropFirst(5)), line: instruction.line))
+                let origin = try localName(of: String(fields[from].dropFirst(5)), line: instruction.line)
+                mountsStage = mountsStage || stages.contains(origin) || Int(origin) != nil
+                fields[from] = "from=" + origin
                 instruction.flags[index] = "--mount=" + fields.joined(separator: ",")
             } else if !fields.contains(where: { $0.hasPrefix("type=") && $0 != "type=bind" }) {
                 let source = fields.first { $0.hasPrefix("source=") || $0.hasPrefix("src=") }
-                add(source: source.map { String($0.drop { $0 != "=" }.dropFirst()) } ?? ".")
+                mounted.append(source.flatMap { Self.pattern(String($0.drop { $0 != "=" }.dropFirst())) } ?? ".")
             }
         }
+        sources += mounted
+        guard mountsStage || !mounted.isEmpty else { return }
+        // An earlier stage may depend on everything up to here.
+        let content = context.closure(of: mountsStage ? paths : paths(of: mounted))
+        let settings = mountsStage ? [text] + given.map { "\($0)=\($1)" }.sorted() : []
+        text += "ARG GODWIT_MOUNTED=\(try context.digest(of: content, with: settings).prefix(24))\n"
+    }
+
+    private mutating func readRun(_ instruction: inout Instruction) throws {
+        try readMounts(&instruction)
         guard let body = instruction.hereDocuments.take() else { return }
         var script = instruction.rest + "\n" + body + "\n"
         if instruction.rest.hasPrefix("<<"), instruction.rest.words.count == 1 {
@@ -123,10 +148,10 @@ struct Dockerfile {
         instruction.rest = "[" + (shell + [script]).map(jsonString).joined(separator: ", ") + "]"
     }
 
-    private mutating func add(source: String) {
-        if source.contains("://") || source.hasPrefix("<<") { return }
-        if source.contains(where: "$\"'\\".contains) { sources = nil }
-        sources?.append(source)
+    /// What a source reads of the context; nil for a URL or a here-document.
+    private static func pattern(_ source: String) -> String? {
+        if source.contains("://") || source.hasPrefix("<<") { return nil }
+        return source.contains(where: "$\"'\\".contains) ? "." : source
     }
 
     /// The name of an earlier stage, or that under which the builder has an image; the image is added to ``bases``.
@@ -171,73 +196,5 @@ struct Dockerfile {
         #endif
         let values = ["PLATFORM": "linux/\(architecture)", "OS": "linux", "ARCH": architecture]
         return Dictionary(values.flatMap { [("BUILD" + $0, $1), ("TARGET" + $0, $1)] }) { $1 }
-    }
-}
-
-/// One instruction of a Dockerfile, with its continuation lines joined.
-private struct Instruction {
-    var line: Int
-    /// In upper case.
-    var keyword: String
-    var flags: [String] = []
-    var rest: String
-    /// The lines of its here-documents, with their end markers.
-    var hereDocuments: String?
-
-    var text: String { ([keyword] + flags + [rest]).joined(separator: " ") + (hereDocuments.map { "\n" + $0 } ?? "") }
-
-    /// The arguments, if they are written as a JSON list.
-    var list: [String]? { rest.hasPrefix("[") ? try? JSONDecoder().decode([String].self, from: Data(rest.utf8)) : nil }
-
-    init(_ text: String, line: Int) {
-        self.line = line
-        var rest = text.drop(while: \.isWhitespace)
-        func nextWord() -> String {
-            let word = rest.prefix { !$0.isWhitespace }
-            rest = rest[word.endIndex...].drop(while: \.isWhitespace)
-            return String(word)
-        }
-        keyword = nextWord().uppercased()
-        while rest.hasPrefix("--") { flags.append(nextWord()) }
-        self.rest = rest.trimmed
-    }
-
-    /// The end markers of the here-documents that it begins outside quotes.
-    private var markers: [String] {
-        guard ["RUN", "COPY", "ADD"].contains(keyword), rest.contains("<<"), !rest.hasPrefix("[") else { return [] }
-        let pattern = /(?:^|\s)\d?<<-?["']?([A-Za-z_][\w.-]*)["']?|"[^"]*"|'[^']*'/
-        return rest.matches(of: pattern).compactMap { $0.1.map(String.init) }
-    }
-
-    /// Splits a file into instructions, and returns them with its `escape` directive.
-    static func all(in source: String, named name: String) throws -> ([Instruction], directive: String) {
-        var lines = Array(source.lines.enumerated())[...]
-        let header = lines.prefix { $0.element.hasPrefix("#") && $0.element.contains("=") }
-        let usesBacktick = header.contains { $0.element.lowercased().filter { !$0.isWhitespace } == "#escape=`" }
-        var instructions: [Instruction] = []
-        var pending: (text: String, line: Int)?
-        while let (index, line) = lines.popFirst() {
-            let content = line.trimmed
-            if content.isEmpty || content.hasPrefix("#") { continue }
-            var current = pending.take() ?? ("", index + 1)
-            if content.last == (usesBacktick ? "`" : "\\") {
-                current.text += line.prefix(while: \.isWhitespace) + content.dropLast()
-                pending = current
-                continue
-            }
-            var instruction = Instruction(current.text + line, line: current.line)
-            var body: [Substring] = []
-            for marker in instruction.markers {
-                guard let end = lines.firstIndex(where: { $0.element.trimmed == marker }) else {
-                    throw RecipeError("a here-document has no end; add a line \(marker)", in: name, line: current.line)
-                }
-                body += lines[...end].map(\.element)
-                lines = lines[(end + 1)...]
-            }
-            if !body.isEmpty { instruction.hereDocuments = body.joined(separator: "\n") }
-            instructions.append(instruction)
-        }
-        if let pending { instructions.append(Instruction(pending.text, line: pending.line)) }
-        return (instructions, usesBacktick ? "# escape=`\n" : "")
     }
 }

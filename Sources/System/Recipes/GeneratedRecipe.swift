@@ -20,8 +20,10 @@ struct GeneratedRecipe {
     private(set) var warnings: [String] = []
     private var requirements: Requirements
     private var conda: CondaEnvironment?
-    /// The `pyproject.toml` of a project that is no package.
+    /// The text of the `pyproject.toml` of a project that is no package.
     private var dependencyTable: String?
+    /// Whether `pyproject.toml` names a dependency in a git repository.
+    private var projectNeedsGit = false
     private var pythonVersion: String?
 
     /// Whether a step reads the code, although only ``paths`` decide its result.
@@ -33,7 +35,7 @@ struct GeneratedRecipe {
         try await readDependencies(options.file, read)
         if options.base == nil || conda != nil { try await readPythonVersion(read) }
         var systemPackages = try await readSystemPackages(read)
-        if requirements.needsGit, options.base == nil, conda == nil { systemPackages.append("git") }
+        if requirements.needsGit || projectNeedsGit, options.base == nil, conda == nil { systemPackages.append("git") }
         paths.formUnion(requirements.paths)
         warnings += requirements.warnings
         let python = "python:\(pythonVersion ?? "3.\(PythonProject.minorVersions[0])")-slim"
@@ -61,18 +63,20 @@ struct GeneratedRecipe {
         let present = ["environment.yml", "environment.yaml", "requirements.txt", "pyproject.toml"]
             .filter(context.isFile)
         if context.isFile("pyproject.toml") {
-            pythonVersion = PythonProject("\n" + (try await context.text(of: "pyproject.toml", read))).pythonVersion
+            pythonVersion = PythonProject(try await context.text(of: "pyproject.toml", read)).pythonVersion
             if pythonVersion != nil { paths.formUnion(context.closure(of: "pyproject.toml")) }
         }
         guard let file = given ?? present.first, file != "apt.txt" else { return }
         let content = try await context.text(of: file, read)
         if file.hasSuffix(".toml") {
-            let project = PythonProject("\n" + content)
+            let project = PythonProject(content)
             guard project.describesProject || given != nil else { return }
+            projectNeedsGit = content.contains(/@\s*git\+/)
             if project.isPackage {
-                try await requirements.add(line: "-e .", at: (file, 1), read)
+                let folder = Manifest.split(file).folder ?? ""
+                try await requirements.add(line: "-e \"./\(folder)\"", at: (file, 1), read)
             } else {
-                dependencyTable = file
+                dependencyTable = content
             }
         } else if file.hasSuffix(".yml") || file.hasSuffix(".yaml") {
             let environment = try CondaEnvironment(content, named: file)
@@ -194,11 +198,10 @@ struct GeneratedRecipe {
             commands += ["mkdir -p \(Recipe.projectFolder)", "cp -R . \(Recipe.projectFolder)"]
             commands += ["cd \(Recipe.projectFolder)", "chmod -R u+w ."]
         }
-        var inputs = requirements.paths
         if let dependencyTable {
             files["dependencies.py"] = PythonProject.dependencyPrinter
-            inputs.formUnion(context.closure(of: dependencyTable))
-            commands.append("python3 \(folder)/dependencies.py \("./\(dependencyTable)".quotedForShell) >/tmp/list.txt")
+            files["pyproject.toml"] = dependencyTable
+            commands.append("python3 \(folder)/dependencies.py \(folder)/pyproject.toml >/tmp/list.txt")
             commands += ["\(Self.pip) -r /tmp/list.txt", "rm /tmp/list.txt"]
         } else if !requirements.lines.isEmpty {
             files["requirements.txt"] = requirements.lines.joined(separator: "\n") + "\n"
@@ -215,6 +218,6 @@ struct GeneratedRecipe {
             commands.append("cp \(folder)/project.pth \"$(\(site))/godwit-project.pth\"")
         }
         if requirements.buildsInPlace { commands += ["cd /", "rm -rf \(Recipe.projectFolder)"] }
-        try addStep("pip-install", commands, reading: inputs)
+        try addStep("pip-install", commands, reading: requirements.paths)
     }
 }

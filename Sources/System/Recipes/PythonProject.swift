@@ -7,7 +7,8 @@ struct PythonProject {
     private let tables: Set<String>
 
     init(_ text: String) {
-        self.text = text
+        // With this, the patterns below also match the first line.
+        self.text = "\n" + text
         let headers = text.lines.lazy.map { $0.filter { !$0.isWhitespace } }.filter { $0.hasPrefix("[") }
         tables = Set(headers.map { String($0.dropFirst().prefix { $0 != "]" }) })
     }
@@ -48,7 +49,7 @@ struct PythonProject {
             import tomllib
         except ImportError:
             from pip._vendor import tomli as tomllib
-        with open(sys.argv[1], encoding="utf-8-sig") as file:
+        with open(sys.argv[1], encoding="utf-8") as file:
             print("\\n".join(tomllib.loads(file.read())["project"].get("dependencies", [])))
 
         """

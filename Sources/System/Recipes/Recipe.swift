@@ -33,8 +33,8 @@ package struct Recipe: Sendable {
     package let dockerfile: String
     /// The files that a generated Dockerfile needs in ``filesFolder``; nil for the user's own Dockerfile.
     package let files: [String: String]?
-    /// The ignore file that belongs to the Dockerfile alone, as a path in the context.
-    package let ignoreFile: String?
+    /// The text of the ignore file in plain UTF-8, the only encoding that buildah reads; nil if none applies.
+    package let ignoreRules: String?
     /// The images that it uses.
     package let bases: [Base]
     /// The files that it is made from, for messages.
@@ -51,18 +51,18 @@ package struct Recipe: Sendable {
         let source: String
         var defining: Set<String>
         var readsAllFiles = false
+        var ignoreFiles = [".containerignore", ".dockerignore"]
         if let file = options.file ?? ["Dockerfile", "Containerfile", "dockerfile"].first(where: context.isFile),
             !Self.isListOfDependencies(file)
         {
             guard options.base == nil else {
                 throw RecipeError("its FROM names the base image; remove `base`, or name a list in `file`", in: file)
             }
-            source = try await context.text(of: file, read)
-            parsed = try Dockerfile(source, named: file, options: options)
-            ignoreFile = [file + ".dockerignore"].first(where: context.isFile)
-            let own = [file, ".dockerignore", ".containerignore", file + ".dockerignore"]
-            let named = (parsed.sources ?? ["."]).flatMap { Self.matches(of: $0, in: context) }
-            defining = Set(own + named).reduce(into: []) { $0.formUnion(context.closure(of: $1)) }
+            source = try await context.text(of: file, isVerbatim: true, read)
+            parsed = try Dockerfile(source, named: file, in: context, options: options)
+            ignoreFiles.insert(file + ".dockerignore", at: 0)
+            let named = parsed.paths
+            defining = context.closure(of: [file] + ignoreFiles + named)
             files = nil
             summary = file
             warnings = Self.warnings(about: parsed, named: file, copiesAll: named.contains("."), options)
@@ -72,8 +72,8 @@ package struct Recipe: Sendable {
             }
             let generated = try await GeneratedRecipe(options, in: context, read)
             source = generated.text
-            parsed = try Dockerfile(source, named: "`base`", options: options)
-            ignoreFile = nil
+            parsed = try Dockerfile(source, named: "`base`", in: context, options: options)
+            if options.isEnvironmentOnly { ignoreFiles = [] }
             defining = generated.paths
             readsAllFiles = generated.readsAllFiles
             files = generated.files
@@ -83,11 +83,16 @@ package struct Recipe: Sendable {
         }
         // A test may read any file.
         if !options.isEnvironmentOnly || !options.test.isEmpty { defining = context.paths }
+        if let file = ignoreFiles.first(where: context.isFile) {
+            ignoreRules = try await context.text(of: file, isVerbatim: true, read)
+        } else {
+            ignoreRules = nil
+        }
         dockerfile = parsed.text
         bases = parsed.bases
         entries = context.entries(for: readsAllFiles ? context.paths : defining, of: manifest)
         let arguments = options.arguments.map { "\($0.name)=\($0.value)" }.joined(separator: "\0")
-        let settings = [options.target ?? "", options.test.joined(separator: "\0"), arguments, ignoreFile ?? ""]
+        let settings = [options.target ?? "", options.test.joined(separator: "\0"), arguments, ignoreRules ?? ""]
         key = try context.digest(of: defining, with: [source] + settings)
     }
 
@@ -98,16 +103,6 @@ package struct Recipe: Sendable {
         let name = Manifest.split(path).name.lowercased()
         return !name.contains("dockerfile") && !name.contains("containerfile")
             && [".txt", ".in", ".lock", ".toml", ".yml", ".yaml"].contains(where: name.hasSuffix)
-    }
-
-    /// The paths that a source of COPY may stand for; a pattern is matched loosely, so that no file is missed.
-    private static func matches(of source: String, in context: BuildContext) -> [String] {
-        let parts = source.split(separator: "/").filter { $0 != "." }
-        if parts.isEmpty || parts.contains("..") { return ["."] }
-        let path = parts.joined(separator: "/")
-        guard let first = path.firstIndex(where: "*?[".contains), let last = path.lastIndex(where: "*?[]".contains)
-        else { return [path] }
-        return context.paths.filter { $0.hasPrefix(path[..<first]) && $0.hasSuffix(path[last...].dropFirst()) }
     }
 
     private static func warnings(

@@ -3,6 +3,7 @@ import DatasetFiles
 /// pip's requirement files joined into one, with their paths relative to the build context.
 struct Requirements {
     private static let fileLimit = 256
+    private static let lineLimit = 5000
     /// Packages that `pip freeze` lists on one system, and that cannot be installed on Linux.
     private static let foreignPackages = [
         "pywin32", "pypiwin32", "pywinpty", "windows-curses", "wincertstore", "winrt-", "pyobjc", "tensorflow-intel",
@@ -13,6 +14,7 @@ struct Requirements {
 
     private let context: BuildContext
     private var visited: Set<String> = []
+    private var lineCount = 0
     private(set) var lines: [String] = []
     private(set) var constraints: [String] = []
     /// The paths whose content decides what is installed.
@@ -54,6 +56,10 @@ struct Requirements {
     ) async throws {
         let line = line[..<(line.firstRange(of: /(^|\s)#/)?.lowerBound ?? line.endIndex)].trimmed
         guard !line.isEmpty else { return }
+        lineCount += 1
+        guard lineCount <= Self.lineLimit else {
+            throw RecipeError("more than \(Self.lineLimit) requirements are listed; list fewer", in: place.file)
+        }
         var result = line
         if line.hasPrefix("-") {
             var rest = Self.options(in: line)[...]

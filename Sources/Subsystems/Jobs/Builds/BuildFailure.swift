@@ -39,7 +39,10 @@ struct BuildFailure {
         let place = step.map { showsContent ? $0 : String($0.prefix { $0 != ":" }) }
         var text = "The build failed" + (place.map { " at \($0)" } ?? "")
         text += showsContent && !lastLines.isEmpty ? lastLines.map { "\n  " + $0 }.joined() + "\n" : ". "
-        if !hasNetwork { text += "It had no network; an administrator gives it one with `godwit network enable`. " }
+        if !hasNetwork {
+            text += "The build had no network, so it could download nothing. "
+            text += "Ask an administrator to run `godwit network enable`, and build again. "
+        }
         return text + "See `godwit job logs \(name)`."
     }
 }

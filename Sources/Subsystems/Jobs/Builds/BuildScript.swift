@@ -10,12 +10,18 @@ struct BuildScript {
     private static let commitLabel = "org.opencontainers.image.revision"
     private static let recipeFolder = "/godwit/recipe"
     private static let scriptPath = "/godwit/build"
+    private static let ignorePath = "/godwit/ignore"
     private static let secretsFolder = "/run/secrets"
     /// buildah passes these to every step, and keeps them out of the image.
     private static let proxyVariables = ["http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy"]
+    /// `PIP_SRC` is where `-e git+URL` is cloned, which would otherwise be the read-only context.
     private static let pipDefaults = [
-        "PIP_BREAK_SYSTEM_PACKAGES=1", "PIP_ROOT_USER_ACTION=ignore", "PIP_DISABLE_PIP_VERSION_CHECK=1",
-        "PIP_NO_CACHE_DIR=1", "PIP_NO_INPUT=1",
+        "PIP_BREAK_SYSTEM_PACKAGES": "1", "PIP_ROOT_USER_ACTION": "ignore", "PIP_DISABLE_PIP_VERSION_CHECK": "1",
+        "PIP_NO_CACHE_DIR": "1", "PIP_NO_INPUT": "1", "PIP_SRC": "/usr/local/src",
+    ]
+    /// Without a network, a download fails at once, and local packages are still installed.
+    private static let offlineDefaults = [
+        "PIP_RETRIES": "0", "CONDA_REMOTE_MAX_RETRIES": "0", "APT_CONFIG": "\(Recipe.filesFolder)/offline-apt.conf",
     ]
     /// The start of the line that announces the test.
     static let testMark = "TEST: "
@@ -41,13 +47,15 @@ struct BuildScript {
         var texts = [
             Self.scriptPath: script,
             "/godwit/Dockerfile": recipe.dockerfile,
-            "\(Self.recipeFolder)/env": environmentScript,
+            "\(Self.recipeFolder)/env": variables.map { "export \($0)=\($1.quotedForShell)\n" }.joined(),
+            "\(Self.recipeFolder)/offline-apt.conf": "Acquire::Retries \"0\";\n",
             // The node has checked the signatures of the bases.
             "/etc/containers/policy.json": #"{"default": [{"type": "insecureAcceptAnything"}]}"#,
             // The container cannot raise its limits.
             "/etc/containers/containers.conf": "[containers]\ndefault_ulimits = []\n",
             "/etc/containers/storage.conf": "[storage]\n\(storage)\n",
         ]
+        texts[Self.ignorePath] = recipe.ignoreRules
         for (name, text) in recipe.files ?? [:] { texts["\(Self.recipeFolder)/\(name)"] = text }
         let written = texts.sorted { $0.key < $1.key }.map {
             ContainerFile(.bytes(Array($0.value.utf8), mode: 0o444), at: $0.key)
@@ -59,13 +67,16 @@ struct BuildScript {
 
     private var secretPaths: [String] { (job.files.secrets ?? []).compactMap(\.target) }
 
-    private var environmentScript: String {
-        let usable = job.environment.filter { $0.name.wholeMatch(of: /[A-Za-z_][A-Za-z0-9_]*/) != nil }
-        let assignments = Self.pipDefaults + usable.map { "\($0.name)=\($0.value.quotedForShell)" }
-        return assignments.map { "export \($0)\n" }.joined()
+    /// The variables of the steps that Godwit defines: those of a generated Dockerfile, and the test.
+    private var variables: [(key: String, value: String)] {
+        var values = Self.pipDefaults.merging(job.hasOnlyLoopback ? Self.offlineDefaults : [:]) { $1 }
+        for variable in job.environment where variable.name.wholeMatch(of: /[A-Za-z_][A-Za-z0-9_]*/) != nil {
+            values[variable.name] = variable.value
+        }
+        return values.sorted { $0.key < $1.key }
     }
 
-    /// The options for the steps that Godwit defines: those of a generated Dockerfile, and the test.
+    /// The mounts of the same steps.
     private var volumes: [String] {
         ["-v", "\(Self.recipeFolder):\(Recipe.filesFolder):ro"]
             + (secretPaths.isEmpty ? [] : ["-v", "\(Self.secretsFolder):\(Self.secretsFolder):ro"])
@@ -78,7 +89,7 @@ struct BuildScript {
         words += options.arguments.flatMap { ["--build-arg", "\($0.name)=\($0.value)"] }
         words += secretPaths.flatMap { ["--secret", "id=\($0.dropFirst(Self.secretsFolder.count + 1)),src=\($0)"] }
         if let commit { words += ["--label", "\(Self.commitLabel)=\(commit)"] }
-        if let file = recipe.ignoreFile { words += ["--ignorefile", "\(context)/\(file)"] }
+        if recipe.ignoreRules != nil { words += ["--ignorefile", Self.ignorePath] }
         if recipe.files != nil { words += volumes + ["-v", "/godwit/context:\(Recipe.contextFolder):ro"] }
         return words + ["-f", "/godwit/Dockerfile", context]
     }
@@ -89,16 +100,30 @@ struct BuildScript {
             "printf '%s\\n' \((Self.testMark + options.test.joined(separator: " ")).quotedForShell)",
             "container=$(buildah from --pull-never \"$image\")",
             "trap 'buildah rm \"$container\" >/dev/null' EXIT",
+            variablesCommand,
         ]
         var words = volumes
         if options.isEnvironmentOnly {
             commands.append("buildah copy -q \"$container\" \(line([context, Recipe.projectFolder]))")
             words += ["--workingdir", Recipe.projectFolder]
         }
-        // Values must not be arguments, which every user of the node can read.
-        let shell = ["sh", "-c", ". \(Recipe.filesFolder)/env && exec \"$@\"", "sh"]
-        let test = (job.environment.isEmpty ? [] : shell) + options.test
-        return commands + ["buildah run $limits \(line(words)) \"$container\" -- \(line(test))"]
+        return commands + ["buildah run $limits \(line(words)) \"$container\" -- \(line(options.test))"]
+    }
+
+    /// Gives the test its ``variables``, without a shell in the image.
+    ///
+    /// Every user of the node can read arguments, so the values pass through buildah's environment. They have other
+    /// names there, because a variable such as `TMPDIR` would affect buildah itself.
+    private var variablesCommand: String {
+        var assignments = ""
+        var settings: [String] = []
+        for (index, (name, value)) in variables.enumerated() {
+            let carrier = "GODWIT_VALUE_\(index)"
+            assignments += "\(carrier)=\(value.quotedForShell) "
+            // These copy, rename and remove the variable; buildah copies no empty one.
+            settings += value.isEmpty ? ["\(name)="] : [carrier, "\(name)=$\(carrier)", "\(carrier)-"]
+        }
+        return "\(assignments)buildah config \(line(settings.map { "--env=" + $0 })) \"$container\""
     }
 
     private var script: String {
