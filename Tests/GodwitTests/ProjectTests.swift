@@ -95,10 +95,23 @@ struct ProjectTests {
         .init("services:\n  a: {image: x, build: {context: .., dockerfile: D}}\n", "file: D", "not pushed", "!differs"),
         .init("services:\n  a: {image: x}\n  b: {image: x, build: ./b}\n", "!image: x", "!differs"),
         .init("services:\n  a: {build: {ssh: [default]}}\n", "differs (secrets)"),
+        .init("services:\n  a: {image: x}\n  b: {image: x, build: {ssh: [a]}}\n", "services.b.build.ssh"),
+        .init(
+            "services:\n  a: {build: {secrets: [{source: s, target: id}]}}\nsecrets: {s: {file: ./s.txt}}\n",
+            "to: /run/secrets/id",
+            "godwit secret set s",
+            "!differs"
+        ),
     ])
     func composeBuildsAreConverted(one: ForeignJobTests.Case) async {
         let run = await execute("job", "convert", "--service", "-", input: one.file)
         one.check(run.output + run.diagnostics)
         #expect(run.status == .success)
+    }
+
+    @Test func anInlineDockerfileIsRefused() async {
+        let run = await execute("job", "convert", "-", input: "services:\n  a: {build: {dockerfile_inline: FROM a}}\n")
+        #expect(run.status != .success)
+        #expect(run.diagnostics.contains("save this text as a file"))
     }
 }

@@ -4,21 +4,18 @@ import JobModel
 extension ComposeService {
     static let rebuildText = "an image is built again only when its files change"
 
-    static let unsupportedBuildKeys = [
-        UnsupportedKeys("build.cache_from build.cache_to build.no_cache build.pull", nil, rebuildText),
-        UnsupportedKeys("build.tags build.labels", nil, "the image is stored as a data set, without it"),
-        UnsupportedKeys("build.platforms", .placement, "the image is built for the architecture of one node"),
-        UnsupportedKeys("build.network build.extra_hosts", .network, "a build has the network of any other job"),
-        UnsupportedKeys("build.secrets build.ssh", .secrets, "convert the file, and add `image.secrets`"),
-        UnsupportedKeys(
-            "build.dockerfile_inline build.additional_contexts",
-            .files,
-            "a build reads only its context; put the Dockerfile and all files there"
-        ),
+    private static let unsupportedBuildKeys = [
+        UnsupportedKeys("cache_from cache_to no_cache pull", nil, rebuildText),
+        UnsupportedKeys("tags labels", nil, "the image is stored as a data set, without it"),
+        UnsupportedKeys("platforms", .placement, "the image is built for the architecture of one node"),
+        UnsupportedKeys("network extra_hosts", .network, "a build has the network of any other job"),
+        UnsupportedKeys("uid gid mode", nil, "the step that mounts the secret chooses its owner and mode"),
+        UnsupportedKeys("ssh", .secrets, "a build has no SSH agent; pass a key or token in `secrets`"),
+        UnsupportedKeys("additional_contexts", .files, "a build reads only its context; put all files there"),
     ]
 
     /// Sets the image of a service that has `build`, or that names the `image` which one of `services` builds.
-    func readBuild(of service: Field, among services: [Field]) {
+    func readBuild(of service: Field, among services: [Field], root: Field) {
         let name = service.node["image"]?.scalar
         let builder = ([service] + services).first {
             $0.node["build"]?.isNull == false && ($0 === service || name != nil && $0.node["image"]?.scalar == name)
@@ -38,9 +35,34 @@ extension ComposeService {
             let last = Dictionary(values) { $1 }.sorted { $0.key < $1.key }
             pairs.append(("args", .mapping(last.map { ($0, .text($1, at: field.position)) }, at: field.position)))
         }
+        if !isShort, let field = build["secrets"] {
+            let secrets = field.elements.compactMap { buildSecret($0, root: root) }
+            if !secrets.isEmpty { pairs.append(("secrets", .list(secrets))) }
+        }
+        if !isShort, let field = build["dockerfile_inline"] {
+            // No difference can be accepted here, because another recipe would be built in its place.
+            field.markHandled()
+            draft.refuse(field.position, field.path, "save this text as a file, and name that in `dockerfile`")
+        }
         draft.set("image", .mapping(pairs, at: build.position))
+        // The fields of another service would get no remarks.
+        build.remarkOnUnreadFields(Self.unsupportedBuildKeys)
+        build.markHandled()
         if builder === service {
             service["image"]?.remark(nil, "the image is built, and is not pushed under this name")
         }
+    }
+
+    /// The entry of `image.secrets` for one of `build.secrets`; a build takes only stored secrets.
+    private func buildSecret(_ use: Field, root: Field) -> DocumentNode? {
+        guard let (id, definition) = definition(of: use, in: "secrets", root: root) else { return nil }
+        var name: String?
+        if let path = definition["file"].flatMap(text) {
+            name = draft.secret(definition.key, holding: "the content of \(path.prefix(200))", for: use)
+        } else if case .secret(let stored)? = source(of: definition, isSecret: true) {
+            name = stored
+        }
+        let target = absolute(id, from: "/run/secrets")
+        return name.map { .mapping([("name", .text($0, at: use.position)), ("to", .text(target, at: use.position))]) }
     }
 }

@@ -5,20 +5,11 @@ extension ComposeService {
     func readFiles(of service: Field, root: Field) {
         for (key, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
             for use in service[key]?.elements ?? [] {
-                let isShortSyntax = use.node.scalar != nil
-                guard let name = (isShortSyntax ? use : use["source"]).flatMap(text) ?? use.reportInvalid("a source")
-                else {
-                    continue
-                }
-                root[key]?.markHandled()
-                guard let definition = root[key]?[name] else {
-                    use.remark(.secrets, "the file's \(key) have no such entry, and it is left out")
-                    continue
-                }
-                guard let source = source(of: definition, isSecret: key == "secrets") else { continue }
-                let target = (isShortSyntax ? nil : use["target"]).flatMap(text) ?? name
+                guard let (target, definition) = definition(of: use, in: key, root: root),
+                    let source = source(of: definition, isSecret: key == "secrets")
+                else { continue }
                 var placement = DraftFile(source, at: absolute(target, from: folder), for: use)
-                if !isShortSyntax, let mode = use["mode"], isExecutable(mode: text(mode)) {
+                if use.node.scalar == nil, let mode = use["mode"], isExecutable(mode: text(mode)) {
                     if case .secret = source {
                         mode.remark(.privileges, "a secret's file cannot be executable")
                     } else {
@@ -32,7 +23,21 @@ extension ComposeService {
         }
     }
 
-    private func source(of definition: Field, isSecret: Bool) -> DraftFile.Source? {
+    /// Finds what an entry of `secrets` or `configs` refers to, and the name or path that it gets.
+    func definition(of use: Field, in key: String, root: Field) -> (target: String, definition: Field)? {
+        let isShortSyntax = use.node.scalar != nil
+        guard let name = (isShortSyntax ? use : use["source"]).flatMap(text) ?? use.reportInvalid("a source") else {
+            return nil
+        }
+        root[key]?.markHandled()
+        guard let definition = root[key]?[name] else {
+            use.remark(.secrets, "the file's \(key) have no such entry, and it is left out")
+            return nil
+        }
+        return ((isShortSyntax ? nil : use["target"]).flatMap(text) ?? name, definition)
+    }
+
+    func source(of definition: Field, isSecret: Bool) -> DraftFile.Source? {
         if let file = definition["file"], var path = text(file) {
             if path.hasPrefix("~/"), let home = draft.submitter.environment("HOME") { path = home + path.dropFirst() }
             guard !path.isEmpty else { return file.reportInvalid("a path") }

@@ -49,7 +49,7 @@ struct ComposeService {
         for (key, path) in [("image", "image"), ("working_dir", "workingDirectory"), ("user", "user")] {
             if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.position)) }
         }
-        readBuild(of: service, among: services)
+        readBuild(of: service, among: services, root: root)
         draft.command = words(service["entrypoint"])
         draft.arguments = words(service["command"])
         if let entry = service["entrypoint"], draft.command.isEmpty {
@@ -75,7 +75,7 @@ struct ComposeService {
         readResources(service)
         readContainer(service)
         let serviceKeys = draft.isService ? Self.unsupportedServiceKeys : []
-        root.remarkOnUnreadFields(Self.unsupportedKeys + Self.unsupportedBuildKeys + serviceKeys)
+        root.remarkOnUnreadFields(Self.unsupportedKeys + serviceKeys)
     }
 
     private func read(job service: Field) {
