@@ -118,8 +118,10 @@ final class ImageBuilder {
             build.jobText(named: job.name, from: origin, key: plan.key, output: plan.output).utf8
         )
         do {
-            job.job = try await part.submit().id
+            let reply = try await part.submit()
+            job.job = reply.id
             submission.builds.report(.note("job \(job.name) builds the image from \(plan.summary)"))
+            if !reply.sizeWarning.isEmpty { submission.builds.report(.note(reply.sizeWarning)) }
         } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .nameTaken {
             guard let other = failure.rpcFailure.reason.job else { throw failure }
             job.job = other.rawValue

@@ -106,7 +106,7 @@ struct ImageBuildCommand: GodwitCommand {
         }
 
         var image: Image
-        var registryLogin: String?
+        var registryLogin, pull: String?
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -142,6 +142,7 @@ struct ImageBuildCommand: GodwitCommand {
             \.self
         )
         if !resources.isEmpty { image.resources = resources }
-        return Document(image: image, registryLogin: registryLogin)
+        // Otherwise the node's layer cache would give the same packages again.
+        return Document(image: image, registryLogin: registryLogin, pull: rebuild ? "always" : nil)
     }
 }
