@@ -60,7 +60,9 @@ struct BuildScript {
         let written = texts.sorted { $0.key < $1.key }.map {
             ContainerFile(.bytes(Array($0.value.utf8), mode: 0o444), at: $0.key)
         }
-        return written + [ContainerFile(.folder, at: BuildSettings.layoutFolder + "/blobs")]
+        // Newer versions of buildah do not start without this program, although chroot isolation never runs it.
+        let networkHelper = ContainerFile(.bytes([], mode: 0o555), at: "/usr/libexec/podman/netavark")
+        return written + [networkHelper, ContainerFile(.folder, at: BuildSettings.layoutFolder + "/blobs")]
     }
 
     private var context: String { BuildSettings.sourceFolder + (options.folder.map { "/\($0)" } ?? "") }
