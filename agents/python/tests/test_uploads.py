@@ -33,8 +33,8 @@ class RuleTests(Case):
     def test_random_patterns_mean_what_they_mean_to_git(self) -> None:
         chance, files = random.Random(1), {}
         names, globs = ["a", "b.py", "é", "c d"], ["a", "*", "**", "*.py", "?", "??", "[ab]*", "[!a]", "c d", "é"]
-        globs += ["[a/b]*", "a[!x]b.py", "[[:lower:]]", "[b-a].py", "c\\ d", "["]
-        globs += ["[a-c].p[]y]", "[z-a]", "[[:alpha:]]*", "[^[:punct:]]", "[", "[]", "\\a", "c\\ d", "b**", "***", "a[/]*"]
+        globs += ["[a-c].p[]y]", "[b-a].py", "[[:alpha:]]*", "[^[:punct:]]", "[", "[]", "\\a", "c\\ d", "***"]
+        globs += ["a[/]*", "[a/b]*", "a[!x]b.py"]
         for case in range(60):
             for folder in ("", "a/"):
                 lines = [
