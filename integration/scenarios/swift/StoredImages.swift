@@ -8,7 +8,7 @@ struct StoredImages: PythonScenario {
     static let folder = "images"
     static let module = "stored"
     static let layout = ["north:public"]
-    static let nodes = ["north1", "north3"]
+    static let nodes = ["north1", "north2", "north3"]
     static let settings = ["limits.schedulesJobs=true"]
     static let timeLimit = Duration.seconds(1200)
 

@@ -17,7 +17,8 @@ class Follower:
     def __init__(self, cluster: Cluster, name: str, source: str, **keys: Any) -> None:
         self.cluster, self.name = cluster, name
         image = {"build": source, "follow": "1s", "test": ["/check"]} | keys
-        self.service: Service = cluster.service(name, image=image)
+        # Each delivered version must be able to decrypt the environment.
+        self.service: Service = cluster.service(name, image=image, env={"PRIVATE": "value"})
 
     def apply(self, *, wait: bool = True, status: int = 0, **keys: Any) -> str:
         options = ["--wait", "--timeout", "80s"] if wait else []
@@ -73,6 +74,7 @@ def commits(cluster: Cluster) -> None:
         for verb in ("show", "explain"):
             said = " ".join(shop.service.command(verb).split())
             expect(f"Commit {bad[:12]} is not delivered" in said and "test" in said, said)
+        expect_equal("the hints at the log", shop.delivery()["message"].count("godwit job logs"), 1)
         expect("the page is broken" in cluster.godwit("job", "logs", f"shop-build-{bad[:7]}"), "the test's output")
         expect_equal("the commits", [each["commit"] for each in shop.service.show()["versions"]], [first, second])
 
@@ -88,9 +90,14 @@ def commits(cluster: Cluster) -> None:
         repository.commit("five")
         shop.await_page("five")
 
+        target = shop.service.show()["targetVersion"]
+        shop.apply(image=shop.service.document["image"] | {"test": ["/check", "again"]})
+        expect_equal("the version after a new test", shop.service.show()["targetVersion"], target + 1)
+        expect_equal("the number of builds", len(shop.builds()), 6)
+
 
 def first_build(cluster: Cluster) -> None:
-    """`apply` refuses a wrong branch and reports a failed first build; a running service goes on meanwhile."""
+    """`apply` refuses a wrong branch and reports a failed build, while the old version runs; a restarted build counts."""
     server = GitServer(cluster, "late")
     repository = Repository(server, "late")
     bad = repository.commit("new", "broken")
@@ -104,7 +111,10 @@ def first_build(cluster: Cluster) -> None:
         expect(f"Commit {bad[:12]} is not delivered" in said, said)
         late.service.command("scale", 2, "--wait")
         expect_equal("the page", late.page(), "old")
-        repository.commit("new")
+        cancelled = repository.commit("new", "slow")
+        cluster.godwit("job", "cancel", late.await_state(cancelled, "building")["job"], "--grace", "1ms")
+        late.await_state(cancelled, "failed")
+        cluster.godwit("job", "restart", f"late-build-{cancelled[:7]}")
         late.await_page("new")
 
 
@@ -141,26 +151,35 @@ def interruptions(cluster: Cluster) -> None:
 
 
 def private_webhook(cluster: Cluster) -> None:
-    """A private repository needs its login, which reaches no log; a webhook starts the next build at once."""
+    """A login reaches no log, another user sees nothing, and the owner's webhook starts the next build at once."""
     server = GitServer(cluster, "private")
     repository = Repository(server, "private")
     first = repository.commit("one")
-    hidden = Follower(cluster, "hidden", repository.url, follow="1d")
+    hidden = Follower(cluster, "hidden", repository.url, follow="1d", args={"COLOUR": "red"})
     with server.running(), web_server(cluster, "hidden") as web:
         expect("needs a login" in hidden.apply(status=4), "a missing login is not explained")
         hidden.service.document["image"]["login"] = "git"
         cluster.godwit("secret", "set", "git", text="tester:wrong")
         expect("has refused the login" in hidden.apply(status=4), "a wrong login is not explained")
         cluster.godwit("secret", "set", "git", text=LOGIN + "\n")
-        hidden.apply()
+        done = cluster.attempt("service", "apply", "-", text=json.dumps(hidden.service.document))
+        expect("`args` are not encrypted" in " ".join((done.stdout + done.stderr).split()), str(done))
+        hidden.await_page("one")
         eventually("the listing after the build", lambda: len([r for r in server.requests() if "GET" in r]) > 6)
         time.sleep(2)
         repository.commit("two")
         hook = ["/api/v1/services/hidden/events", "--data", '{"after": "invented"}', "--user"]
         token = cluster.godwit("token", "create", "hook", "--role", "read").strip()
+        strangers = cluster.godwit("token", "create", "hook", "--role", "read", user="ada").strip()
+        answer = web.run("curl", "--noproxy", "*", "-sw", "%{http_code}", web.url + hook[0], *hook[1:], f"git:{strangers}")
+        expect(answer.endswith("404"), answer)
+        time.sleep(3)
         expect_equal("the commit before the event", hidden.delivery()["commit"], first)
         web.curl(*hook, f"git:{token}")
         hidden.await_page("two")
+    for words in (("service", "show", "hidden"), ("job", "logs", hidden.delivery()["job"])):
+        cluster.godwit(*words, user="ada", status=3)
+    expect_equal("ada's images", cluster.ask("image", "list", user="ada"), {})
     logs = [cluster.godwit("job", "logs", build["id"]) for build in hidden.builds()]
     expect(all("VERSION=" in log for log in logs), "the test has not printed its environment")
     logs += [(node.folder / "agent.log").read_text() for node in cluster.nodes.values()]
@@ -173,7 +192,8 @@ def function(cluster: Cluster) -> None:
     repository = Repository(server, "tell")
     bad = repository.commit("zero", "broken")
     image = {"build": repository.url, "follow": "1s", "test": ["/check"]}
-    document = json.dumps({"function": "tell", "image": image, "command": ["/check"], "input": "none"})
+    keys = {"command": ["/check"], "input": "none", "env": {"PRIVATE": "value"}}
+    document = json.dumps({"function": "tell", "image": image} | keys)
 
     def await_message(commit: str, words: str) -> None:
         def shown() -> str:

@@ -1,11 +1,13 @@
-"""Serves the repositories in the working folder with `git http-backend`: git_server.py ADDRESS:PORT LOGIN
+"""Serves the repositories in the working folder with `git http-backend`: git_server.py ADDRESS:PORT LOGIN [PEM]
 
 A repository whose name begins with `private` needs the login. One that begins with `old` gets git's first protocol, in
 which a client cannot ask for any commit. /moved/ADDRESS:PORT/PATH redirects to that server. Each request is logged.
+With PEM, a certificate and its key, it speaks HTTPS.
 """
 
 import base64
 import os
+import ssl
 import subprocess
 import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -50,4 +52,9 @@ class Handler(BaseHTTPRequestHandler):
 
 if __name__ == "__main__":
     address, port = sys.argv[1].split(":")
-    ThreadingHTTPServer((address, int(port)), Handler).serve_forever()
+    server = ThreadingHTTPServer((address, int(port)), Handler)
+    if sys.argv[3:]:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(sys.argv[3])
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+    server.serve_forever()

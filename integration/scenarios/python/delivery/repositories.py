@@ -25,11 +25,21 @@ class GitServer(Server):
         self.cluster = cluster
         self.address = f"{node.address if node else '10.1.0.4'}:{port}"
         self.url = f"http://{self.address}"
+        self.arguments: list[object] = [self.address, LOGIN]
+
+    def use_https(self) -> Path:
+        """Returns the server's self-signed certificate."""
+        pem = self.folder / "server.pem"
+        names = ["-subj", "/CN=git", "-addext", f"subjectAltName=IP:{self.address.partition(':')[0]}"]
+        self.run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", pem, "-out", pem, *names)
+        self.url = f"https://{self.address}"
+        self.arguments.append(pem)
+        return pem
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
-        with self.serving(sys.executable, "-B", HERE / "git_server.py", self.address, LOGIN):
-            eventually("the git server", lambda: self.curl("/moved/ready", "--include"))
+        with self.serving(sys.executable, "-B", HERE / "git_server.py", *self.arguments):
+            eventually("the git server", lambda: self.curl("/moved/ready", "--include", "--insecure"))
             yield
 
     def requests(self) -> list[str]:

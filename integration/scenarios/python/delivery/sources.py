@@ -6,6 +6,7 @@ from typing import Any
 from cluster import Cluster
 from delivery.repositories import LOGIN, GitServer, Repository
 from expectations import expect, expect_equal
+from images.jobs import restart
 
 
 def build(cluster: Cluster, name: str, source: str, *, succeeds: bool = True, **keys: Any) -> str:
@@ -78,4 +79,23 @@ def contents(cluster: Cluster) -> None:
         expect("is larger than" in said, said)
 
 
-CHECKS = (references, addresses, contents)
+def https(cluster: Cluster) -> None:
+    """A server's certificate must be trusted by the node, and a redirect from HTTPS to HTTP is not followed."""
+    server, plain = GitServer(cluster, "secure"), GitServer(cluster, "plain", port=8001)
+    certificate = server.use_https()
+    repository = Repository(server, "private")
+    commit = repository.commit("one")
+    cluster.godwit("secret", "set", "git", text=LOGIN)
+    with server.running(), plain.running():
+        said = build(cluster, "untrusted", repository.url, login="git", succeeds=False)
+        expect("certificate" in said, said)
+        for node in cluster.nodes:
+            restart(cluster, node, variables=(f"SSL_CERT_FILE={certificate}",))
+        build(cluster, "trusted", repository.url, login="git")
+        expect_equal("the commit", cluster.ask("image", "show", "trusted")["image"]["commit"], commit)
+        build(cluster, "downgraded", f"{server.url}/moved/{plain.address}/app", succeeds=False)
+        expect(any("/moved/" in line for line in server.requests()), "the redirect was not asked for")
+        expect_equal("the requests over HTTP", plain.requests(), [])
+
+
+CHECKS = (references, addresses, contents, https)

@@ -70,7 +70,10 @@ def no_image(cluster: Cluster) -> None:
             largest.write_bytes(noise(1))
         store(cluster, name, folder)
         expect_in("holds no image", refusal(cluster, name))
-    expect(cluster.attempt("image", "remove", "missing").returncode, "a data set that is no image was removed")
+    expect_in("holds no image", cluster.attempt("image", "remove", "missing").stderr)
+    word_image(cluster, "missing", "whole")
+    expect_in("missing@1 holds no image", cluster.attempt("image", "remove", "missing").stderr)
+    cluster.godwit("image", "remove", "missing@2")
 
 
 def awaited_image(cluster: Cluster) -> None:
@@ -95,7 +98,7 @@ def kinds_of_work(cluster: Cluster) -> None:
     schedule = Job(cluster, image, "cat /word", schedule={"when": "R1//PT1M"})
     eventually("a run", lambda: cluster.godwit("job", "logs", f"{schedule.name}[1]").strip() == "kind")
     service = cluster.service("stored", image=image).begin()
-    expect_in("dataset://kinds@1", service.command("show"))
+    expect_in("dataset://kinds@1", service.command("history"))
     function = {"function": "reader", "image": image, "command": ["/bin/sh", "-c", "cat /word >$TMP_OUTPUT_DIR/r"]}
     cluster.godwit("function", "apply", "-", text=json.dumps(function))
     expect_in("kind", cluster.godwit("function", "call", "reader", __file__))
@@ -220,14 +223,15 @@ def scanned(cluster: Cluster, name: str) -> dict[str, object]:
 
 
 def scans(cluster: Cluster) -> None:
-    """Scans follow new images and new advisories; a rule refuses severe findings, and whatever is not scanned."""
+    """Scans follow new images and advisories, under any leader; a rule refuses severe findings and unscanned images."""
     if not SCANNER.exists():
         note("not tried: scans (install micromamba, and run `integration/test prerequisites`)")
         return
     for image in cluster.ask("image", "list").get("images", []):
-        cluster.godwit("image", "remove", image["id"].partition("@")[0], "--force")
+        cluster.godwit("dataset", "remove", image["id"].partition("@")[0], "--force")
+    path = f"PATH={SCANNER}:{os.environ['PATH']}"
     for node in cluster.nodes:
-        restart(cluster, node, variables=(f"PATH={SCANNER}:{os.environ['PATH']}",))
+        restart(cluster, node, variables=(path,))
     image = package_image(cluster, "scanned", 1)
     expect_in("not scanned", cluster.godwit("image", "list"))
     publish_advisories(cluster, PyPI={"foo": MEDIUM})
@@ -248,9 +252,16 @@ def scans(cluster: Cluster) -> None:
         word_image(cluster, "bare", "bare")
         expect_in("recognizes no packages", refusal(cluster, "bare"))
     job = scanned(cluster, "scanned")["job"]
+    for words in (("image", "scan", "scanned"), ("image", "show", "scanned"), ("job", "logs", job)):
+        cluster.godwit(*words, user="ada", status=3)
     expect_in("nobody may enter", " ".join(cluster.attempt("job", "exec", job, "--", "sh").stderr.split()))
     # Without any finding, osv-scanner fails if it lacks advisories.
+    eventually("three voters", lambda: len(cluster.ask("status")["voters"]) == 3, 120)
+    leader = cluster.leader()
     publish_advisories(cluster, PyPI={"other": CRITICAL})
+    leader.kill()
+    eventually("another leader", lambda: cluster.leader() is not leader)
+    leader.start(within=["env", path])
     expect_in("Debian/all.zip", str(scanned(cluster, "scanned")["problem"]))
 
 
