@@ -58,7 +58,7 @@ struct RecipeTests {
             ["requirements.txt", "pyproject.toml"]
         ),
         (["pyproject.toml": "[project]\nname = 'a'", "README.md": ""], ["pyproject.toml"]),
-        (["pyproject.toml": "[tool.ruff]"], []),
+        (["pyproject.toml": "[tool.ruff]"], []), (["Requirements.TXT": "numpy"], ["Requirements.TXT"]),
         (["environment.yml": "dependencies: [numpy, {pip: [-r r.txt]}]", "r.txt": "a"], ["environment.yml", "r.txt"]),
         (
             ["Dockerfile": "FROM a\nCOPY req*.txt conf /x/", "requirements.txt": "", "conf/a": "", "b.txt": ""],

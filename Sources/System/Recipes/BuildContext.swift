@@ -50,6 +50,13 @@ struct BuildContext {
 
     func isFile(_ path: String) -> Bool { resolve(path).flatMap { entries[$0.path] }?.isFile == true }
 
+    /// The file with this name at the top, in any case, as Windows and macOS would find it.
+    func file(named name: String) -> String? {
+        if isFile(name) { return name }
+        let wanted = name.lowercased()
+        return entries.keys.filter { $0.utf8.count == name.utf8.count && $0.lowercased() == wanted && isFile($0) }.min()
+    }
+
     func isFolder(_ path: String) -> Bool { resolve(path) != nil && !isFile(path) }
 
     /// The paths that give `path` its content: itself, what is below it, and the links on the way.

@@ -61,14 +61,15 @@ struct GeneratedRecipe {
 
     private mutating func readDependencies(_ given: String?, _ read: (String) async throws -> [UInt8]) async throws {
         let present = ["environment.yml", "environment.yaml", "requirements.txt", "pyproject.toml"]
-            .filter(context.isFile)
-        if context.isFile("pyproject.toml") {
-            pythonVersion = PythonProject(try await context.text(of: "pyproject.toml", read)).pythonVersion
-            if pythonVersion != nil { paths.formUnion(context.closure(of: "pyproject.toml")) }
+            .compactMap(context.file)
+        if let file = context.file(named: "pyproject.toml") {
+            pythonVersion = PythonProject(try await context.text(of: file, read)).pythonVersion
+            if pythonVersion != nil { paths.formUnion(context.closure(of: file)) }
         }
         guard let file = given ?? present.first, file != "apt.txt" else { return }
         let content = try await context.text(of: file, read)
-        if file.hasSuffix(".toml") {
+        let name = file.lowercased()
+        if name.hasSuffix(".toml") {
             let project = PythonProject(content)
             guard project.describesProject || given != nil else { return }
             projectNeedsGit = content.contains(/@\s*git\+/)
@@ -78,7 +79,7 @@ struct GeneratedRecipe {
             } else {
                 dependencyTable = content
             }
-        } else if file.hasSuffix(".yml") || file.hasSuffix(".yaml") {
+        } else if name.hasSuffix(".yml") || name.hasSuffix(".yaml") {
             let environment = try CondaEnvironment(content, named: file)
             for (line, number) in environment.pipLines {
                 try await requirements.add(line: line, at: (file, number), read)
@@ -88,8 +89,8 @@ struct GeneratedRecipe {
                     "\(file) lists packages of Windows or macOS. Make it with `conda env export --from-history`."
                 )
             }
-            if present.contains("requirements.txt"), !requirements.paths.contains("requirements.txt") {
-                warnings.append("requirements.txt is not used. Add `-r requirements.txt` under `pip:` in \(file).")
+            if let list = context.file(named: "requirements.txt"), !requirements.paths.contains(list) {
+                warnings.append("\(list) is not used. Add `-r \(list)` under `pip:` in \(file).")
             }
             conda = environment
         } else {
@@ -110,8 +111,7 @@ struct GeneratedRecipe {
     }
 
     private mutating func readSystemPackages(_ read: (String) async throws -> [UInt8]) async throws -> [String] {
-        let file = "apt.txt"
-        guard context.isFile(file) else { return [] }
+        guard let file = context.file(named: "apt.txt") else { return [] }
         use(file)
         return try await words(in: file, read).map { word, line in
             guard word.wholeMatch(of: /[a-z0-9][A-Za-z0-9+.:=~*\/-]*/) != nil else {

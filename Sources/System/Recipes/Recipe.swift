@@ -52,7 +52,7 @@ package struct Recipe: Sendable {
         var defining: Set<String>
         var readsAllFiles = false
         var ignoreFiles = [".containerignore", ".dockerignore"]
-        if let file = options.file ?? ["Dockerfile", "Containerfile", "dockerfile"].first(where: context.isFile),
+        if let file = options.file ?? ["Dockerfile", "Containerfile"].compactMap(context.file).first,
             !Self.isListOfDependencies(file)
         {
             guard options.base == nil else {
