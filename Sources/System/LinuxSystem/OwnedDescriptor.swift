@@ -65,12 +65,10 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
     /// Reads up to `capacity` bytes at the current position; an empty array is the end of the file.
     package borrowing func read(upTo capacity: Int) throws(SystemError) -> [UInt8] {
         let rawDescriptor = rawValue
-        var bytes = [UInt8](repeating: 0, count: capacity)
-        let count = try retrying("read", "") {
-            unsafe bytes.withUnsafeMutableBytes { unsafe Glibc.read(rawDescriptor, $0.baseAddress, $0.count) }
+        // Zeroing a large buffer would take longer than reading a small file into it.
+        return try unsafe [UInt8](unsafeUninitializedCapacity: capacity) { buffer, count throws(SystemError) in
+            count = try retrying("read", "") { unsafe Glibc.read(rawDescriptor, buffer.baseAddress, capacity) }
         }
-        bytes.removeLast(capacity - count)
-        return bytes
     }
 
     /// Writes all bytes at the current position, in as many calls as it takes.
