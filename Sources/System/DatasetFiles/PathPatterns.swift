@@ -138,7 +138,9 @@ package struct PathPatterns: Sendable {
 
     /// The lines that are neither empty nor comments, without a byte order mark and carriage returns.
     private static func lines(of text: [UInt8]) -> [ArraySlice<UInt8>] {
-        text.dropFirst(text.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0).split(separator: UInt8(ascii: "\n"))
+        // A carriage return can be part of a pattern, as in `Icon[\r]`, so it ends lines only if nothing else does.
+        let end = text.contains(UInt8(ascii: "\n")) ? UInt8(ascii: "\n") : UInt8(ascii: "\r")
+        return text.dropFirst(text.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0).split(separator: end)
             .map { $0.last == UInt8(ascii: "\r") ? $0.dropLast() : $0 }
             .filter { !$0.isEmpty && $0.first != UInt8(ascii: "#") }
     }

@@ -91,8 +91,9 @@ class Patterns:
         text = file.read_bytes()
         # Windows PowerShell writes UTF-16, or appends it without a mark.
         text = text.decode("utf-16", "replace").encode() if text[:2] in (b"\xff\xfe", b"\xfe\xff") else text
-        lines = text.removeprefix(b"\xef\xbb\xbf").replace(b"\0", b"").decode(errors="replace").split("\n")
-        return (Patterns(lines, _base(folder)),)
+        lines = text.removeprefix(b"\xef\xbb\xbf").replace(b"\0", b"").decode(errors="replace")
+        # A carriage return can be part of a pattern, as in Icon[\r], so it ends lines only if nothing else does.
+        return (Patterns(lines.split("\n" if "\n" in lines else "\r"), _base(folder)),)
 
     def excludes(self, path: Path, is_folder: bool) -> bool | None:
         """None if no line matches."""
