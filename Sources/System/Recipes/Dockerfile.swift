@@ -7,6 +7,8 @@ import JobModel
 /// ``text`` is the file as buildah gets it: without the stages after the target, with the local names of its bases, and
 /// with the BuildKit syntax replaced that Debian 12's buildah lacks.
 struct Dockerfile {
+    /// The start of the instruction that precedes each RUN which mounts files.
+    static let mountMark = "ARG GODWIT_MOUNTED="
     private static let baseLimit = 64
     /// Beyond this many sources all files count as read, which bounds the time for matching them.
     private static let sourceLimit = 256
@@ -129,7 +131,7 @@ struct Dockerfile {
         // An earlier stage may depend on everything up to here.
         let content = context.closure(of: mountsStage ? paths : paths(of: mounted))
         let settings = mountsStage ? [text] + given.map { "\($0)=\($1)" }.sorted() : []
-        text += "ARG GODWIT_MOUNTED=\(try context.digest(of: content, with: settings).prefix(24))\n"
+        text += "\(Self.mountMark)\(try context.digest(of: content, with: settings).prefix(24))\n"
     }
 
     private mutating func readRun(_ instruction: inout Instruction) throws {

@@ -42,6 +42,9 @@ package struct Recipe: Sendable {
     /// Sentences about what may surprise the user.
     package let warnings: [String]
 
+    /// Whether a step of the user's Dockerfile mounts files of the context or of a stage.
+    package var mountsFiles: Bool { dockerfile.contains(Dockerfile.mountMark) }
+
     /// Finds the recipe of a source; `read` gets paths of the manifest, and only those of a few small files.
     ///
     /// - Throws: ``RecipeError``, or the error of `read`.

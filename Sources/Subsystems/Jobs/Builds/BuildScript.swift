@@ -93,7 +93,18 @@ struct BuildScript {
         if let commit { words += ["--label", "\(Self.commitLabel)=\(commit)"] }
         if recipe.ignoreRules != nil { words += ["--ignorefile", Self.ignorePath] }
         if recipe.files != nil { words += volumes + ["-v", "/godwit/context:\(Recipe.contextFolder):ro"] }
-        return words + ["-f", "/godwit/Dockerfile", context]
+        return words + ["-f", "/godwit/Dockerfile"]
+    }
+
+    private var buildCommands: [String] {
+        let build = "buildah build $limits \(line(buildArguments))"
+        guard recipe.mountsFiles else { return ["\(build) \(context.quotedForShell)"] }
+        // Newer versions of buildah open a mounted file for writing, so they need a copy of the read-only context.
+        return [
+            "copy=$(buildah from scratch)", "trap 'buildah rm \"$copy\" >/dev/null' EXIT",
+            "buildah copy -q \"$copy\" \(context.quotedForShell) /", "writable=$(buildah mount \"$copy\")",
+            "\(build) \"$writable\"", "trap - EXIT", "buildah rm \"$copy\" >/dev/null",
+        ]
     }
 
     private var testCommands: [String] {
@@ -144,7 +155,7 @@ struct BuildScript {
             printf 'Building from %s.\\n' \(recipe.summary.quotedForShell)
             ln -s \(context.quotedForShell) /godwit/context
             \(bases.joined(separator: "\n"))
-            buildah build $limits \(line(buildArguments))
+            \(buildCommands.joined(separator: "\n"))
             read -r image </tmp/id || :
             \(testCommands.joined(separator: "\n"))
             cd \(BuildSettings.layoutFolder)
