@@ -1,6 +1,7 @@
 """The checks of ImageBuilds."""
 
 import functools
+import gzip
 import hashlib
 import http.server
 import io
@@ -9,6 +10,7 @@ import json
 import os
 import re
 import shutil
+import statistics
 import subprocess
 import tarfile
 import threading
@@ -150,7 +152,7 @@ COPY --chown=nobody . /app
 USER nobody
 FROM missing:image
 """
-    files: Files = {"sub/build/Dockerfile.x": text, "sub/.dockerignore": "ignored", "sub/ignored": "", "sub/a": "one"}
+    files: Files = {"sub/build/Dockerfile.x": text, "sub/.dockerignore": "\ufeffignored\r\n", "sub/ignored": "", "sub/a": "one"}
     arguments = {"TAG": "3.12-slim", "WORD": "it's"}
     options = {"folder": "sub", "file": "build/Dockerfile.x", "target": "wanted", "args": arguments, "key": "a" * 64}
     first = Build(cluster, files, options)
@@ -166,6 +168,30 @@ FROM missing:image
     expect_equal("the downloads after the second build", again, downloads)
     other = Build(cluster, files, options, user="ada").layers()
     expect(other[:2] == before[:2] and other[-2] != before[-2], "two users share a cache, or differ in the base")
+
+
+def mounts(cluster: Cluster) -> None:
+    """A step is repeated when a file changes that it mounts, from the context or from a stage."""
+    text = """FROM scratch AS stage
+COPY word /
+FROM python:3.12-slim
+RUN --mount=type=bind,source=word,target=/word cat /word >/seen
+"""
+    for recipe in (text, text.replace("source=word", "from=stage,source=word")):
+        for word in ("one", "two"):
+            expect_equal("the file", Build(cluster, {"Dockerfile": recipe, "word": word}).run("cat /seen"), word)
+
+
+def without_shell(cluster: Cluster) -> None:
+    """A test gets the job's variables in an image that has only its program."""
+    text = "FROM scratch\nCOPY --from=python:3.12-slim /bin/busybox /env"
+    variables = {"TMPDIR": "/it's, $gone", "EMPTY": ""}
+    build = Build(cluster, {"Dockerfile": text}, {"test": ["/env"]}, env=variables)
+    build.end()
+    log = build.log()
+    for name, value in variables.items():
+        expect_in(f"\n{name}={value}\n", log)
+    expect("GODWIT_VALUE" not in log, f"the test sees how its variables were passed: {log}")
 
 
 def requirements(cluster: Cluster) -> None:
@@ -248,9 +274,7 @@ def conda(cluster: Cluster) -> None:
             tar.add(package / name, name)
     facts |= {"size": archive.stat().st_size, "sha256": hashlib.sha256(archive.read_bytes()).hexdigest()}
     write(folder, {"noarch/repodata.json": json.dumps({"packages": {archive.name: facts}})})
-    tools = programs_layer(
-        program, "/etc/ssl/certs/ca-certificates.crt", **{"bin/micromamba": Path(program).read_bytes()}
-    )
+    tools = programs_layer(program, **{"bin/micromamba": Path(program).read_bytes()})
     base = serve_python_base(cluster).push("conda", python_layer(), tools).removeprefix("docker://")
     text = f"channels: ['{url}', nodefaults]\ndependencies: [greet>=1]\nvariables: {{WORD: 'a \"$b'}}"
     expect_equal("its program", Build(cluster, {"environment.yml": text}, {"base": base}).run("greet"), 'a "$b')
@@ -272,7 +296,7 @@ def failures(cluster: Cluster) -> None:
     tested = Build(cluster, {"a": ""}, {"test": test}, env={"A": "c"})
     expect_in("AssertionError: the reason", tested.end("failed"))
     for failed in (build, tested):
-        expect_equal("its images", cluster.ask("image", "list", failed.name), {})
+        expect_in("no version", cluster.godwit("image", "list", failed.name, status=3))
     expect_in("requirements.txt, line 2", Build(cluster, {"requirements.txt": "\n-r gone"}).end("failed"))
     expect_in("python:gone could not be fetched", Build(cluster, {"Dockerfile": "FROM python:gone"}).end("failed"))
 
@@ -340,37 +364,67 @@ def build_nodes(cluster: Cluster) -> None:
     build.end()
 
 
+def without_network(cluster: Cluster) -> None:
+    """While the cluster network is disabled, local wheels are installed, and a download fails with the remedy."""
+    serve_python_base(cluster)
+    cluster.admin("network", "disable")
+    try:
+        Build(cluster, wheel("one") | {"requirements.txt": "-f wheels\none"}).end()
+        folder = write(cluster.folder / "offline", {"requirements.txt": "numpy"})
+        done = cluster.attempt("image", "build", folder)
+        before, _, after = done.stderr.partition("STEP 1/")
+        expect_in("godwit network enable", before)
+        expect_in("The build had no network", after)
+        expect(done.returncode != 0 and "Retrying" not in after, f"pip has tried again: {after}")
+        note(done.stderr)
+    finally:
+        cluster.admin("network", "enable")
+
+
+def plain_buildah(folder: Path) -> tuple[float, float]:
+    """The seconds that buildah takes with empty storage for a build, and for writing the image as Godwit stores it."""
+    storage = folder.with_suffix(".plain")
+    # The mount namespace removes what buildah leaves mounted.
+    buildah = ["unshare", "--mount", "buildah", "--storage-driver", "overlay"]
+    buildah += ["--root", f"{storage}/root", "--runroot", f"{storage}/run"]
+
+    def seconds(*words: str | Path) -> float:
+        began = time.monotonic()
+        subprocess.run([*buildah, *words], check=True, capture_output=True)
+        return time.monotonic() - began
+
+    built = seconds("build", "--isolation", "chroot", "--layers", "--tls-verify=false", "-t", "plain", folder)
+    return built, seconds("push", "--disable-compression", "plain", f"dir:{storage}/image")
+
+
 def speed(cluster: Cluster) -> None:
-    """Compares a user's first build with plain buildah on the same Dockerfile, base and registry."""
+    """Measures `godwit image build` and plain buildah in turns, on the same Dockerfile with a base that is new to both."""
     registry = serve_python_base(cluster)
+    # A node copies buildah once, for its first build ever.
+    for node in cluster.nodes:
+        Build(cluster, {"Dockerfile": "FROM scratch\nCOPY . /"}, constraints={"node": node}).end()
     steps = "COPY . /project\nRUN pip install --no-index -f /project/wheels one && python3 -m compileall -qf /usr/lib\n"
-    files = wheel("one") | {"Dockerfile": f"FROM {registry.address}/app:3.12-slim\n{steps}"}
-    Build(cluster, {"Dockerfile": "FROM scratch\nCOPY . /"}).end()
-    began = time.monotonic()
-    build = Build(cluster, files, user="ada", pull="always")
-    build.end()
-    own = time.monotonic() - began
-    storage = cluster.folder / "plain"
-    command = [
-        "buildah",
-        "--root",
-        storage / "root",
-        "--runroot",
-        storage / "run",
-        "--storage-driver",
-        "overlay",
-        "build",
-    ]
-    command += ["--isolation", "chroot", "--layers", "--tls-verify=false", "-t", f"oci:{storage}/image"]
-    began = time.monotonic()
-    subprocess.run(["unshare", "--mount", *command, cluster.folder / build.name], check=True, capture_output=True)
-    plain = time.monotonic() - began
-    note(f"a first build took {own:.1f} s, and plain buildah {plain:.1f} s: {own / plain:.2f} times")
+    ratios = []
+    for turn in range(1, 4):
+        # The padding gives the layer another digest.
+        base = registry.push(f"speed{turn}", python_layer() + gzip.compress(bytes(512 * turn)))
+        text = f"FROM {base.removeprefix('docker://')}\n{steps}"
+        folder = write(cluster.folder / f"speed{turn}", wheel("one") | {"Dockerfile": text})
+        built, written = plain_buildah(folder)
+        began = time.monotonic()
+        cluster.godwit("image", "build", folder)
+        own = time.monotonic() - began
+        note(f"Godwit took {own:.1f} s; buildah {built:.1f} s to build, and {written:.1f} s to write the image")
+        ratios.append((own / (built + written), own / built))
+    whole, alone = map(statistics.median, zip(*ratios, strict=True))
+    note(f"a first build takes {whole:.2f} times as long as buildah's, or {alone:.2f} times without its writing")
 
 
 CHECKS = [
     speed,
     dockerfile,
+    mounts,
+    without_shell,
     requirements,
     project_file,
     system_packages,
@@ -380,4 +434,5 @@ CHECKS = [
     bases,
     disk,
     build_nodes,
+    without_network,
 ]

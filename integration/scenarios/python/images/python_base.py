@@ -16,6 +16,7 @@ from images.registry import Registry, registry_of
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "godwit"
 PYTHON = Path("/usr/bin/python3").resolve()
+AUTHORITIES = Path("/etc/ssl/certs/ca-certificates.crt")
 PACKAGES = ("pip", "setuptools", "pkg_resources", "_distutils_hack", "distutils-precedence", "wheel")
 # Binary wheels expect these of every system.
 LIBRARIES = ("libstdc++.so.6", "libgcc_s.so.1", "libpthread.so.0", "libdl.so.2", "librt.so.1", "libutil.so.1")
@@ -42,7 +43,7 @@ def _archive() -> bytes:
 
     content = io.BytesIO()
     with tarfile.open(fileobj=content, mode="w", dereference=True) as tar:
-        for path in (PYTHON, library, *sorted(installed), *sorted(shared)):
+        for path in (PYTHON, library, AUTHORITIES, *sorted(installed), *sorted(shared)):
             tar.add(path, filter=wanted)
         for name, target in links.items():
             entry = tarfile.TarInfo(name)
