@@ -11,8 +11,13 @@ from projects.built_images import compose, from_git, schedule, service, workflow
 from projects.workstation import Project, python_project
 
 FETCH = ("--fetch", "results", "--")
-SLOW_BUILD = "FROM python:3.12-slim\nRUN echo building && sleep 6\n"
 WRITE = "mkdir -p results; cat code > results/code; echo started; sleep $0; echo $1 > results/$1"
+
+
+def slowly_built(cluster: Cluster, name: str, code: str) -> Project:
+    # With the name in the step, the build cannot take it from the cache of another check's build.
+    dockerfile = f"FROM python:3.12-slim\nRUN echo building && sleep 6 && echo {name}\n"
+    return python_project(cluster, name, {"Dockerfile": dockerfile, "code": code})
 
 
 def state(folder: Project, job: str) -> str:
@@ -41,7 +46,7 @@ def changed_line(cluster: Cluster) -> None:
 
 def closed_laptop(cluster: Cluster) -> None:
     """No hang-up, shutdown or closed pipe cancels a run or its build, and the job resumes from a checkpoint."""
-    folder = python_project(cluster, "closed", {"Dockerfile": SLOW_BUILD, "code": "1"})
+    folder = slowly_built(cluster, "closed", "1")
     jobs = {}
     for end in ("SIGHUP", "SIGTERM", "SIGKILL"):
         with folder.start("run", "--project", ".", "--deadline", "1h", *FETCH, "sh", "-c", WRITE, 0, end) as run:
@@ -68,7 +73,7 @@ def closed_laptop(cluster: Cluster) -> None:
 
 def two_at_once(cluster: Cluster) -> None:
     """Two runs in one folder share a build, and keep their code and results apart."""
-    folder = python_project(cluster, "twice", {"Dockerfile": SLOW_BUILD, "code": "old"})
+    folder = slowly_built(cluster, "twice", "old")
     with folder.start("run", "--project", ".", *FETCH, "sh", "-c", WRITE, 8, "slow") as slow:
         name = slow.await_job()
         folder.write({"code": "new"})
@@ -83,7 +88,7 @@ def two_at_once(cluster: Cluster) -> None:
 
 def interrupted(cluster: Cluster) -> None:
     """Ctrl-C cancels the job but not its build, and a cancelled program's results can be fetched."""
-    folder = python_project(cluster, "stopped", {"Dockerfile": SLOW_BUILD, "code": "1"})
+    folder = slowly_built(cluster, "stopped", "1")
     for is_started in (False, True):
         with folder.start("run", "--project", ".", "--stop-timeout", "1s", *FETCH, "sh", "-c", WRITE, 99, "x") as run:
             job = run.await_job()
