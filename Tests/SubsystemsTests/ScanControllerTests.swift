@@ -25,11 +25,13 @@ struct ScanControllerTests {
         )
         registration.speaks = 11
         try apply(.node(.registerNode(registration)))
+        if let raise = state.versionRaise(for: .imageFacts) { try apply(raise) }
         for name in ["a", "b", "c"] {
             var first = version("1")
             first.image = ImageFacts(digest: "sha256:\(name)")
             let dataset = Dataset(name: DatasetID(rawValue: name), owner: ada, created: .epoch)
-            try apply(.dataset(.createDataset(dataset, first: first)))
+            try apply(.dataset(.createDataset(dataset, first: nil)))
+            try apply(.dataset(.addDatasetVersion(first, name: dataset.name, by: ada, time: .epoch)))
         }
         try apply(.dataset(.createDataset(Dataset(name: osv, owner: olga, created: .epoch), first: version("1"))))
     }
