@@ -70,8 +70,8 @@ extension JobKey {
         JobKey("route[].host", "a host name: `shop.example.org`").help("routes HTTP requests for this host"),
         JobKey("route[].path", "a path: `/api`", default: "`/`")
             .help("only requests for this path and those below it; the path is passed on unchanged"),
-        JobKey("route[].tls", "`cluster`, or the key below", default: "no HTTPS")
-            .help("serves HTTPS; `cluster` uses a certificate from the cluster's CA"),
+        JobKey("route[].tls", "`acme`, `cluster`, or the key below", default: "no HTTPS")
+            .help("serves HTTPS, with a certificate from an ACME server such as Let's Encrypt, or the cluster's CA"),
         JobKey("route[].tls.secret", "the name of a secret").help("holds the certificate chain and its key in PEM"),
         JobKey("route[].tcp", "1 to 65535").help(
             "routes TCP connections to this port of the ingress nodes, instead of `host`"

@@ -198,10 +198,12 @@ extension JobSpecificationParser {
 
     private mutating func certificate(_ node: DocumentNode, _ path: String) -> ServiceRoute.Certificate? {
         if case .scalar("cluster", _) = node.content { return .cluster }
+        if case .scalar("acme", _) = node.content { return .acme }
         if case .mapping = node.content, let secret = reader.mapping(node, path: path)?["secret"] {
             return secretName(secret, "\(path).secret").map(ServiceRoute.Certificate.secret)
         }
-        reader.report(node.position, path, "write tls: cluster, or tls: {secret: NAME} for a certificate of your own")
+        let choices = "tls: acme, tls: cluster, or tls: {secret: NAME} for a certificate of your own"
+        reader.report(node.position, path, "write \(choices)")
         return nil
     }
 

@@ -36,6 +36,7 @@ extension ServiceRoute {
                 switch certificate {
                 case .secret(let name)?: .mapping([("secret", .text(name))])
                 case .cluster?: .text("cluster")
+                case .acme?: .text("acme")
                 case nil: nil
                 }
             return .mapping([("host", .text(host)), ("path", path == "/" ? nil : .text(path)), ("tls", tls)])

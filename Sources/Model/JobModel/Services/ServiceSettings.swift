@@ -49,6 +49,13 @@ extension JobSpecification {
 extension ServiceSettings {
     /// Whether the image's `HEALTHCHECK` is part of the readiness check; work spaces run images in their own way.
     package var usesImageHealthCheck: Bool { readiness == nil && port != nil && workspace == nil }
+
+    /// The host names of the routes with `tls: acme`, each once.
+    package var acmeHosts: [String] {
+        var hosts: [String] = []
+        for case .http(let host, _, .acme?) in routes where !hosts.contains(host) { hosts.append(host) }
+        return hosts
+    }
 }
 
 /// A readiness or liveness check, which the instance's node runs.
@@ -106,6 +113,8 @@ package enum ServiceRoute: Sendable, Codable, Equatable {
         case secret(String)
         /// Issued by the cluster's CA.
         case cluster
+        /// Ordered and renewed by the leader, from a CA that speaks ACME.
+        case acme
     }
 
     /// Requests for a host name whose path is, or is below, `path`; without a certificate there is no HTTPS.
