@@ -41,7 +41,7 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "files": [["text": "hunter2", "to": "/a"]]],
         ["name": "a", "image": "/i", "files": [["from": "https://example.org/a?hunter2", "to": "/a"]]],
         ["name": "a", "image": "/i", "array": ["indices": "1-9", "reuse": true]],
-        ServiceFileTests.whole, FunctionFileTests.whole,
+        ServiceFileTests.whole, RouteFileTests.whole, FunctionFileTests.whole,
         ["function": "a", "image": "/i", "trigger": ["s3": "s3://b/in", "login": "key"], "retries": ["limit": 0]],
         ["function": "a", "service": "model", "servicePath": "/predict", "trigger": ["dicom": "http://pacs:8042"]],
         [

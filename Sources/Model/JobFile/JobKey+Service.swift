@@ -69,7 +69,7 @@ extension JobKey {
             .setting(\.routes, ValueFormat(read: { $0.routes($1, $2) }, write: { .list($0.map(\.document)) })),
         JobKey("route[].host", "a host name: `shop.example.org`").help("routes HTTP requests for this host"),
         JobKey("route[].path", "a path: `/api`", default: "`/`")
-            .help("only requests for this path and those below it; the path is passed on unchanged"),
+            .help("only requests for this path and those below it"),
         JobKey("route[].tls", "`acme`, `cluster`, or the key below", default: "no HTTPS")
             .help("serves HTTPS, with a certificate from an ACME server such as Let's Encrypt, or the cluster's CA"),
         JobKey("route[].tls.secret", "the name of a secret").help("holds the certificate chain and its key in PEM"),
@@ -78,6 +78,26 @@ extension JobKey {
         ),
         JobKey("route[].proxyProtocol", "`true` or `false`", default: "`false`")
             .help("with `tcp`, sends the client's address in the PROXY protocol"),
+        JobKey("route[].port", "1 to 65535", default: "`port`").since(11)
+            .help("the port of the instances that this route leads to"),
+        JobKey("route[].allow", "at most 64 IP addresses or networks: `10.0.0.0/8`", default: "all clients").since(11)
+            .help("only clients with these addresses may use the route"),
+        JobKey("route[].login", "the keys below", default: "none").since(11)
+            .help("only you and these people may use the route, after signing in to the cluster; needs `tls`"),
+        JobKey("route[].login.users", "at most 64 names").since(11)
+            .help("the users who are admitted"),
+        JobKey("route[].login.accounts", "at most 64 names").since(11)
+            .help("the accounts whose members are admitted"),
+        JobKey("route[].redirect", "`true` or `false`", default: "`false`").since(11)
+            .help("redirects plain HTTP to HTTPS, as `login` always does"),
+        JobKey("route[].sticky", "`true` or `false`", default: "`false`").since(11)
+            .help("sticky sessions: a cookie keeps each client on one instance"),
+        JobKey("route[].http2", "`true` or `false`", default: "`false`").since(11)
+            .help("the proxy speaks HTTP/2 without TLS to the instances, as gRPC requires"),
+        JobKey("route[].stripPrefix", "`true` or `false`", default: "`false`").since(11)
+            .help("removes `path` from each request, and sends it as `X-Forwarded-Prefix`"),
+        JobKey("route[].timeout", "duration, `1s` to `1d`", default: "`5m`; `1d` with `tcp`").since(11)
+            .help("how long an instance, or a TCP connection, may be silent"),
     ]
 
     private static let updates: [JobKey] = [

@@ -133,80 +133,6 @@ extension JobSpecificationParser {
         return nil
     }
 
-    // MARK: Routes
-
-    mutating func routes(_ node: DocumentNode, _ path: String) -> [ServiceRoute]? {
-        guard node.oneOrSeveral.count <= ServiceRoute.countLimit else {
-            reader.report(node.position, path, "a service has at most \(ServiceRoute.countLimit) routes; remove some")
-            return nil
-        }
-        var routes = [ServiceRoute]()
-        var claims = Set<String>()
-        for (index, element) in node.oneOrSeveral.enumerated() {
-            guard let mapping = reader.mapping(element, path: "\(path)[\(index)]"), let route = route(mapping) else {
-                continue
-            }
-            let claim =
-                switch route {
-                case .http(let host, let path, _): host + path
-                case .tcp(let port, _): "port \(port)"
-                }
-            if !claims.insert(claim).inserted {
-                reader.report(element.position, mapping.path, "there are two routes for \(claim); keep one of them")
-            }
-            routes.append(route)
-        }
-        return routes
-    }
-
-    private mutating func route(_ mapping: DocumentMapping) -> ServiceRoute? {
-        switch (mapping["host"], mapping["tcp"]) {
-        case (let node?, nil):
-            refuse(mapping, keys: ["proxyProtocol"], "belongs to a tcp route; HTTP requests carry X-Forwarded-For")
-            guard let host = reader.text(node, path: mapping.path("host"), expected: "a host name")?.lowercased() else {
-                return nil
-            }
-            if !ServiceRoute.isHost(host) {
-                let remedy = "write one such as shop.example.org, without a scheme, port, path or wildcard"
-                reader.report(node.position, mapping.path("host"), "this is not a host name; \(remedy)")
-            }
-            let path = mapping["path"].flatMap { routePath($0, mapping.path("path")) } ?? "/"
-            return .http(
-                host: host,
-                path: path,
-                certificate: mapping["tls"].flatMap { certificate($0, mapping.path("tls")) }
-            )
-        case (nil, let node?):
-            refuse(mapping, keys: ["path", "tls"], "belongs to a route with a host")
-            let flag = mapping["proxyProtocol"].flatMap { reader.flag($0, path: mapping.path("proxyProtocol")) }
-            let port = reader.integer(node, path: mapping.path("tcp"), in: Self.portRange)
-            return port.map { .tcp(port: $0, sendsProxyProtocol: flag ?? false) }
-        default:
-            let examples = "{host: shop.example.org} or {tcp: 5432}"
-            reader.report(mapping.position, mapping.path, "write exactly one of host and tcp, as in \(examples)")
-            return nil
-        }
-    }
-
-    private mutating func routePath(_ node: DocumentNode, _ path: String) -> String? {
-        guard let text = reader.text(node, path: path, expected: "a path") else { return nil }
-        let trimmed = text.count > 1 && text.hasSuffix("/") ? String(text.dropLast()) : text
-        if ServiceRoute.isPath(trimmed) { return trimmed }
-        reader.report(node.position, path, "write a path such as /api/v1, of at most 200 letters, digits and /._~-")
-        return nil
-    }
-
-    private mutating func certificate(_ node: DocumentNode, _ path: String) -> ServiceRoute.Certificate? {
-        if case .scalar("cluster", _) = node.content { return .cluster }
-        if case .scalar("acme", _) = node.content { return .acme }
-        if case .mapping = node.content, let secret = reader.mapping(node, path: path)?["secret"] {
-            return secretName(secret, "\(path).secret").map(ServiceRoute.Certificate.secret)
-        }
-        let choices = "tls: acme, tls: cluster, or tls: {secret: NAME} for a certificate of your own"
-        reader.report(node.position, path, "write \(choices)")
-        return nil
-    }
-
     // MARK: Objective
 
     /// The keys of `objective` that set a service's autoscaling target.
@@ -287,7 +213,7 @@ extension JobSpecificationParser {
         guard !invalidKeys.contains("route") else { return }
         switch service.target {
         case .latency:
-            let hasHost = service.routes.contains { if case .http = $0 { true } else { false } }
+            let hasHost = service.routes.contains { $0.host != nil }
             report(
                 "objective",
                 if: !hasHost,

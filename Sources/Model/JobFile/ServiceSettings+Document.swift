@@ -31,7 +31,7 @@ extension HealthCheck {
 extension ServiceRoute {
     var document: DocumentNode {
         switch self {
-        case .http(let host, let path, let certificate):
+        case .http(let host, let path, let certificate, let options):
             let tls: DocumentNode? =
                 switch certificate {
                 case .secret(let name)?: .mapping([("secret", .text(name))])
@@ -39,10 +39,31 @@ extension ServiceRoute {
                 case .acme?: .text("acme")
                 case nil: nil
                 }
-            return .mapping([("host", .text(host)), ("path", path == "/" ? nil : .text(path)), ("tls", tls)])
-        case .tcp(let port, let sendsProxyProtocol):
-            return .mapping([("tcp", .plain("\(port)")), ("proxyProtocol", sendsProxyProtocol ? .flag(true) : nil)])
+            let entries: [(String, DocumentNode?)] = [
+                ("host", .text(host)), ("path", path == "/" ? nil : .text(path)), ("tls", tls),
+            ]
+            return .mapping(entries + options.entries)
+        case .tcp(let port, let sendsProxyProtocol, let options):
+            let entries: [(String, DocumentNode?)] = [
+                ("tcp", .plain("\(port)")), ("proxyProtocol", sendsProxyProtocol ? .flag(true) : nil),
+            ]
+            return .mapping(entries + options.entries)
         }
+    }
+}
+
+extension ServiceRoute.Options {
+    fileprivate var entries: [(String, DocumentNode?)] {
+        func flag(_ isOn: Bool) -> DocumentNode? { isOn ? .flag(true) : nil }
+        func list(_ values: [some CustomStringConvertible]?) -> DocumentNode? {
+            values.flatMap { $0.isEmpty ? nil : .texts($0.map(\.description)) }
+        }
+        return [
+            ("port", port.map { .plain("\($0)") }), ("allow", list(allowed)),
+            ("login", login.map { .mapping([("users", list($0.users)), ("accounts", list($0.accounts))]) }),
+            ("redirect", flag(redirects)), ("sticky", flag(isSticky)), ("http2", flag(usesHTTP2)),
+            ("stripPrefix", flag(stripsPrefix)), ("timeout", timeout.map { .duration($0) }),
+        ]
     }
 }
 

@@ -30,9 +30,9 @@ package struct RouteClaim: Sendable, Codable, Equatable, CustomStringConvertible
     func allows(_ route: ServiceRoute, to owner: UserID) -> Bool {
         guard user ?? owner == owner else { return false }
         switch (target, route) {
-        case (.hosts(let pattern), .http(let host, _, _)):
+        case (.hosts(let pattern), .http(let host, _, _, _)):
             return pattern.hasPrefix("*.") ? host.hasSuffix(pattern.dropFirst()) : host == pattern
-        case (.ports(let first, let last), .tcp(let port, _)): return first <= port && port <= last
+        case (.ports(let first, let last), .tcp(let port, _, _)): return first <= port && port <= last
         default: return false
         }
     }
@@ -56,10 +56,10 @@ extension AccessPolicy {
     package func refusal(of routes: [ServiceRoute], for user: UserID) -> String? {
         let denied = routes.first { route in !routeClaims.contains { $0.allows(route, to: user) } }
         switch denied {
-        case .http(let host, _, _):
+        case .http(let host, _, _, _):
             return "user \(user) may not claim the host name \(host); an administrator allows it with "
                 + "`godwit access hosts add \(host) --user \(user)`"
-        case .tcp(let port, _):
+        case .tcp(let port, _, _):
             return "user \(user) may not claim port \(port); an administrator allows it with "
                 + "`godwit access ports add \(port) --user \(user)`"
         case nil: return nil

@@ -96,7 +96,7 @@ package struct IngressCertificates: Sendable {
 extension ServiceView {
     /// The source of the certificate for a host name; nil if the service has no HTTPS route for that host.
     func certificate(for host: String) -> ServiceRoute.Certificate? {
-        for case .http(host, _, let source?) in settings.routes { return source }
+        for case .http(host, _, let source?, _) in settings.routes { return source }
         return nil
     }
 }

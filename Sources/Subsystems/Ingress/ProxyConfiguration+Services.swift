@@ -23,11 +23,11 @@ extension ProxyConfiguration {
             var servesHTTP = false
             for route in service.routes {
                 switch route {
-                case .http(let host, let path, let certificate):
+                case .http(let host, let path, let certificate, _):
                     servesHTTP = true
                     routes.append(Route(host: host, path: path, serviceID: serviceID))
                     if certificate != nil { certificates.updateValue(pemByHost[host], forKey: host) }
-                case .tcp(let port, let sendsProxyProtocol):
+                case .tcp(let port, let sendsProxyProtocol, _):
                     guard ports.insert(port).inserted else { continue }
                     pools.append(
                         Pool(

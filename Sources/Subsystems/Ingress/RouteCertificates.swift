@@ -47,7 +47,7 @@ actor RouteCertificates {
         guard isEnabled else { return [:] }
         var newEntries: [String: Entry] = [:]
         for service in services {
-            for case .http(let host, _, let certificate?) in service.routes where newEntries[host] == nil {
+            for case .http(let host, _, let certificate?, _) in service.routes where newEntries[host] == nil {
                 var source = Source(service: service.id, certificate: certificate)
                 if case .secret(let name) = certificate {
                     source.secretChanged = service.certificateTimes[name]

@@ -4,6 +4,18 @@ extension ServiceRoute {
     /// The maximum number of routes per service.
     package static let countLimit = 16
 
+    /// Whether the route has valid names and numbers.
+    package var isValid: Bool {
+        let ports = 1...65535
+        guard ports.contains(options.port ?? 1), options.timeout.map(Options.timeoutRange.contains) ?? true,
+            (1...Options.allowedLimit).contains(options.allowed?.count ?? 1)
+        else { return false }
+        switch self {
+        case .http(let host, let path, _, _): return Self.isHost(host) && Self.isPath(path)
+        case .tcp(let port, _, let options): return ports.contains(port) && options.login == nil
+        }
+    }
+
     /// Whether the text is a DNS name in lower case, without a wildcard or a final dot.
     package static func isHost(_ text: String) -> Bool {
         text.utf8.count <= 253

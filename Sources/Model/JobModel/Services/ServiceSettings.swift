@@ -41,7 +41,7 @@ extension JobSpecification {
     /// The names of the stored secrets that the job needs, including the certificates of its routes.
     package var neededSecrets: [String] {
         var names = files.secretNames
-        for case .http(_, _, .secret(let name)?) in service?.routes ?? [] { names.append(name) }
+        for case .http(_, _, .secret(let name)?, _) in service?.routes ?? [] { names.append(name) }
         return names
     }
 }
@@ -53,7 +53,7 @@ extension ServiceSettings {
     /// The host names of the routes with `tls: acme`, each once.
     package var acmeHosts: [String] {
         var hosts: [String] = []
-        for case .http(let host, _, .acme?) in routes where !hosts.contains(host) { hosts.append(host) }
+        for case .http(let host, _, .acme?, _) in routes where !hosts.contains(host) { hosts.append(host) }
         return hosts
     }
 }
@@ -96,31 +96,13 @@ extension HealthCheck {
     package func addressed(to routes: [ServiceRoute]) -> HealthCheck {
         let given = headers ?? []
         guard !given.contains(where: { $0.key.lowercased() == "host" }) else { return self }
-        for case .http(let host, _, _) in routes {
+        for case .http(let host, _, _, _) in routes {
             var check = self
             check.headers = [Label(key: "Host", value: host)] + given
             return check
         }
         return self
     }
-}
-
-/// How clients outside the cluster reach a service through the ingress nodes.
-package enum ServiceRoute: Sendable, Codable, Equatable {
-    /// Where the certificate of a host name comes from.
-    package enum Certificate: Sendable, Codable, Equatable {
-        /// A stored secret of the service's owner, with the chain and the key in PEM.
-        case secret(String)
-        /// Issued by the cluster's CA.
-        case cluster
-        /// Ordered and renewed by the leader, from a CA that speaks ACME.
-        case acme
-    }
-
-    /// Requests for a host name whose path is, or is below, `path`; without a certificate there is no HTTPS.
-    case http(host: String, path: String, certificate: Certificate?)
-    /// Connections to a port of the ingress nodes; the PROXY protocol tells the instance the client's address.
-    case tcp(port: Int, sendsProxyProtocol: Bool)
 }
 
 /// How a new version of a service replaces the running version.

@@ -151,8 +151,8 @@ extension ServiceRoute {
     /// Describes the port, host or path that both routes claim; nil if they do not conflict.
     fileprivate func conflict(with other: Self, hasSameOwner: Bool) -> String? {
         switch (self, other) {
-        case (.tcp(let port, _), .tcp(let taken, _)) where port == taken: "Port \(port)"
-        case (.http(let host, let path, _), .http(let taken, let takenPath, _)) where host == taken:
+        case (.tcp(let port, _, _), .tcp(let taken, _, _)) where port == taken: "Port \(port)"
+        case (.http(let host, let path, _, _), .http(let taken, let takenPath, _, _)) where host == taken:
             // Users may not share a host, because a service on one path would receive the cookies of the whole host.
             !hasSameOwner ? "The host \(host)" : path == takenPath ? "The route \(host)\(path)" : nil
         default: nil
@@ -165,13 +165,7 @@ extension ServiceSettings {
     /// them.
     fileprivate func check() throws(Refusal) {
         try check(instances)
-        let areValid = routes.allSatisfy { route in
-            switch route {
-            case .http(let host, let path, _): ServiceRoute.isHost(host) && ServiceRoute.isPath(path)
-            case .tcp(let port, _): (1...65535).contains(port)
-            }
-        }
-        guard areValid, routes.count <= ServiceRoute.countLimit, routes.isEmpty || port != nil else {
+        guard routes.allSatisfy(\.isValid), routes.count <= ServiceRoute.countLimit, routes.isEmpty || port != nil else {
             throw Refusal(
                 .invalid,
                 "A service has at most \(ServiceRoute.countLimit) valid routes, and needs a port for them."

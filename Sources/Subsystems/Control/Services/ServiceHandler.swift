@@ -187,7 +187,7 @@ struct ServiceHandler: Sendable {
 
     /// Refuses an HTTPS route whose certificate is invalid or cannot be issued.
     private func requireCertificates(of specification: JobSpecification, owner: UserID) async throws {
-        for case .http(let host, _, let source?) in specification.service?.routes ?? [] {
+        for case .http(let host, _, let source?, _) in specification.service?.routes ?? [] {
             switch source {
             case .cluster:
                 guard await !replica.state.nodes.contains(where: { $0.isIssuer && $0.state != .left }) else { continue }

@@ -31,8 +31,8 @@ extension ServiceView {
         wire.scalingLimit = status.limit?.rawValue ?? ""
         wire.routes = settings.routes.map { route in
             switch route {
-            case .http(let host, let path, let certificate): "\(certificate == nil ? "http" : "https")://\(host)\(path)"
-            case .tcp(let port, _): "tcp:\(port)"
+            case .http(let host, let path, let certificate, _): "\(certificate == nil ? "http" : "https")://\(host)\(path)"
+            case .tcp(let port, _, _): "tcp:\(port)"
             }
         }
         return wire

@@ -43,7 +43,7 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
         allowedSites = service.allowedSites
         progressTimeout = service.settings.update.progressTimeout
         var times: [String: Timestamp] = [:]
-        for case .http(_, _, .secret(let name)?) in service.settings.routes {
+        for case .http(_, _, .secret(let name)?, _) in service.settings.routes {
             times[name] = secrets.secret(name, of: service.record.submitter)?.time
         }
         certificateTimes = times
