@@ -46,6 +46,7 @@ extension JobSpecification {
     /// Replicas of all releases must compute the same value. `JobKeyTests` checks it against the key declarations.
     private var versionOfFields: Int {
         if volumes.contains(where: { $0.isShared != nil || $0.isExclusive != nil }) { return 11 }
+        if stack != nil { return 11 }
         if resources.maxMemory != nil { return 11 }
         if resources.licences != nil { return 11 }
         if usesProjectKeys { return 11 }

@@ -71,6 +71,10 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 10.
     @BoxedOptional package var service: ServiceSettings?
+    /// The stack of a service or step, which versions and instances also carry.
+    ///
+    /// This is not a key of the job file. Stored since state format 11.
+    @BoxedOptional package var stack: StackMember?
     /// The settings of a function, which its calls also carry.
     ///
     /// Stored since state format 10.
@@ -105,6 +109,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case array, schedule, after, ifNever, notify, service, function, gang
         case datasets, allowedSites, estimate, steps
         case delivery
+        case stack
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"
