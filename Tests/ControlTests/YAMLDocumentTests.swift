@@ -158,7 +158,19 @@ struct YAMLProblemTests {
 
     @Test func keysAreTexts() {
         #expect(problem("? [a, b]\n: 1\n")?.message.contains("a key must be a text") == true)
-        #expect(problem("a: &x {b: 1}\nc:\n  <<: *x\n")?.message.contains("merge keys") == true)
+    }
+
+    @Test(arguments: [
+        ("{<<: *x, c: 3}", #"{"a":1,"b":1,"c":3}"#), ("{a: 3, <<: *x}", #"{"b":1,"a":3}"#),
+        ("{<<: [*y, *x]}", #"{"a":1,"b":2}"#), ("{<<: [*x, *y]}", #"{"a":1,"b":1}"#), ("{'<<': 1}", #"{"<<":1}"#),
+    ])
+    func mergeKeysAddWhatAMappingLacks(mapping: String, expected: String) throws {
+        let text = "- &x {a: 1, b: 1}\n- &y {<<: *x, b: 2}\n- \(mapping)\n"
+        #expect(try YAMLDocument.read(Array(text.utf8)).jsonText.hasSuffix(",\(expected)]"))
+    }
+
+    @Test func onlyMappingsAreMerged() {
+        #expect(problem("a: &x [1]\nc:\n  <<: *x\n")?.message.contains("only mappings can be merged") == true)
     }
 
     @Test func foreignTagsAreRefused() {

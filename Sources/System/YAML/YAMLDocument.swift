@@ -3,7 +3,7 @@ package import ClusterModel
 /// Parses YAML or JSON into a document with the source position of every node.
 ///
 /// Input is untrusted, so its size, depth, node count and alias expansion are limited. Keys must be unique strings.
-/// Only the tags of YAML's own schema are accepted.
+/// Only the tags of YAML's own schema are accepted. Merge keys (`<<`) are resolved.
 package enum YAMLDocument {
     /// The maximum size of a document.
     package static let byteLimit = 1 << 20

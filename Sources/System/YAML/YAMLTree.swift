@@ -59,6 +59,7 @@ struct YAMLTree {
         path: String
     ) throws(DocumentProblems) -> [(key: DocumentKey, value: DocumentNode)] {
         var pairs = [(key: DocumentKey, value: DocumentNode)]()
+        var merged = pairs
         var keys = Set<String>()
         while try !consumeEnd(), let key = try next(path) {
             guard case .scalar(let text, let isPlain) = key.kind else {
@@ -68,12 +69,9 @@ struct YAMLTree {
             // Truncate the key, because every node below it copies its path.
             let name = String(text.unicodeScalars.prefix(256))
             let full = path.isEmpty ? name : "\(path).\(name)"
-            guard text != "<<" || !isPlain else {
-                throw DocumentProblems(
-                    key.position,
-                    path: full,
-                    "merge keys (<<) are not supported; write the keys out"
-                )
+            if text == "<<", isPlain {
+                merged += try mergedPairs(of: node(depth: depth + 1, path: full), path: full)
+                continue
             }
             guard keys.insert(text).inserted else {
                 throw DocumentProblems(
@@ -84,7 +82,25 @@ struct YAMLTree {
             }
             pairs.append((DocumentKey(text: text, position: key.position), try node(depth: depth + 1, path: full)))
         }
-        return pairs
+        // The mapping's own keys win, and then those of the earlier merged mapping.
+        return merged.filter { keys.insert($0.key.text).inserted } + pairs
+    }
+
+    /// The pairs that a merge key (`<<`) adds: those of a mapping, or of each mapping in a list.
+    private func mergedPairs(
+        of value: DocumentNode,
+        path: String
+    ) throws(DocumentProblems) -> [(key: DocumentKey, value: DocumentNode)] {
+        var sources = [value]
+        if case .sequence(let elements) = value.content { sources = elements }
+        var result = [(key: DocumentKey, value: DocumentNode)]()
+        for source in sources {
+            guard case .mapping(let pairs) = source.content else {
+                throw DocumentProblems(source.position, path: path, "only mappings can be merged, as in <<: *defaults")
+            }
+            result += pairs
+        }
+        return result
     }
 
     /// The next event, with aliases expanded.
