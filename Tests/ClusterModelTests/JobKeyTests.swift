@@ -78,6 +78,15 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "resources": ["memory": "1GiB", "maxMemory": "2GiB"]],
         ["name": "a", "image": "/i", "resources": ["licences": ["solver": "2", "cfd_v2.1@flex": "1"]]],
         ["name": "a", "image": "/i", "failOnOOM": true],
+        ["name": "a", "image": "/i", "files": [["from": "/conf", "to": "/etc/a", "readOnly": true]]],
+        [
+            "name": "a", "image": "/i", "volumes": [["name": "code", "to": "/code"]],
+            "files": [["from": "/src", "to": "/code", "intoVolume": true]],
+        ],
+        [
+            "name": "a", "image": "/i.tar",
+            "volumes": [["name": "code", "to": "/code"], ["name": "modules", "to": "/code/lib", "fromImage": true]],
+        ],
         [
             "service": "a", "image": ["dataset": "a"],
             "delivery": [

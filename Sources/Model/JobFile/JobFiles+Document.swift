@@ -11,7 +11,10 @@ extension InputFile {
             case .text(let text): ("text", .text(text))
             case .folder: ("folder", .flag(true))
             }
-        let flags = [("unpack", unpacks), ("executable", isExecutable), ("template", isTemplate)]
+        let flags: [(String, Bool)] = [
+            ("unpack", unpacks), ("executable", isExecutable), ("template", isTemplate),
+            ("readOnly", isReadOnly == true), ("intoVolume", goesIntoVolume == true),
+        ]
         return .mapping(
             [
                 origin, ("to", .text(target)), ("sha256", digest.map(DocumentNode.text)),

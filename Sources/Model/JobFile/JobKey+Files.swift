@@ -23,6 +23,10 @@ extension JobKey {
         ),
         JobKey("files[].exclude", "a list of patterns, as in `.gitignore`", default: "none").since(11)
             .help("what the upload of a folder leaves out, such as `[.git, \"*.log\"]`"),
+        JobKey("files[].readOnly", "`true` or `false`", default: "`false`").since(11)
+            .help("mounts an upload read-only, also inside a volume; it hides the image's files at `to`"),
+        JobKey("files[].intoVolume", "`true` or `false`", default: "`false`").since(11)
+            .help("adds the new and changed files of an uploaded folder to the volume that is mounted at `to`"),
         JobKey("files[].unpack", "`true` or `false`", default: "`false`")
             .help("unpacks a tar or zip into the folder `to`"),
         JobKey("files[].executable", "`true` or `false`", default: "the source file's mode")

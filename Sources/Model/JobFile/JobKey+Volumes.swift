@@ -6,8 +6,10 @@ extension JobKey {
             .help("your volumes from `godwit volume list`; the job runs only on nodes that have their storage")
             .field(\.volumes, read: { $0.volumes($1) }, write: { .list($0.map(\.document)) }),
         JobKey("volumes[].name", "the name of a volume").help("the volume to mount"),
-        JobKey("volumes[].to", "absolute path in the container, not in another mount").help("the mount point"),
+        JobKey("volumes[].to", "absolute path in the container, not in one of `mounts`").help("the mount point"),
         JobKey("volumes[].readOnly", "`true` or `false`", default: "`false`").help("whether the mount is read-only"),
+        JobKey("volumes[].fromImage", "`true` or `false`", default: "`false`").since(11)
+            .help("whether an empty volume first gets the files that the image has at `to`, as in Docker"),
         JobKey("volumes[].shared", "`true` or `false`", default: "`false`").since(11)
             .help("whether a service with one instance allows further writers, such as jobs or its next version"),
     ]
@@ -17,7 +19,7 @@ extension VolumeMount {
     fileprivate var document: DocumentNode {
         .mapping([
             ("name", .text(name)), ("to", .text(target)), ("readOnly", isReadOnly ? .flag(true) : nil),
-            ("shared", isShared.map { .flag($0) }),
+            ("shared", isShared.map { .flag($0) }), ("fromImage", isFilledFromImage.map { .flag($0) }),
         ])
     }
 }
@@ -47,13 +49,21 @@ extension JobSpecificationParser {
         let isReadOnly = mapping["readOnly"].flatMap { reader.flag($0, path: "\(path).readOnly") } ?? false
         let isShared = mapping["shared"].flatMap { reader.flag($0, path: "\(path).shared") } ?? false
         guard let name = reader.text(nameNode, path: "\(path).name"),
-            let target = unmountedPath(targetNode, "\(path).to")
+            let target = unmountedPath(targetNode, "\(path).to", mayBeInVolume: true)
         else { return nil }
         if !isDNSLabel(name) {
             reader.report(nameNode.position, "\(path).name", "a volume's name has 1 to 63 of a-z, 0-9 and -")
         }
         var mount = VolumeMount(name: name, target: target, isReadOnly: isReadOnly)
         mount.isShared = isShared ? true : nil
+        if let node = mapping["fromImage"], reader.flag(node, path: "\(path).fromImage") == true {
+            mount.isFilledFromImage = true
+            if isReadOnly {
+                reader.report(node.position, "\(path).fromImage", "a read-only volume cannot be filled; remove it")
+            } else if case .rootFolder = job.image {
+                reader.report(node.position, "\(path).fromImage", "the files of a `rootfs` are not copied; remove it")
+            }
+        }
         return mount
     }
 }

@@ -107,8 +107,16 @@ extension JobSpecificationParser {
             }
             source = .text(text)
         }
-        guard let target = unmountedPath(place, "\(path).to"), let source else { return nil }
+        let isReadOnly = flag("readOnly", &reader)
+        let goesIntoVolume = flag("intoVolume", &reader)
+        guard
+            let target = goesIntoVolume
+                ? volumePath(place, "\(path).to") : unmountedPath(place, "\(path).to", mayBeInVolume: isReadOnly),
+            let source
+        else { return nil }
         var input = InputFile(source, target: target)
+        input.isReadOnly = isReadOnly ? true : nil
+        input.goesIntoVolume = goesIntoVolume ? true : nil
         input.digest = mapping["sha256"].flatMap { digest($0, "\(path).sha256") }
         input.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
         input.unpacks = flag("unpack", &reader)
@@ -123,7 +131,10 @@ extension JobSpecificationParser {
         case .storageFolder: ineffectiveKeys = ["sha256", "unpack", "template"]
         case .storage, .url: break
         }
-        if !input.isUpload { ineffectiveKeys.append("exclude") }
+        if !input.isUpload { ineffectiveKeys += ["exclude", "readOnly", "intoVolume"] }
+        if input.isUpload, isReadOnly || goesIntoVolume {
+            ineffectiveKeys += (input.unpacks ? [] : ["template"]) + (goesIntoVolume ? ["readOnly"] : [])
+        }
         for key in ineffectiveKeys {
             if let node = mapping[key] {
                 reader.report(node.position, "\(path).\(key)", "this key has no effect here; remove it")
@@ -282,11 +293,22 @@ extension JobSpecificationParser {
         return unmountedPath(place, "\(path).path").map { ($0, isRequired) }
     }
 
-    /// Reads a path in the container's own file system, and refuses one that a mount would hide.
-    mutating func unmountedPath(_ node: DocumentNode, _ path: String) -> String? {
+    /// Reads the mount point of one of the job's writable volumes.
+    private mutating func volumePath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = containerPath(node, path) else { return nil }
+        if job.volumes.contains(where: { $0.target == text && !$0.isReadOnly }) { return text }
+        reader.report(node.position, path, "no writable volume is mounted here; add one to `volumes`")
+        return nil
+    }
+
+    /// Reads a path in the container's own file system, and refuses one that a mount would hide.
+    ///
+    /// `mayBeInVolume` is for a mount point, which a volume above it does not hide.
+    mutating func unmountedPath(_ node: DocumentNode, _ path: String, mayBeInVolume: Bool = false) -> String? {
+        guard let text = containerPath(node, path) else { return nil }
+        let volumePoints = job.volumes.map(\.target).filter { !mayBeInVolume || $0 == text }
         let mountPoints =
-            job.mounts.map(\.target) + job.volumes.map(\.target) + [
+            job.mounts.map(\.target) + volumePoints + [
                 "/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf",
             ]
         if job.execution.hasRootFolder, let mount = mountPoints.first(where: { text == $0 || text.hasPrefix($0 + "/") })

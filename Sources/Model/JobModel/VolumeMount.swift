@@ -17,6 +17,10 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     ///
     /// Set at admission, and stored since state format 11.
     package var isExclusive: Bool?
+    /// True if an empty volume first gets the files that the image has at `target`.
+    ///
+    /// Stored since state format 11.
+    package var isFilledFromImage: Bool?
     /// The nodes that can reach the volume's storage.
     ///
     /// Admission copies them here, so that placement need not look up the volume.

@@ -80,7 +80,9 @@ package final class ContainerRuntime: Sendable {
 
     /// Starts a container and returns once its init process runs; on failure everything is cleaned up.
     package func start(_ request: StartRequest) async throws -> RunningContainer {
-        try await ContainerStart(request, in: self).run()
+        var request = request
+        request.suppliedMounts += try request.files.suppliedMounts()
+        return try await ContainerStart(request, in: self).run()
     }
 
     /// Runs a start or restore, and removes the container if it fails.

@@ -118,6 +118,10 @@ struct ContainerStart {
         )
         // The job may have been cancelled long ago, while a file server blocked one of the steps.
         try Task.checkCancellation()
+        if request.checkpoint == nil {
+            let keepsOwners = paths.unixUser == nil && bundle.portable == nil
+            try await request.fillVolumes(for: specification, keepsOwners: keepsOwners)
+        }
         if let engine = runtime.foregroundEngine {
             return try await runtime.start(request, specification, with: engine, record: record, in: folder)
         }

@@ -131,6 +131,12 @@ package struct InputFile: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var exclusions: [String]?
+    /// True if an upload is mounted read-only, and hides the image's files at `target`.
+    ///
+    /// Stored since state format 11, like the next one.
+    package var isReadOnly: Bool?
+    /// True if an uploaded folder is merged into the volume that is mounted at `target`.
+    package var goesIntoVolume: Bool?
 
     package init(_ source: Source, target: String) {
         self.source = source

@@ -104,7 +104,8 @@ struct MirrorFolder: Sendable {
         try FileSystem.createFolder(FileSystem.parent(of: target))
         switch file.content {
         case .folder: try FileSystem.createFolder(target)
-        case .copy(let source), .shared(let source): try Self.copy(source, to: target)
+        case .copy(let source), .shared(let source), .mounted(let source), .merged(let source):
+            try Self.copy(source, to: target)
         // Only a node's GPU driver adds links; a mirrored job uses the driver of the batch system's node.
         case .link: break
         case .bytes(let bytes, let mode):

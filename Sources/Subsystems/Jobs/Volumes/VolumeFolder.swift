@@ -111,7 +111,13 @@ extension ContainerPlan {
         var mounts: [SuppliedMount] = []
         for (mount, folder) in zip(specification.volumes, try volumes.get()) {
             let held = try await tryOnThread { try folder.open() }
-            mounts.append(SuppliedMount(folder: held, target: mount.target, isReadOnly: mount.isReadOnly))
+            var supplied = SuppliedMount(folder: held, target: mount.target, isReadOnly: mount.isReadOnly)
+            supplied.filling = VolumeFilling(
+                name: folder.volume.id.name,
+                workFolder: folder.recoveryPath,
+                takesImageFiles: mount.isFilledFromImage == true
+            )
+            mounts.append(supplied)
         }
         return mounts
     }

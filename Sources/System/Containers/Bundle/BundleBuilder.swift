@@ -75,7 +75,9 @@ struct BundleBuilder {
         let mounts = try nodeMounts + standardMounts(request) + Self.sortedByDepth(binds + devices.mounts)
         // The job's Unix user cannot traverse the parents of a folder that the agent supplies, such as a volume, so
         // reach the folder through its file descriptor.
-        let reachable = mounts.replacingSources(of: request.suppliedMounts) { $0.folder.path + "/." }
+        let reachable = mounts.replacingSources(of: request.suppliedMounts) {
+            $0.folder.path + ($0.folder.status?.kind == .file ? "" : "/.")
+        }
         try createMountPoints(of: request, mounts: reachable, directory: directory, user: user)
         let environment = environment(request, home: home, devices: devices)
         var initArguments =

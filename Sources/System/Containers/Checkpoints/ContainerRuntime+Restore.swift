@@ -6,7 +6,10 @@ internal import LinuxSystem
 
 extension ContainerRuntime {
     /// Restores a checkpoint as a new container; on failure everything is cleaned up.
-    package func restore(_ request: RestoreRequest) async throws -> RunningContainer {
+    package func restore(_ given: RestoreRequest) async throws -> RunningContainer {
+        var completed = given
+        completed.suppliedMounts += try given.files.suppliedMounts()
+        let request = completed
         try requireCRIU(for: "restored")
         let folder = try folder(of: request.id)
         let cgroup = try cgroup(of: request.id)

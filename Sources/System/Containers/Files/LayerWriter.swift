@@ -13,6 +13,10 @@ package struct ContainerFile: Sendable, Equatable {
         ///
         /// Checkpoints omit them, so a restore must supply them again.
         case shared(String)
+        /// One of the agent's files or folders, mounted read-only; a restore must supply it again.
+        case mounted(String)
+        /// One of the agent's folders, merged into the volume that is mounted at the target.
+        case merged(String)
         case folder
         /// A symbolic link, which is omitted where a mount would hide it.
         case link(to: String)
@@ -27,6 +31,14 @@ package struct ContainerFile: Sendable, Equatable {
     package init(_ content: Content, at target: String) {
         self.content = content
         self.target = target
+    }
+
+    /// Whether it becomes part of the container's own file system.
+    var isInLayer: Bool {
+        switch content {
+        case .bytes, .copy, .shared, .folder, .link: true
+        case .mounted, .merged: false
+        }
     }
 }
 
@@ -43,7 +55,7 @@ struct LayerWriter: Sendable {
     func put(_ files: [ContainerFile]) async throws {
         guard !files.isEmpty else { return }
         try await tryOnThread {
-            for file in files {
+            for file in files where file.isInLayer {
                 do { try put(file) } catch let error as SystemError {
                     // Omit the name of a function call's input file, which may be sensitive (it can identify a
                     // patient).
@@ -65,6 +77,7 @@ struct LayerWriter: Sendable {
         let names = target.split(separator: "/")
         for depth in 1..<names.count { try makeFolder("/" + names[..<depth].joined(separator: "/"), in: layer) }
         switch file.content {
+        case .mounted, .merged: break
         case .folder:
             try makeFolder(target, in: layer)
             try setOwner(layer + target)

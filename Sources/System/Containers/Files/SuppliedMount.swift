@@ -2,12 +2,14 @@ internal import Glibc
 internal import JobModel
 package import LinuxSystem
 
-/// A folder that the agent has chosen and opened for a container, such as a data set.
+/// A folder or file that the agent has chosen and opened for a container, such as a data set.
 ///
 /// Unlike a mount that the job names, it is not subject to path rules, and does not make the job run as a Unix user.
 package struct SuppliedMount: Sendable {
     let folder: PathDescriptor
     let mount: JobSpecification.Mount
+    /// Set for a volume.
+    package var filling: VolumeFilling?
 
     package init(folder: PathDescriptor, target: String, isReadOnly: Bool) {
         self.folder = folder
@@ -26,6 +28,16 @@ extension SuppliedMount {
         guard status.user != user, unsafe chown(folder.path, user, group) != 0 else { return }
         // Tolerate a file system that cannot store this owner, because most programs work without the change.
         if ![EPERM, EACCES, EINVAL, EOPNOTSUPP].contains(errno) { throw .last("change the owner of", mount.target) }
+    }
+}
+
+extension [ContainerFile] {
+    /// Opens the files and folders that are mounted read-only.
+    func suppliedMounts() throws -> [SuppliedMount] {
+        try compactMap { file in
+            guard case .mounted(let source) = file.content else { return nil }
+            return SuppliedMount(folder: try PathDescriptor(source), target: file.target, isReadOnly: true)
+        }
     }
 }
 

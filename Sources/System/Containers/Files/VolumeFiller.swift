@@ -1,0 +1,326 @@
+internal import Digests
+internal import FoundationEssentials
+internal import Glibc
+internal import JobModel
+internal import LinuxSystem
+
+/// What is needed to put files into a volume before a container starts.
+package struct VolumeFilling: Sendable {
+    let name: String
+    /// A folder on the volume's file system that no container can reach.
+    let workFolder: String
+    /// Whether an empty volume gets the files that the image has at its mount point.
+    let takesImageFiles: Bool
+
+    package init(name: String, workFolder: String, takesImageFiles: Bool) {
+        self.name = name
+        self.workFolder = workFolder
+        self.takesImageFiles = takesImageFiles
+    }
+}
+
+/// The content that uploads have put at each path of a volume, which tells their files from those of containers.
+struct VolumeDeliveries: Codable, Equatable {
+    /// What an upload does to one path.
+    enum Action: Equatable { case keep, write, conflict }
+
+    /// The content of every folder; that of a file or link has its digest or target.
+    static let folder = "folder"
+
+    /// The upload that was merged last; nil during a merge.
+    var source: String?
+    /// By path: the delivered content, and after an interrupted merge also the content that was to replace it.
+    var contents: [String: [String]] = [:]
+
+    /// Decides about a path for which the upload has `wanted`; `current` gives the volume's content, or nil for none.
+    func action(at path: String, wanted: String, current: () throws -> String?) rethrows -> Action {
+        let delivered = contents[path] ?? []
+        // The upload has not changed, so a container's change or deletion stays.
+        if delivered == [wanted] { return .keep }
+        guard let present = try current() else { return .write }
+        if present == wanted { return .keep }
+        return delivered.contains(present) && present != Self.folder && wanted != Self.folder ? .write : .conflict
+    }
+}
+
+/// Copies an image's files or an uploaded folder into a volume, and never replaces what a container has written.
+///
+/// Other containers may change the volume meanwhile. Files are therefore prepared in the work folder and then renamed,
+/// and no link in the volume is followed.
+struct VolumeFiller: Sendable {
+    /// A user and a group of the node.
+    typealias Owner = (user: UInt32, group: UInt32)
+
+    private static let draftPrefix = "filling."
+
+    let volume: PathDescriptor
+    let filling: VolumeFilling
+    /// The container's user.
+    let owner: Owner
+
+    /// Copies a folder into the volume if that is empty; `owners` gives each file's owner.
+    func fillIfEmpty(from source: String, owners: @escaping @Sendable (FileSystem.Status) -> Owner) async throws {
+        // This folder exists from the end of the copy to the last rename, so that a later start finishes the work.
+        let complete = filling.workFolder + "/image-files"
+        let entries: [FileSystem.TreeEntry] = try await tryOnThread {
+            guard FileSystem.status(source)?.kind == .folder, !FileSystem.exists(complete),
+                try FileSystem.list(volume.path, limit: 1).isEmpty
+            else { return [] }
+            return try Array(FileSystem.tree(at: source).dropFirst())
+        }
+        if !entries.isEmpty {
+            try await withDraft { draft in
+                for entry in entries where entry.status.kind != .other {
+                    try Self.copy(source + entry.path, entry.status, to: draft + entry.path, as: owners(entry.status))
+                    if entry.status.kind == .file { Self.setTime(entry.status.modified, of: draft + entry.path) }
+                }
+            } commit: { draft in
+                // Another container of the volume may have been quicker.
+                if !FileSystem.exists(complete) { try Self.move(draft, to: complete) }
+            }
+        }
+        try await tryOnThread {
+            guard let names = try? FileSystem.list(complete) else { return }
+            for name in names where FileSystem.status("\(volume.path)/\(name)") == nil {
+                try Self.move("\(complete)/\(name)", to: "\(volume.path)/\(name)")
+            }
+            try FileSystem.synchronizeFolder(of: volume.path + "/.")
+            try FileSystem.removeAll(complete)
+        }
+    }
+
+    /// Adds the new and changed files of an upload, whose folder never changes; deletes nothing.
+    ///
+    /// - Throws: `ContainerError`, before any change, if a file differs from the last upload on both sides.
+    func merge(_ source: String) async throws {
+        guard let plan = try await tryOnThread({ try plan(merging: source) }) else { return }
+        try await withDraft { draft in
+            for (index, entry) in plan.entries.enumerated() where entry.status.kind != .folder {
+                try Self.copy(source + entry.path, entry.status, to: "\(draft)/\(index)", as: owner)
+            }
+        } commit: { draft in
+            try save(plan.meanwhile)
+            for (index, entry) in plan.entries.enumerated() {
+                let isFolder = entry.status.kind == .folder
+                let names = Self.names(in: entry.path)
+                guard let parent = try folder(at: names.dropLast(isFolder ? 0 : 1), creatingIn: draft) else {
+                    throw conflict(at: entry.path)
+                }
+                guard !isFolder, let name = names.last else { continue }
+                try withExtendedLifetime(parent) { try Self.move("\(draft)/\(index)", to: "\(parent.path)/\(name)") }
+            }
+        }
+        try await synchronize()
+        try await tryOnThread { try save(plan.afterwards) }
+    }
+
+    // MARK: Merging
+
+    private struct Plan: Sendable {
+        /// The entries of the upload to write, each folder before its content.
+        var entries: [FileSystem.TreeEntry] = []
+        var meanwhile: VolumeDeliveries
+        var afterwards: VolumeDeliveries
+    }
+
+    private var deliveriesPath: String { filling.workFolder + "/deliveries.json" }
+
+    private func save(_ deliveries: VolumeDeliveries) throws {
+        try FileSystem.writeAtomically(Array(try JSONEncoder().encode(deliveries)), to: deliveriesPath, mode: 0o600)
+    }
+
+    /// Returns nil if this upload has been merged already.
+    private func plan(merging source: String) throws -> Plan? {
+        var known = VolumeDeliveries()
+        if FileSystem.exists(deliveriesPath) {
+            let bytes = try FileSystem.read(deliveriesPath, limit: 1 << 30)
+            known = try JSONDecoder().decode(VolumeDeliveries.self, from: Data(bytes))
+        }
+        guard known.source != source else { return nil }
+        var plan = Plan(meanwhile: known, afterwards: known)
+        plan.meanwhile.source = nil
+        plan.afterwards.source = source
+        for entry in try FileSystem.tree(at: source).dropFirst() where entry.status.kind != .other {
+            let wanted = try Self.content(of: source + entry.path, entry.status)
+            switch try known.action(at: entry.path, wanted: wanted, current: { try content(at: entry.path) }) {
+            case .keep: break
+            case .conflict: throw conflict(at: entry.path)
+            case .write:
+                plan.entries.append(entry)
+                // The empty text keeps an interrupted merge from counting as complete.
+                plan.meanwhile.contents[entry.path] = Set((known.contents[entry.path] ?? []) + [wanted, ""]).sorted()
+            }
+            plan.afterwards.contents[entry.path] = [wanted]
+        }
+        return plan
+    }
+
+    private func conflict(at path: String) -> ContainerError {
+        ContainerError(
+            .settingInvalid,
+            "\(path.dropFirst().prefix(200)) has changed both in volume '\(filling.name)' and in the uploaded folder.",
+            remedy: "Move it out of your folder to keep the volume's, or replace that with `godwit volume put --replace`."
+        )
+    }
+
+    /// The content of a path of the volume; nil if it does not exist.
+    private func content(at path: String) throws -> String? {
+        let names = Self.names(in: path)
+        guard let parent = try folder(at: names.dropLast(), creatingIn: nil), let name = names.last else { return nil }
+        return try withExtendedLifetime(parent) {
+            let place = "\(parent.path)/\(name)"
+            guard let status = FileSystem.status(place) else { return nil }
+            guard status.kind == .file else { return try Self.content(of: place, status) }
+            // The name may have become a link or a pipe by now.
+            let held = try PathDescriptor(name, in: parent)
+            guard let opened = held.status, opened.kind == .file else { throw conflict(at: path) }
+            // A container can make a sparse file that would take days to read.
+            guard opened.size <= .gibibytes(4) else { return "large" }
+            return try withExtendedLifetime(held) { try Self.content(of: held.path, opened) }
+        }
+    }
+
+    private static func content(of path: String, _ status: FileSystem.Status) throws -> String {
+        switch status.kind {
+        case .folder: VolumeDeliveries.folder
+        case .symbolicLink: "link " + (FileSystem.linkTarget(path) ?? "")
+        case .file: try RunningDigest.of(file: path)
+        case .other: "other"
+        }
+    }
+
+    /// Opens a folder of the volume; nil if it is missing, unless `draft` names a place to prepare it in.
+    private func folder(at names: ArraySlice<String>, creatingIn draft: String?) throws -> PathDescriptor? {
+        var current = volume
+        for (depth, name) in names.enumerated() {
+            let place = "\(current.path)/\(name)"
+            if FileSystem.status(place) == nil {
+                guard let draft else { return nil }
+                try FileSystem.createReadableFolder(draft + "/folder")
+                try Self.setOwner(owner, of: draft + "/folder")
+                try Self.move(draft + "/folder", to: place)
+            }
+            current = try PathDescriptor(name, in: current)
+            guard current.status?.kind == .folder else {
+                throw conflict(at: "/" + names.prefix(depth + 1).joined(separator: "/"))
+            }
+        }
+        return current
+    }
+
+    // Splits bytes, because a slash followed by a combining mark is one `Character`.
+    private static func names(in path: String) -> [String] {
+        path.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    // MARK: Copying
+
+    /// Runs `prepare` on a new private folder, and `commit` once that folder's files are durable.
+    private func withDraft(
+        prepare: @escaping @Sendable (String) throws -> Void,
+        commit: @escaping @Sendable (String) throws -> Void
+    ) async throws {
+        let draft = "\(filling.workFolder)/\(Self.draftPrefix)\(UInt64.random(in: 0 ... .max))"
+        var failure: (any Error)?
+        do {
+            try await tryOnThread {
+                try FileSystem.createFolder(filling.workFolder, mode: 0o700)
+                try removeAbandonedDrafts()
+                try FileSystem.createFolder(draft, mode: 0o700)
+                try prepare(draft)
+            }
+            try await synchronize()
+            try Task.checkCancellation()
+            try await tryOnThread { try commit(draft) }
+        } catch { failure = error }
+        await onThread { _ = bestEffort("delete prepared files") { try FileSystem.removeAll(draft) } }
+        if let failure { throw failure }
+    }
+
+    private func removeAbandonedDrafts() throws {
+        for name in try FileSystem.list(filling.workFolder) where name.hasPrefix(Self.draftPrefix) {
+            let path = "\(filling.workFolder)/\(name)"
+            guard let time = FileSystem.status(path)?.modified, WallClock.now() - time > .seconds(86400) else {
+                continue
+            }
+            try FileSystem.removeAll(path)
+        }
+    }
+
+    private func synchronize() async throws {
+        let result = try await Tool("sync", package: "coreutils")
+            .run(["--file-system", filling.workFolder], timeout: .seconds(3600))
+        guard result.isSuccess else { throw SystemError("write to", "the storage", code: EIO) }
+    }
+
+    /// Copies one file or link, or creates an empty folder.
+    private static func copy(_ source: String, _ status: FileSystem.Status, to path: String, as owner: Owner) throws {
+        if status.kind == .symbolicLink {
+            try FileSystem.link(path, to: FileSystem.linkTarget(source) ?? "")
+            return try setOwner(owner, of: path)
+        }
+        if status.kind == .folder {
+            try FileSystem.createFolder(path, mode: 0o700)
+        } else {
+            try OwnedDescriptor(opening: source, O_RDONLY).copy(to: FileSystem.create(path, mode: 0o600), path: path)
+        }
+        try setOwner(owner, of: path)
+        // An agent without root must be able to fill a folder and to rename it.
+        let folderMode = status.mode | (geteuid() == 0 ? 0 : 0o700)
+        try FileSystem.setMode(path, status.kind == .folder ? folderMode : status.mode & 0o777)
+    }
+
+    private static func setOwner(_ owner: Owner, of path: String) throws {
+        // An agent without root, and some file systems, cannot store the owner.
+        guard unsafe lchown(path, owner.user, owner.group) != 0, ![EPERM, EACCES, EINVAL, EOPNOTSUPP].contains(errno)
+        else { return }
+        throw SystemError.last("change the owner of", "a file")
+    }
+
+    /// Keeps a file's time, by which build tools and Python decide whether their caches are valid.
+    private static func setTime(_ time: Timestamp, of path: String) {
+        let (seconds, nanoseconds) = Int(max(0, time.rawValue)).quotientAndRemainder(dividingBy: 1_000_000_000)
+        let stamp = timespec(tv_sec: seconds, tv_nsec: nanoseconds)
+        _ = unsafe utimensat(AT_FDCWD, path, [stamp, stamp], 0)
+    }
+
+    /// Renames an entry, unless another container's start has just moved it or its like.
+    private static func move(_ path: String, to target: String) throws {
+        guard unsafe rename(path, target) != 0, ![ENOENT, ENOTEMPTY, EEXIST].contains(errno) else { return }
+        throw SystemError.last("name", FileSystem.name(of: target))
+    }
+}
+
+extension StartRequest {
+    /// Puts the image's files and the uploaded folders into the volumes that take them.
+    ///
+    /// With `keepsOwners`, the image's files keep their owners; otherwise they belong to the container's user.
+    func fillVolumes(for specification: RuntimeSpecification, keepsOwners: Bool) async throws {
+        let userShift = specification.linux.uidMappings?.first?.hostID ?? 0
+        let groupShift = specification.linux.gidMappings?.first?.hostID ?? 0
+        let user = specification.process.user
+        let owner: VolumeFiller.Owner = (user.uid + userShift, user.gid + groupShift)
+        for supplied in suppliedMounts where !supplied.mount.isReadOnly {
+            guard let filling = supplied.filling else { continue }
+            let filler = VolumeFiller(volume: supplied.folder, filling: filling, owner: owner)
+            let target = supplied.mount.target
+            do {
+                // The agent must not read a folder of the node for a user who may lack the right to.
+                if filling.takesImageFiles, !image.key.isHostFolder, !image.key.isNodeRoot,
+                    let source = ContainerFiles(root: image.rootFolder, mounts: [], user: user).hostPath(of: target)
+                {
+                    try await filler.fillIfEmpty(from: source) {
+                        keepsOwners && max($0.user, $0.group) < UserNamespace.idCount
+                            ? ($0.user + userShift, $0.group + groupShift) : owner
+                    }
+                }
+                for file in files where file.target == target {
+                    guard case .merged(let source) = file.content else { continue }
+                    try await filler.merge(source)
+                }
+            } catch let error as SystemError {
+                throw ContainerError(error, while: "putting files into volume '\(filling.name)'")
+            }
+        }
+    }
+}
