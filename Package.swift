@@ -169,6 +169,7 @@ let layers: [[Target]] = [
         "Runtime",
         shared: ["ClusterModel", "Waiting"],
         [
+            module("ACME", ["LinuxSystem", "HTTPClient", "TLS"]),
             module("HTTPServer", ["TLS", http, lifecycle, nio]),
             module("Telemetry", [logging, metrics]),
             module(
@@ -213,7 +214,7 @@ let layers: [[Target]] = [
                 ]
             ),
             module("Cluster", ["Placement", "Digests", "Storage", "Gossip", "Secrets", "Jobs"]),
-            module("Certificates", ["Digests"]),
+            module("Certificates", ["Digests", "ACME"]),
             module("Users", ["YAML", "OpenID", "Certificates"]),
             module("Ports", ["Containers"]),
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
@@ -253,10 +254,10 @@ let layers: [[Target]] = [
                 "Agent",
                 [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
-                    "HAProxy", "BatchSystem", "Providers", "GPU", "Joining", "HTTPServer", "Gossip", "Secrets", "Sites",
-                    "Network", "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling", "Monitoring",
-                    "Services", "Ingress", "Records", "Notifications", "Files", "Datasets", "Functions", "Triggers",
-                    "Control",
+                    "HAProxy", "BatchSystem", "Providers", "GPU", "Joining", "ACME", "HTTPServer", "Gossip", "Secrets",
+                    "Sites", "Network", "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling",
+                    "Monitoring", "Services", "Ingress", "Records", "Notifications", "Files", "Datasets", "Functions",
+                    "Triggers", "Control",
                     unixSignals,
                 ]
             ),
@@ -314,7 +315,7 @@ let layers: [[Target]] = [
             program(
                 "godwit-web",
                 [
-                    "ClusterModel", "LinuxSystem", "TLS", "Transport", "HTTPServer", "ControlAPI", "WebAPI",
+                    "ClusterModel", "LinuxSystem", "TLS", "Transport", "ACME", "HTTPServer", "ControlAPI", "WebAPI",
                     argumentParser, nio,
                 ]
             ),

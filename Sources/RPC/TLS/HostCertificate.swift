@@ -7,6 +7,7 @@ package struct HostCertificate: Sendable {
     package let pem: String
     /// When the first certificate expires.
     package let notAfter: Timestamp
+    private let certificate: Certificate
 
     /// Parses a PEM chain and its key; the key may be anywhere, but the host's certificate must come first in the
     /// chain.
@@ -26,6 +27,21 @@ package struct HostCertificate: Sendable {
     fileprivate init(_ chain: [Certificate], _ key: PrivateKey) throws {
         pem = try chain.map { try $0.pem }.joined() + key.pem
         notAfter = chain[0].notAfter
+        certificate = chain[0]
+    }
+
+    /// Why clients would refuse the certificate for a host name, such as "expired at ..."; nil if they would not.
+    ///
+    /// Whether they trust its issuer is not checked.
+    package func defect(for host: String, at now: Timestamp) -> String? {
+        LibSSL.prepareCall()
+        defer { ERR_clear_error() }
+        let isForHost =
+            unsafe X509_check_host(certificate.pointer, host, 0, 0, nil) == 1
+            || X509_check_ip_asc(certificate.pointer, host, 0) == 1
+        if !isForHost { return "is for other host names" }
+        if notAfter < now { return "expired at \(notAfter)" }
+        return certificate.notBefore > now ? "is valid only from \(certificate.notBefore)" : nil
     }
 }
 

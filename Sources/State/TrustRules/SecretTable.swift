@@ -22,26 +22,37 @@ package struct StoredSecret: Sendable, Codable, Equatable {
     }
 }
 
-/// Changes the secrets of users.
+/// Changes the secrets of users, and the keys and certificates that the leader gets with ACME.
 package enum SecretCommand: SubsystemCommand {
     /// Stores a secret, replacing the one with the same owner and name.
     case setSecret(StoredSecret)
     case removeSecret(String, owner: UserID, by: UserID, time: Timestamp)
     /// Re-encrypts a secret with a newer key, unless it has changed since it was read.
     case resealSecret(StoredSecret)
+    /// Sets the ACME account; `key` is nil if the leader reads it from a file.
+    case setACMEAccount(thumbprint: String, key: StoredSecret?)
+    /// Replaces the record of a host name, and stores the certificate of a successful order with it.
+    case setCertificateOrder(CertificateOrder, certificate: StoredSecret?)
+    /// Forgets a host name and its certificate.
+    case removeCertificateOrder(host: String)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setSecret, removeSecret, resealSecret
+        case setSecret, removeSecret, resealSecret, setACMEAccount, setCertificateOrder, removeCertificateOrder
     }
 
-    package var requiredVersion: Int { 9 }
+    package var requiredVersion: Int {
+        switch self {
+        case .setSecret, .removeSecret, .resealSecret: 9
+        case .setACMEAccount, .setCertificateOrder, .removeCertificateOrder: 11
+        }
+    }
 
     package var time: Timestamp? {
         switch self {
         case .setSecret(let secret): secret.time
         case .removeSecret(_, _, _, let time): time
-        case .resealSecret: nil
+        case .resealSecret, .setACMEAccount, .setCertificateOrder, .removeCertificateOrder: nil
         }
     }
 }
@@ -53,6 +64,8 @@ package struct SecretTable: Sendable, Codable, Equatable {
 
     /// All secrets, sorted by owner and then by name.
     package private(set) var all: [StoredSecret] = []
+    /// Nil until ACME is first used.
+    package private(set) var acme: ACMERecords?
 
     package init() {}
 
@@ -87,15 +100,14 @@ package struct SecretTable: Sendable, Codable, Equatable {
         switch command {
         case .setSecret(let secret):
             try requireKey(of: secret)
-            var others = all.filter { $0.owner != secret.owner || $0.name != secret.name }
+            let others = all.filter { $0.owner != secret.owner || $0.name != secret.name }
             try Self.requireWithinLimit(
                 others.filter { $0.owner == secret.owner } + [secret],
                 Self.limits.ofUser,
                 "A user"
             )
             try Self.requireWithinLimit(others + [secret], Self.limits.all, "A cluster")
-            others.insert(secret, at: others.count { ($0.owner, $0.name) < (secret.owner, secret.name) })
-            all = others
+            store(secret)
             audit.add("Secret '\(secret.name)' of \(secret.owner) is set.", by: secret.owner.rawValue, at: secret.time)
         case .removeSecret(let name, let owner, let user, let time):
             guard let index = position(name, owner) else {
@@ -109,8 +121,39 @@ package struct SecretTable: Sendable, Codable, Equatable {
                 throw Refusal(.stale, "Secret '\(secret.name)' has changed.")
             }
             all[index] = secret
+        case .setACMEAccount(let thumbprint, let key):
+            if let key {
+                try requireKey(of: key)
+                store(key)
+            }
+            var records = acme ?? ACMERecords()
+            records.thumbprint = thumbprint
+            acme = records
+        case .setCertificateOrder(let order, let certificate):
+            var records = acme ?? ACMERecords()
+            records.orders.removeAll { $0.host == order.host }
+            guard records.orders.count < ACMERecords.hostLimit else {
+                throw Refusal(.exhausted, "A cluster has ACME certificates for at most \(ACMERecords.hostLimit) hosts.")
+            }
+            // The limits on users' secrets do not apply, because a refused certificate would be ordered again.
+            if let certificate {
+                try requireKey(of: certificate)
+                store(certificate)
+                let what = "\(order.server) issued a certificate for \(order.host)."
+                audit.add(what, by: certificate.owner.rawValue, at: certificate.time)
+            }
+            records.orders.insert(order, at: records.orders.count { $0.host < order.host })
+            acme = records
+        case .removeCertificateOrder(let host):
+            acme?.orders.removeAll { $0.host == host }
+            all.removeAll { $0.owner == .acme && $0.name == host }
         }
         return Acceptance()
+    }
+
+    private mutating func store(_ secret: StoredSecret) {
+        all.removeAll { $0.owner == secret.owner && $0.name == secret.name }
+        all.insert(secret, at: all.count { ($0.owner, $0.name) < (secret.owner, secret.name) })
     }
 
     private func position(_ name: String, _ owner: UserID) -> Int? {

@@ -155,7 +155,17 @@ extension RandomCluster {
 
     func secretCommand() -> SecretCommand {
         let secret = StoredSecret(owner: dice.user, name: "a", key: newestKey, box: dice.digest, time: now)
+        if dice.oneIn(4) { return acmeCommand() }
         return dice.oneIn(3) ? .removeSecret("a", owner: dice.user, by: admin, time: now) : .setSecret(secret)
+    }
+
+    private func acmeCommand() -> SecretCommand {
+        let order = CertificateOrder(host: "a.test", requester: dice.user, server: "https://ca.test", time: now)
+        let certificate = StoredSecret(owner: .acme, name: order.host, key: newestKey, box: dice.digest, time: now)
+        return dice.pick([
+            .setACMEAccount(thumbprint: dice.digest, key: nil), .setCertificateOrder(order, certificate: nil),
+            .setCertificateOrder(order, certificate: certificate), .removeCertificateOrder(host: order.host),
+        ])
     }
 
     private var anyKey: UserKey? { dice.pickIfAny(state.users.keys(at: now).sorted { $0.id < $1.id }) }

@@ -60,6 +60,7 @@ extension Command {
         case .dataset(let command): command.isUserRequest ? .onCluster : nil
         case .volume: senderRequirement == nil ? .onCluster : nil
         case .secret(.resealSecret), .invitation(.redeemInvitation): nil
+        case .secret(.setACMEAccount), .secret(.setCertificateOrder), .secret(.removeCertificateOrder): nil
         case .trust, .access, .secret, .invitation: .onCluster
         case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed, .gang, .memory: nil
         }

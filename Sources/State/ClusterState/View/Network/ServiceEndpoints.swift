@@ -32,6 +32,10 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
     package let progressTimeout: Duration
     /// When each secret with a route's certificate was last set, by its name.
     package let certificateTimes: [String: Timestamp]
+    /// When each ACME certificate of the routes was stored, by its host name; nil if no route has `tls: acme`.
+    package let acmeTimes: [String: Timestamp]?
+    /// The thumbprint with which the proxy answers ACME challenges; nil without such a route or an account.
+    package let acmeThumbprint: String?
     /// The instances, oldest first.
     package let instances: [Instance]
 
@@ -47,6 +51,11 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
             times[name] = secrets.secret(name, of: service.record.submitter)?.time
         }
         certificateTimes = times
+        let acmeHosts = service.settings.acmeHosts
+        var issued: [String: Timestamp] = [:]
+        for host in acmeHosts { issued[host] = secrets.secret(host, of: .acme)?.time }
+        acmeTimes = acmeHosts.isEmpty ? nil : issued
+        acmeThumbprint = acmeHosts.isEmpty ? nil : secrets.acme?.thumbprint
         instances = service.instances.map { job in
             Instance(
                 id: job.id,

@@ -1,0 +1,43 @@
+import HTTPClient
+import LinuxSystem
+
+/// Why no certificate was issued.
+package struct OrderFailure: Error, Sendable, Equatable, CustomStringConvertible {
+    /// One short line without credentials.
+    package let description: String
+    /// Whether the line is the CA's answer, and not a report about this machine or a DNS provider.
+    package let isAnswerOfCA: Bool
+
+    package init(_ description: String, isAnswerOfCA: Bool = false) {
+        self.description = description
+        self.isAnswerOfCA = isAnswerOfCA
+    }
+
+    /// Takes the cause from lego's log, where it follows the last line about progress.
+    init(log: String, hiding credentials: [String]) {
+        let lines = log.split(whereSeparator: \.isNewline)
+        let progress = lines.lastIndex { $0.dropFirst(Self.timeWidth).hasPrefix("[INFO] ") }
+        let cause = lines[(progress.map { $0 + 1 } ?? 0)...].map { line in
+            line.prefix(4).allSatisfy(\.isNumber) ? line.dropFirst(Self.timeWidth) : line
+        }.joined(separator: " ")
+        if let mark = cause.firstRange(of: "urn:ietf:params:acme:error:") {
+            let answer = String(cause[mark.upperBound...]).replacing(" :: ", with: ": ")
+            self.init("the CA answered \(printable(answer, hiding: credentials))", isAnswerOfCA: true)
+        } else {
+            self.init(cause.isEmpty ? "lego failed without a message" : printable(cause, hiding: credentials))
+        }
+    }
+
+    /// The length of `2027/01/04 01:16:15 `, with which lego begins a line.
+    private static let timeWidth = 20
+
+    /// The values of the variables whose names suggest a credential; lego reads `NAME_FILE` as the file of `NAME`.
+    static func credentials(in environment: [String]) -> [String] {
+        environment.compactMap { variable in
+            let name = String(variable.prefix { $0 != "=" })
+            guard ["KEY", "SECRET", "TOKEN", "PASS", "HMAC"].contains(where: { name.contains($0) }) else { return nil }
+            let value = String(variable.dropFirst(name.count + 1))
+            return name.hasSuffix("_FILE") ? (try? FileSystem.readText(value, limit: 1 << 16)).map(trimmed) : value
+        }
+    }
+}
