@@ -95,7 +95,7 @@ extension JobKey {
     /// A key's reader may depend on earlier keys.
     static let readOrder = sections(
         """
-        function service name image command arguments env workingDirectory user mounts volumes files secrets envFile expandCommand output \
+        function service name image command arguments env workingDirectory user mounts volumes sharedFolders files secrets envFile expandCommand output \
         pull registryLogin checkFiles hostname attended capabilities stop logFile ulimits resources network nodes launch \
         objective kind \
         policy maxOverprogress weight account queue reservation priority timeLimit retries array schedule after \
@@ -106,8 +106,9 @@ extension JobKey {
 
     static let writeOrder = sections(
         """
-        name function service kind build image command arguments env workingDirectory user mounts volumes hostname attended \
-        capabilities stop logFile ulimits files envFile expandCommand secrets output pull registryLogin resources network objective \
+        name function service kind build image command arguments env workingDirectory user mounts volumes sharedFolders hostname attended \
+        capabilities stop logFile ulimits files envFile expandCommand secrets output pull registryLogin init sidecars \
+        resources network objective \
         nodes launch exclusive hostNetwork devices nestedContainers port instances health liveness route update sleep array \
         schedule after ifNever account queue reservation priority timeLimit notify policy maxOverprogress weight \
         retries checkpoint labels constraints spread onPartition

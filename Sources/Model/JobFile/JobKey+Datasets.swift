@@ -71,7 +71,7 @@ extension JobSpecificationParser {
         let files = job.files
         var others: [String] = job.mounts.map(\.target) + files.outputPaths
         others += (files.inputs ?? []).map(\.target)
-        others += job.volumes.map(\.target)
+        others += (job.volumes + job.sharedFolders).map(\.target)
         others += (files.secrets ?? []).compactMap(\.target)
         for (index, folder) in folders.enumerated() {
             let isCopy = job.datasets?[index].isCopy == true

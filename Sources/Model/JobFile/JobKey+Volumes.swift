@@ -4,7 +4,14 @@ extension JobKey {
     static let volumes: [JobKey] = [
         JobKey("volumes", "a list of at most 64", default: "none").since(10)
             .help("your volumes from `godwit volume list`; the job runs only on nodes that have their storage")
-            .field(\.volumes, read: { $0.volumes($1) }, write: { .list($0.map(\.document)) }),
+            .custom { parser, root in
+                guard let node = root["volumes"] else { return }
+                let volumes = parser.volumes(node)
+                parser.job.volumes = volumes
+            } write: { job in
+                let all: [VolumeMount] = job.volumes + job.instanceVolumes
+                return all.isEmpty ? nil : .list(all.map(\.document))
+            },
         JobKey("volumes[].name", "the name of a volume").help("the volume to mount"),
         JobKey("volumes[].to", "absolute path in the container, not in one of `mounts`").help("the mount point"),
         JobKey("volumes[].readOnly", "`true` or `false`", default: "`false`").help("whether the mount is read-only"),
@@ -12,14 +19,23 @@ extension JobKey {
             .help("whether an empty volume first gets the files that the image has at `to`, as in Docker"),
         JobKey("volumes[].shared", "`true` or `false`", default: "`false`").since(11)
             .help("whether a service with one instance allows further writers, such as jobs or its next version"),
+        JobKey("volumes[].perInstance", "`true` or `false`", default: "`false`").since(11)
+            .help("gives instance N of a service the volume `SERVICE-NAME-N`, which is created if it is missing"),
+        JobKey("volumes[].size", "memory, at least `1MiB`", default: "`1GiB`").since(11)
+            .help("with `perInstance`: the quota of a new volume"),
+        JobKey("volumes[].storage", "the name of a storage", default: "the only one").since(11)
+            .help("with `perInstance`: the storage of a new volume"),
     ]
 }
 
 extension VolumeMount {
-    fileprivate var document: DocumentNode {
+    var document: DocumentNode {
         .mapping([
             ("name", .text(name)), ("to", .text(target)), ("readOnly", isReadOnly ? .flag(true) : nil),
             ("shared", isShared.map { .flag($0) }), ("fromImage", isFilledFromImage.map { .flag($0) }),
+            ("perInstance", perInstance == nil ? nil : .flag(true)),
+            ("size", perInstance?.size.map { .plain($0.documentText) }),
+            ("storage", perInstance?.storage.map(DocumentNode.text)),
         ])
     }
 }
@@ -64,6 +80,38 @@ extension JobSpecificationParser {
                 reader.report(node.position, "\(path).fromImage", "the files of a `rootfs` are not copied; remove it")
             }
         }
+        mount.perInstance = instanceVolume(mapping)
         return mount
+    }
+
+    private mutating func instanceVolume(_ mapping: DocumentMapping) -> InstanceVolume? {
+        guard let flag = mapping["perInstance"], reader.flag(flag, path: mapping.path("perInstance")) == true else {
+            refuse(mapping, keys: ["size", "storage"], "needs `perInstance: true`")
+            return nil
+        }
+        refuse(mapping, keys: ["shared"], "contradicts `perInstance: true`")
+        var volume = InstanceVolume()
+        volume.size = mapping["size"].flatMap { memory($0, mapping.path("size")) }
+        volume.storage = mapping["storage"].flatMap { reader.text($0, path: mapping.path("storage")) }
+        return volume
+    }
+
+    /// Moves the entries with `perInstance` out of `volumes`, once all paths have been checked against them.
+    mutating func separateInstanceVolumes(_ root: DocumentMapping) {
+        let all = job.volumes
+        guard all.contains(where: { $0.perInstance != nil }) else { return }
+        job.volumes = all.filter { $0.perInstance == nil }
+        job.instanceVolumes = all.filter { $0.perInstance != nil }
+        let place = (root["volumes"] ?? root["init"] ?? root["sidecars"])?.position ?? root.position
+        guard let service = job.service else {
+            return reader.report(place, "volumes", "only a service has instances; remove `perInstance`")
+        }
+        let conflicts: [(key: String, isSet: Bool)] = [
+            ("instances: everyNode", service.instances == .everyNode), ("update.canaries", service.update.canaries > 0),
+            ("onPartition: continue", job.onPartition == .continue), ("sleep.clones", service.sleep.clones),
+        ]
+        for (key, isSet) in conflicts where isSet {
+            reader.report(place, "volumes", "`perInstance` cannot be combined with `\(key)`; remove one of them")
+        }
     }
 }

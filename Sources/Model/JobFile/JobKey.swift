@@ -13,6 +13,7 @@ package struct JobKey: Sendable {
         case scheduling = "Queueing and time limit"
         case place = "Placement"
         case gang = "Jobs on several nodes"
+        case containers = "Init containers and sidecars"
         case failure = "Retries and checkpoints"
         case flow = "Arrays, schedules and dependencies"
         case notify = "Notifications"
@@ -30,6 +31,7 @@ package struct JobKey: Sendable {
             case .scheduling: JobKey.scheduling + JobKey.start
             case .place: JobKey.placement
             case .gang: JobKey.gang
+            case .containers: JobKey.containers
             case .failure: JobKey.failureHandling
             case .flow: JobKey.flow + JobKey.steps
             case .notify: JobKey.notify
@@ -51,6 +53,9 @@ package struct JobKey: Sendable {
             case .gang:
                 "The members `NAME[0]`, `NAME[1]` and so on are placed together, on different nodes where there are "
                     + "enough. Each has its own address and fixed vCPUs."
+            case .containers:
+                "All containers of a job share its network and its `resources`. They inherit none of its variables, "
+                    + "files, secrets and mounts. Such a job has no checkpoints."
             case .notify:
                 "Administrators configure the allowed destinations. An array notifies once, and a schedule "
                     + "after each run."
@@ -171,6 +176,7 @@ package struct JobKey: Sendable {
         "cap_add": "capabilities.add", "cap_drop": "capabilities.drop", "stop_signal": "stop.signal",
         "stop_grace_period": "stop.grace", "env_file": "envFile", "imagepullpolicy": "pull", "pull_policy": "pull",
         "healthcheck": "health", "readinessprobe": "health", "livenessprobe": "liveness", "ingress": "route",
+        "initcontainers": "init", "containers": "sidecars", "emptydir": "sharedFolders",
         "artifacts": "files", "fetch": "files", "uris": "files", "checksum": "files[].sha256",
     ]
 }

@@ -9,7 +9,8 @@ extension JobSpecification {
     }
 
     private var sections: DocumentNode {
-        .mapping(
+        let main = mainContainerOnly
+        return .mapping(
             JobKey.writeOrder.map { section in
                 if isWarm, JobSpecificationParser.containerKeys.contains(section.name) { return (section.name, nil) }
                 if steps != nil, JobSpecificationParser.stepKeys.contains(section.name) { return (section.name, nil) }
@@ -21,7 +22,8 @@ extension JobSpecification {
                 {
                     return (section.name, nil)
                 }
-                let pairs = section.bindings.map { ($0.name, $0.binding.write(self)) }
+                let job = JobSpecificationParser.containerLists.contains(section.name) ? self : main
+                let pairs = section.bindings.map { ($0.name, $0.binding.write(job)) }
                 guard section.isMapping else { return pairs[0] }
                 return (section.name, pairs.contains { $0.1 != nil } ? .mapping(pairs) : nil)
             }

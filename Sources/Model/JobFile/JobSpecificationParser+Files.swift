@@ -27,25 +27,8 @@ extension JobSpecificationParser {
             default: reader.report(node.key.position, "image.sha256", "only an archive has a digest; remove it")
             }
         }
-        let targets =
-            (files.inputs ?? []).filter { !$0.unpacks }.map(\.target) + (files.secrets ?? []).compactMap(\.target)
-        var seen: Set<String> = []
-        if let duplicate = targets.first(where: { !seen.insert($0).inserted }) {
-            reader.report(
-                (root["files"] ?? root["secrets"])?.position ?? root.position,
-                "files",
-                "\(duplicate) is the destination of two entries; keep one"
-            )
-        }
-        // An upload is identified by its path.
-        var exclusions: [String: [String]] = [:]
-        for input in files.inputs ?? [] {
-            guard case .upload(let path) = input.source, case let own = input.exclusions ?? [],
-                exclusions.updateValue(own, forKey: path) ?? own != own
-            else { continue }
-            let place = root["files"]?.position ?? root.position
-            reader.report(place, "files", "two entries upload \(path); give both the same `exclude`")
-        }
+        checkTargets(root)
+        checkExclusions(at: root["files"]?.position ?? root.position)
         let storedPaths = files.output?.paths ?? []
         for path in storedPaths + (files.secrets ?? []).compactMap(\.target) {
             guard
@@ -61,6 +44,32 @@ extension JobSpecificationParser {
                 "output.paths",
                 "\(path) is part of \(outer); \(remedy)"
             )
+        }
+    }
+
+    /// Refuses two files or secrets of a container with the same destination.
+    mutating func checkTargets(_ root: DocumentMapping) {
+        let files = job.files
+        let targets =
+            (files.inputs ?? []).filter { !$0.unpacks }.map(\.target) + (files.secrets ?? []).compactMap(\.target)
+        var seen: Set<String> = []
+        if let duplicate = targets.first(where: { !seen.insert($0).inserted }) {
+            reader.report(
+                (root["files"] ?? root["secrets"])?.position ?? root.position,
+                "files",
+                "\(duplicate) is the destination of two entries; keep one"
+            )
+        }
+    }
+
+    /// Refuses different exclusions for one upload, which is identified by its path.
+    mutating func checkExclusions(at place: SourcePosition) {
+        var exclusions: [String: [String]] = [:]
+        for input in job.files.inputs ?? [] {
+            guard case .upload(let path) = input.source, case let own = input.exclusions ?? [],
+                exclusions.updateValue(own, forKey: path) ?? own != own
+            else { continue }
+            reader.report(place, "files", "two entries upload \(path); give both the same `exclude`")
         }
     }
 
@@ -306,7 +315,7 @@ extension JobSpecificationParser {
     /// `mayBeInVolume` is for a mount point, which a volume above it does not hide.
     mutating func unmountedPath(_ node: DocumentNode, _ path: String, mayBeInVolume: Bool = false) -> String? {
         guard let text = containerPath(node, path) else { return nil }
-        let volumePoints = job.volumes.map(\.target).filter { !mayBeInVolume || $0 == text }
+        let volumePoints = (job.volumes + job.sharedFolders).map(\.target).filter { !mayBeInVolume || $0 == text }
         let mountPoints =
             job.mounts.map(\.target) + volumePoints + [
                 "/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf",

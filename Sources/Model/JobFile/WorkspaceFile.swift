@@ -12,6 +12,7 @@ package struct WorkspaceFile: Sendable {
         "route": "only its owner may reach it", "hostNetwork": "only its owner may reach it",
         "instances": "a work space has one instance", "objective": "a work space is not scaled",
         "update": "a work space is not updated", "after": "a work space starts when it is opened",
+        "init": "a work space sleeps with a checkpoint", "sidecars": "a work space sleeps with a checkpoint",
     ]
 
     /// A one-line description for users who are choosing a template.

@@ -65,6 +65,13 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     ///
     /// False is stored as nil. Stored since state format 11.
     package var nestsContainers: Bool?
+    /// The init containers and sidecars.
+    ///
+    /// Stored since state format 11, like the next two.
+    package var extraContainers: [ExtraContainer]?
+    /// The mounts of the folders that the job's containers share.
+    package var sharedFolders: [VolumeMount]?
+    var instanceVolumes: [VolumeMount]?
     var volumes: [VolumeMount]?
 
     package init() {}

@@ -77,6 +77,7 @@ extension JobSpecification {
         if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
         if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }
         if build != nil { return "it builds an image" }
+        if hasExtraContainers { return "it has several containers (`init` or `sidecars`)" }
         if nestsContainers { return "it starts containers of its own (`nestedContainers`)" }
         return usesHostNetwork ? "its connections belong to the nodes (`hostNetwork`)" : nil
     }

@@ -10,6 +10,9 @@ extension JobSpecification {
     /// Whether the job fails if any of its processes was killed for lack of memory (OOM), whatever its exit code.
     package var failsOnOOM: Bool { extraKeys["failOnOOM"] != nil }
 
+    /// The users that the job names for its containers.
+    package var users: [String] { ([user] + extraContainers.map(\.user)).compactMap(\.self) }
+
     /// The feature that a node needs to checkpoint or restore the job.
     package var checkpointFeature: NodeFeature { isPortable ? .portableCheckpoints : .checkpoints }
 
@@ -21,10 +24,10 @@ extension JobSpecification {
         guard execution.usesClusterResources else { return false }
         return switch feature {
         case .containers: true
-        case .cgroups: false
+        case .cgroups: hasExtraContainers
         // A job needs extra user IDs only to run as a non-root user in its container. A job on the host's root file
         // system is exempt, because its `user` is the submitter, who also runs that node's agent.
-        case .userIDs: !runsOnNodeFiles && !isPortable && !["0", "root"].contains(user?.prefix { $0 != ":" } ?? "0")
+        case .userIDs: !runsOnNodeFiles && !isPortable && users.contains { !["0", "root"].contains($0.prefix { $0 != ":" }) }
         case .isolation: isIsolated && !requiresOwnedNode
         case .checkpoints: !isPortable && checkpoint.interval != nil
         case .portableCheckpoints: isPortable

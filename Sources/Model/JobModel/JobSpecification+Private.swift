@@ -5,17 +5,20 @@ extension JobSpecification {
     /// The texts that are encrypted together with the environment's values.
     ///
     /// These are inline file contents, the query strings of file URLs, the webhook's URL after its host, private extra
-    /// keys, the environments of steps, the arguments of a build, and the input file names of a function call. The
-    /// setter expects the same number and order of strings that the getter returns.
+    /// keys, the environments of steps and extra containers, the arguments of a build, and the input file names of a
+    /// function call. The setter expects the same number and order of strings that the getter returns.
     package var sensitiveFields: [String] {
         get {
             // A fast path, because this getter runs whenever a job record is stored.
-            guard hasFiles || notify != nil || givenExtraKeys != nil || steps != nil else { return [] }
+            guard hasFiles || notify != nil || givenExtraKeys != nil || steps != nil || hasExtraContainers else {
+                return []
+            }
             let fileParts =
                 (files.inputs ?? []).compactMap(\.sensitiveField) + (files.stageOut ?? []).compactMap(\.sensitiveField)
             let stepParts: [String] = (steps ?? []).flatMap(\.environment).map(\.value)
             let buildParts: [String] = (build?.options.arguments ?? []).map(\.value)
-            let parts = fileParts + buildParts + stepParts
+            let containerParts: [String] = extraContainers.flatMap(\.environment).map(\.value)
+            let parts: [String] = fileParts + buildParts + stepParts + containerParts
             return parts
                 + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
                 + privateExtraPaths.compactMap { extraKeys[$0]?.text } + (files.call?.inputs.map(\.name) ?? [])
@@ -36,6 +39,11 @@ extension JobSpecification {
             files = updatedFiles
             for (index, step) in (steps ?? []).enumerated() {
                 steps?[index].environment = step.environment.map {
+                    EnvironmentVariable(name: $0.name, value: remainingParts.popFirst() ?? "")
+                }
+            }
+            for (index, extra) in extraContainers.enumerated() {
+                extraContainers[index].environment = extra.environment.map {
                     EnvironmentVariable(name: $0.name, value: remainingParts.popFirst() ?? "")
                 }
             }
@@ -69,6 +77,8 @@ extension JobSpecification {
         }
         let stepVariables = [self, other].map { job in job.steps?.map { $0.environment.map(\.name) } }
         guard stepVariables[0] == stepVariables[1] else { return false }
+        let containerVariables = [self, other].map { job in job.extraContainers.map { $0.environment.map(\.name) } }
+        guard containerVariables[0] == containerVariables[1] else { return false }
         sensitiveFields = other.sensitiveFields
         return true
     }

@@ -49,6 +49,7 @@ extension JobSpecification {
         if stack != nil { return 11 }
         if volumes.contains(where: { $0.isFilledFromImage != nil }) { return 11 }
         if files.inputs?.contains(where: { $0.isReadOnly != nil || $0.goesIntoVolume != nil }) == true { return 11 }
+        if hasExtraContainers || !instanceVolumes.isEmpty { return 11 }
         if resources.maxMemory != nil { return 11 }
         if resources.licences != nil { return 11 }
         if usesProjectKeys { return 11 }

@@ -178,6 +178,10 @@ extension JobSpecification {
         package var target: String
         /// Whether the container may only read it.
         package var isReadOnly: Bool
+        /// The extra container that gets it; nil is the main container.
+        ///
+        /// Stored since state format 11.
+        package var container: String?
         package init(source: String, target: String, isReadOnly: Bool) {
             self.source = source
             self.target = target
@@ -314,9 +318,9 @@ extension JobSpecification {
 extension JobSpecification {
     /// The paths that must exist on the job's node: its mounts, and its image unless that is uploaded or pulled.
     package var pathsOnNode: [String] {
-        let imagePaths = images.flatMap { image -> [String] in
+        let imagePaths = images.enumerated().flatMap { index, image -> [String] in
             switch image {
-            case _ where files.imageDigest != nil || runsOnNodeFiles: []
+            case _ where index == 0 && (files.imageDigest != nil || runsOnNodeFiles): []
             case .rootFolder(let path), .rootArchive(let path), .ociFolder(let path, _), .ociArchive(let path, _):
                 [path]
             case .registry, .dataset: []

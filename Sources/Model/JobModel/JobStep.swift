@@ -36,8 +36,8 @@ extension JobSpecification {
         }
     }
 
-    /// The images of all steps, or the job's only image.
-    package var images: [ImageSource] { steps?.map(\.image) ?? [image] }
+    /// The images of all steps, or the job's image followed by those of its extra containers.
+    package var images: [ImageSource] { steps?.map(\.image) ?? [image] + extraContainers.compactMap(\.image) }
 
     /// The paths and patterns whose files pass from one step to the next; their destinations have no meaning.
     package var pathsSharedBySteps: [StagedOutput] {

@@ -25,6 +25,14 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     ///
     /// Admission copies them here, so that placement need not look up the volume.
     package var nodes: JobSpecification.Constraints?
+    /// The extra container that gets it; nil is the main container.
+    ///
+    /// Stored since state format 11.
+    package var container: String?
+    /// Set if each instance of a service gets a volume of its own.
+    ///
+    /// Stored since state format 11.
+    package var perInstance: InstanceVolume?
 
     package init(name: String, target: String, isReadOnly: Bool = false) {
         self.name = name
@@ -33,7 +41,36 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     }
 }
 
+/// How the volume of an instance is created if it is missing.
+package struct InstanceVolume: Sendable, Codable, Equatable {
+    /// The quota of a volume whose file names no size.
+    package static let defaultSize = ByteCount.gibibytes(1)
+
+    package var size: ByteCount?
+    /// The name of the storage; nil is the only one that is open to the owner.
+    package var storage: String?
+
+    package init() {}
+}
+
 extension JobSpecification {
+    /// The mounts of a service that become `volumes` of each instance, under the names of ``volumeName(_:ofOrdinal:)``.
+    package var instanceVolumes: [VolumeMount] {
+        get { givenContainer?.instanceVolumes ?? [] }
+        set { container.instanceVolumes = newValue.isEmpty ? nil : newValue }
+    }
+
+    /// The volume that one of a service's ``instanceVolumes`` stands for in the instance with this ordinal.
+    package func volumeName(_ mount: VolumeMount, ofOrdinal ordinal: Int) -> String {
+        "\(name)-\(mount.name)-\(ordinal)"
+    }
+
+    /// Whether a volume belongs to an instance of this service.
+    package func hasInstanceVolume(named volume: String) -> Bool {
+        guard let ordinal = volume.split(separator: "-").last.flatMap({ Int($0) }) else { return false }
+        return instanceVolumes.contains { volumeName($0, ofOrdinal: ordinal) == volume }
+    }
+
     /// The volumes that the job mounts.
     package var volumes: [VolumeMount] {
         get { givenContainer?.volumes ?? [] }
@@ -45,7 +82,7 @@ extension JobSpecification {
 
     /// Whether the job can write files that outlive its container.
     package var hasWritableStorage: Bool {
-        volumes.contains { !$0.isReadOnly } || mounts.contains { !$0.isReadOnly }
+        (volumes + instanceVolumes).contains { !$0.isReadOnly } || mounts.contains { !$0.isReadOnly }
     }
 
     /// A service's writable volumes that are not marked as shared.

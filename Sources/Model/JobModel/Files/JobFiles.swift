@@ -137,6 +137,10 @@ package struct InputFile: Sendable, Codable, Equatable {
     package var isReadOnly: Bool?
     /// True if an uploaded folder is merged into the volume that is mounted at `target`.
     package var goesIntoVolume: Bool?
+    /// The extra container that gets it; nil is the main container.
+    ///
+    /// Stored since state format 11.
+    package var container: String?
 
     package init(_ source: Source, target: String) {
         self.source = source
@@ -243,6 +247,10 @@ package struct SecretUse: Sendable, Codable, Equatable {
     package var target: String?
     /// The permission bits of the file; nil is 0400.
     package var mode: UInt32?
+    /// The extra container that gets it; nil is the main container.
+    ///
+    /// Stored since state format 11.
+    package var container: String?
 
     package init(_ name: String, variable: String? = nil, target: String? = nil) {
         self.name = name
