@@ -84,6 +84,10 @@ package struct ClusterState: Sendable, Equatable {
             if has(.parentJobs), let time = command.time {
                 jobTable.propagateChanges(&acceptance, at: time, in: context, reconcilesGangs: !command.isMeasurement)
             }
+            // A stack may just have moved a service to a version with another account.
+            if count(of: .stacks) > 0, acceptance.changed.contains(where: { job($0)?.role == .stack }) {
+                updateAccessLocks(after: command, from: version, into: &acceptance)
+            }
             reconcileDatasets(after: command, creating: newDatasets, into: &acceptance)
             return .accepted(acceptance)
         } catch {
@@ -97,7 +101,7 @@ package struct ClusterState: Sendable, Equatable {
         case .attributed(let command): try accept(command)
         case .job(let command): try accept(withNodeNetwork(command))
         case .flow(let command): try jobTable.apply(command, in: context)
-        case .service(let command): try jobTable.apply(command, in: context)
+        case .service(let command): try accept(command)
         case .function(let command): try jobTable.apply(command, in: context)
         case .delivery(let command): try jobTable.apply(command, in: context)
         case .gang(let command): try jobTable.apply(command, in: context)

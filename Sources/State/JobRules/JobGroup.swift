@@ -86,6 +86,8 @@ package enum JobGroup: Sendable, Comparable {
     case expiring
     /// The parent records of live services.
     case services
+    /// The records of live stacks.
+    case stacks
     /// Live functions.
     case functions
     /// The ended calls of a function.
@@ -130,7 +132,9 @@ extension JobRecord {
     /// Whether it has ended and nothing needs its record.
     ///
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
-    var isArchivable: Bool { ended != nil && catalog.isEmpty && pendingNotifications.isEmpty && !isKeptForRetry }
+    var isArchivable: Bool {
+        ended != nil && catalog.isEmpty && pendingNotifications.isEmpty && !isKeptForRetry && flow?.isRetained != true
+    }
 
     /// Whether it is in ``JobGroup/needingFiles``.
     package var needsFiles: Bool {

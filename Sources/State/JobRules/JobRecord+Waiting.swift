@@ -11,7 +11,7 @@ extension JobRecord {
         {
             return Reason(open.isUnsatisfiable ? .dependencyFailed : .dependency, job: open.job)
         }
-        if isThrottled { return Reason(.throttled, job: parent) }
+        if isThrottled { return specification.stack == nil ? Reason(.throttled, job: parent) : Reason(.dependency) }
         if let notBefore, notBefore == specification.notBefore, firstStarted == nil, reportedWait == nil {
             return Reason(.notBefore, numbers: ["startUnixSeconds": notBefore.seconds])
         }

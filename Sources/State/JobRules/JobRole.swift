@@ -37,6 +37,8 @@ package enum JobRole: Sendable {
     case stepTemplate
     /// A version of a service, which is copied for each instance.
     case serviceVersion
+    /// The record that orders the updates of a group of services, which are not its children.
+    case stack
 
     /// Whether it is a gang, inside an array or not.
     package var isGang: Bool { self == .gang || self == .gangTask }
@@ -54,7 +56,7 @@ extension JobRole {
     /// Other records stay queued while their children or copies do the work.
     package var isRunnable: Bool {
         switch self {
-        case .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion: false
+        case .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion, .stack: false
         case .job, .task, .call, .instance, .member, .gang, .gangTask: true
         }
     }
@@ -63,7 +65,7 @@ extension JobRole {
     package var runsOnNode: Bool {
         switch self {
         case .job, .task, .call, .instance, .member: true
-        case .gang, .gangTask, .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion: false
+        case .gang, .gangTask, .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion, .stack: false
         }
     }
 
@@ -72,7 +74,7 @@ extension JobRole {
         switch self {
         case .member: false
         case .job, .task, .call, .instance, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             true
         }
     }
@@ -84,7 +86,7 @@ extension JobRole {
         switch self {
         case .gang, .gangTask: false
         case .job, .task, .call, .instance, .member, .array, .schedule, .workflow, .service, .function, .stepTemplate,
-            .serviceVersion:
+            .serviceVersion, .stack:
             true
         }
     }
@@ -94,7 +96,7 @@ extension JobRole {
         switch self {
         case .instance: true
         case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             false
         }
     }
@@ -104,7 +106,7 @@ extension JobRole {
         switch self {
         case .instance: true
         case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             false
         }
     }
@@ -114,7 +116,7 @@ extension JobRole {
         switch self {
         case .instance: true
         case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             false
         }
     }
@@ -124,7 +126,7 @@ extension JobRole {
         switch self {
         case .call: true
         case .job, .task, .instance, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             false
         }
     }
@@ -138,7 +140,7 @@ extension JobRole {
         switch self {
         case .task, .gangTask: false
         case .job, .call, .instance, .member, .gang, .array, .schedule, .workflow, .service, .function, .stepTemplate,
-            .serviceVersion:
+            .serviceVersion, .stack:
             true
         }
     }
@@ -148,7 +150,7 @@ extension JobRole {
         switch self {
         case .instance: true
         case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             false
         }
     }
@@ -158,7 +160,7 @@ extension JobRole {
         switch self {
         case .instance: true
         case .job, .task, .call, .member, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             false
         }
     }
@@ -168,7 +170,7 @@ extension JobRole {
         switch self {
         case .workflow: true
         case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .schedule, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             false
         }
     }
@@ -178,7 +180,7 @@ extension JobRole {
         switch self {
         case .array, .function: true
         case .job, .task, .call, .instance, .member, .gang, .gangTask, .schedule, .workflow, .service, .stepTemplate,
-            .serviceVersion:
+            .serviceVersion, .stack:
             false
         }
     }
@@ -187,7 +189,7 @@ extension JobRole {
     package var startsJobsRepeatedly: Bool {
         switch self {
         case .schedule, .function, .stepTemplate: true
-        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .workflow, .service, .serviceVersion:
+        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .workflow, .service, .serviceVersion, .stack:
             false
         }
     }
@@ -197,7 +199,7 @@ extension JobRole {
     /// If not, each of its children chooses its own versions.
     package var pinsDatasets: Bool {
         switch self {
-        case .schedule, .workflow, .service, .function, .stepTemplate: false
+        case .schedule, .workflow, .service, .stack, .function, .stepTemplate: false
         case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .serviceVersion: true
         }
     }
@@ -211,7 +213,7 @@ extension JobRole {
         switch self {
         case .member: false
         case .job, .task, .call, .instance, .gang, .gangTask, .array, .schedule, .workflow, .service, .function,
-            .stepTemplate, .serviceVersion:
+            .stepTemplate, .serviceVersion, .stack:
             true
         }
     }
@@ -219,7 +221,7 @@ extension JobRole {
     /// Whether a list of jobs may contain it; `service history` lists the versions of a service.
     package var isListed: Bool {
         switch self {
-        case .serviceVersion: false
+        case .serviceVersion, .stack: false
         case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .schedule, .workflow, .service,
             .function, .stepTemplate:
             true
@@ -231,7 +233,7 @@ extension JobRole {
         switch self {
         case .task, .gangTask: true
         case .job, .call, .instance, .member, .gang, .array, .schedule, .workflow, .service, .function, .stepTemplate,
-            .serviceVersion:
+            .serviceVersion, .stack:
             false
         }
     }
@@ -241,7 +243,7 @@ extension JobRole {
         switch self {
         case .task, .gangTask, .member: false
         case .job, .call, .instance, .gang, .array, .schedule, .workflow, .service, .function, .stepTemplate,
-            .serviceVersion:
+            .serviceVersion, .stack:
             true
         }
     }
@@ -251,7 +253,7 @@ extension JobRole {
         switch self {
         case .array, .gang, .gangTask: true
         case .job, .task, .call, .instance, .member, .schedule, .workflow, .service, .function, .stepTemplate,
-            .serviceVersion:
+            .serviceVersion, .stack:
             false
         }
     }
@@ -260,7 +262,7 @@ extension JobRole {
     package var hasQueueEntry: Bool {
         switch self {
         case .job, .call, .instance, .member, .gang, .array: true
-        case .task, .gangTask, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion: false
+        case .task, .gangTask, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion, .stack: false
         }
     }
 
@@ -269,7 +271,7 @@ extension JobRole {
         switch self {
         case .service, .function: true
         case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .schedule, .workflow, .stepTemplate,
-            .serviceVersion:
+            .serviceVersion, .stack:
             false
         }
     }
@@ -277,7 +279,7 @@ extension JobRole {
     /// Whether the job's end sends the notifications in its `notify` key; if not, its parent or children send them.
     package var notifiesOfEnd: Bool {
         switch self {
-        case .task, .gangTask, .schedule, .function, .stepTemplate, .serviceVersion: false
+        case .task, .gangTask, .schedule, .function, .stepTemplate, .serviceVersion, .stack: false
         case .job, .call, .instance, .member, .gang, .array, .workflow, .service: true
         }
     }
@@ -296,6 +298,7 @@ extension JobRole {
         case .service: "service"
         case .function: "function"
         case .serviceVersion: "version"
+        case .stack: "stack"
         }
     }
 }
@@ -324,6 +327,7 @@ extension Flow {
         if isTemplate == true { return .stepTemplate }
         if service != nil { return .service }
         if function != nil { return .function }
+        if stack != nil { return .stack }
         if tasks != nil { return .array }
         if schedule != nil { return .schedule }
         if steps != nil { return .workflow }

@@ -14,7 +14,8 @@ extension Subsystem {
         ) {
             // Only the leader lists service problems. Other agents include the leader's list in their own.
             guard await loads.replica.leadingTerm != nil else { return [] }
-            return await loads.replica.state.services.compactMap { $0.problem(now: loads.now()) }
+            let state = await loads.replica.state
+            return state.services.compactMap { $0.problem(now: loads.now()) } + state.stacks.compactMap(\.problem)
         }
     }
 }

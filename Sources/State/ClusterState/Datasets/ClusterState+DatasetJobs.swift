@@ -12,6 +12,9 @@ extension ClusterState {
             guard submission.specification.usesDatasets else { return [] }
             submissions = [submission]
         case .flow(.submitTogether(let first, let others)): submissions = [first] + others
+        case .service(.applyStack(let file)):
+            submissions = file.submissions.filter(\.specification.usesDatasets)
+            guard !submissions.isEmpty else { return [] }
         case .checkpoint(.importCheckpoint(let imported)):
             guard let submission = imported.submission else { return [] }
             submissions = [submission]

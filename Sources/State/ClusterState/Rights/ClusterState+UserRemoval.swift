@@ -188,7 +188,7 @@ extension UserResource {
         let kind: Kind =
             if job.specification.isWorkspace {
                 .workspace
-            } else if job.service != nil {
+            } else if job.service != nil || job.stack != nil {
                 .service
             } else if job.function != nil {
                 .function

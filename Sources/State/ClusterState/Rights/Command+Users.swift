@@ -70,7 +70,11 @@ extension Command {
 extension ServiceCommand {
     fileprivate var auditAction: Command.AuditAction? {
         switch self {
-        case .applyService: .onParent(nil, "Applied a version of")
+        case .applyService, .applyStack: .onParent(nil, "Applied a version of")
+        case .changeStack(let stack, .scale, _, _): .onParent(stack, "Scaled")
+        case .changeStack(let stack, .restart, _, _): .onParent(stack, "Restarted")
+        case .changeStack(let stack, .rollBack, _, _): .onParent(stack, "Rolled back")
+        case .changeStack(let stack, .promote, _, _): .onParent(stack, "Promoted the canaries of")
         case .restartService(let service, nil, _, _): .onParent(service, "Restarted")
         case .rollBackService(let service, _, _, _): .onParent(service, "Rolled back")
         case .promoteService(let service, let version, .some, _): .onParent(service, "Promoted version \(version) of")

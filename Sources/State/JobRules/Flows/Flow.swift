@@ -10,6 +10,8 @@ package struct Flow: Sendable, Codable, Equatable {
     /// The job's number within its parent, such as a task's index or a run's number.
     package var index: Int?
     /// Set while the parent keeps this child out of the queue, for example to limit concurrent children.
+    ///
+    /// A stack sets it for a step or a new service that waits for its dependencies.
     var isThrottled: Bool?
     /// The environment variables that tell the container which task or run it is.
     package var variables: [JobSpecification.EnvironmentVariable]?
@@ -58,12 +60,17 @@ package struct Flow: Sendable, Codable, Equatable {
     var leasedAddress: IPv4Address?
     /// Set for a service or function that follows a git branch.
     @BoxedOptional package var delivery: DeliveryStatus?
+    /// Set for a stack.
+    @BoxedOptional package var stack: StackStatus?
+    /// Set while a stack needs the record of this step, to tell whether a file changes the step.
+    var isRetained: Bool?
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
         case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
         case service, instance, function, call, member, memberNodes, leasedAddress, delivery
         case sharedVerdict, hasWorkflowDeadline, isGuaranteed, startedUnguaranteed, taskRunTime
+        case stack, isRetained
         case schedule = "turns"
     }
 
@@ -224,6 +231,7 @@ extension JobRecord {
     package func requireRunnable() throws(Refusal) {
         if role.isRunnable { return }
         if role == .stepTemplate { throw templateRefusal }
+        if role == .stack { try requireNotService("used as a job") }
         let name = specification.name
         let first = specification.array?.indices[0] ?? max(1, service?.lastInstance ?? function?.lastCall ?? 1)
         let child = flow?.steps?.first?.name ?? "\(name.prefix { $0 != "@" })[\(first)]"
@@ -238,6 +246,7 @@ extension JobRecord {
         let role = role
         if role == .service { groups.append(.services) }
         if role == .function { groups.append(.functions) }
+        if role == .stack { groups.append(.stacks) }
         if !role.isRunnable, firstStarted != nil { groups.append(.startedParents) }
         if let parent, role.isTemplate {
             groups.append(.templates(of: parent))

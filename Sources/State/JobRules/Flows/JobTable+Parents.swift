@@ -45,6 +45,9 @@ extension JobTable {
                 updateDependents(of: job, at: time, in: cluster, into: &acceptance)
             }
             if !job.role.isRunnable { reconcile(job.id, at: time, in: cluster, into: &acceptance) }
+            if job.parent == nil, let stack = stack(of: job) {
+                reconcileStack(stack.id, at: time, in: cluster, into: &acceptance)
+            }
             revokeTokenIfExposed(of: job, into: &acceptance)
         }
         if cluster.has(.exclusiveVolumes) { gateVolumeWriters(at: time, in: cluster, into: &acceptance) }
@@ -106,6 +109,7 @@ extension JobTable {
             return cancelChildren(of: id, grace: .zero, by: parent.submitter, at: time, in: cluster, into: &acceptance)
         }
         if parent.service != nil { return reconcileService(parent, at: time, in: cluster, into: &acceptance) }
+        if parent.stack != nil { return reconcileStack(id, at: time, in: cluster, into: &acceptance) }
         if parent.function != nil { return reconcileFunction(parent, at: time, in: cluster, into: &acceptance) }
         var change = JobChange(parent, at: time, in: cluster)
         startMissedRun(of: &change, in: cluster, into: &acceptance)
@@ -237,7 +241,7 @@ extension JobChange {
     ///
     /// The parent ends once its existing children have ended.
     mutating func cancelParent(grace: Duration, by user: UserID) {
-        if record.service != nil, record.request == nil { enter(.queued, .serviceRemoving(by: user)) }
+        if record.service != nil || record.stack != nil, record.request == nil { enter(.queued, .serviceRemoving(by: user)) }
         record.request = .cancel(grace: grace, requested: time, by: user)
         record.flow?.tasks?.cancel { $0.kind == .implicit }
         record.flow?.schedule?.due = nil

@@ -5,17 +5,18 @@ package import StateCore
 extension JobChange {
     /// Records an event, and makes it the service's message unless the service is waiting for a dependency.
     mutating func emitServiceEvent(_ event: JobEvent) {
-        if record.hasUnmetDependencies { emit(event) } else { enter(.queued, event) }
+        if record.hasUnmetDependencies || record.isThrottled { emit(event) } else { enter(.queued, event) }
     }
 
     /// Begins the update to a version.
     ///
-    /// The service's record takes that version's specification, but keeps its own name and dependencies.
+    /// The service's record takes that version's specification, but keeps its own name, stack and dependencies.
     mutating func setTarget(_ version: Int, _ template: JobRecord, isRollback: Bool) {
         guard var status = record.service else { return }
         let previous = record.specification
         record.specification = template.specification
         record.specification.name = previous.name
+        record.specification.stack = previous.stack
         record.specification.after = previous.after
         record.specification.ifNever = previous.ifNever
         record.sealedEnvironment = template.sealedEnvironment
@@ -164,8 +165,11 @@ extension JobChange {
 }
 
 extension JobRecord {
-    /// Refuses a job command that makes no sense for a service, or for a version or an instance of one.
+    /// Refuses a job command that makes no sense for a stack, a service, or a version or an instance of one.
     package func requireNotService(_ what: String) throws(Refusal) {
+        if let name = stack?.name {
+            throw Refusal(.conflict, "'\(name)' is a stack, and cannot be \(what). Use the `godwit service` commands.")
+        }
         guard specification.service != nil else { return }
         let name = specification.name
         throw Refusal(

@@ -4,9 +4,12 @@ import StateCore
 // New versions of a service, and the routes that they may claim.
 extension JobTable {
     /// Creates the service of the submission's name, or adds a version to it.
+    ///
+    /// A `member` of a stack runs that version only when it has its turn.
     mutating func applyService(
         _ submission: Submission,
         replacing expected: Int?,
+        asMember member: StackMember? = nil,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         let name = submission.specification.name
@@ -15,6 +18,9 @@ extension JobTable {
             throw Refusal(.invalid, "'\(name)' is not a service. Submit it with `godwit job submit`.")
         }
         try settings.check()
+        guard submission.specification.stack == member else {
+            throw Refusal(.invalid, "'\(name)' is part of a stack. Apply the stack's file.")
+        }
         var table = self
         var acceptance = Acceptance()
         var id = submission.id
@@ -27,6 +33,7 @@ extension JobTable {
             guard !existing.specification.isWorkspace, settings.workspace == nil else {
                 throw Refusal(.conflict, "'\(name)' is the name of a work space. Choose another name.")
             }
+            try existing.requireMembership(member)
             id = existing.id
         } else {
             var first = submission
@@ -34,6 +41,7 @@ extension JobTable {
             first.flow = submission.flow ?? Flow()
             first.flow?.service = ServiceStatus()
             first.flow?.service?.desired = 1
+            if member != nil { first.flow?.isThrottled = true }
             acceptance = try table.submit(first, in: cluster)
         }
         guard table.records[id]?.state.isFinal == false else {
@@ -45,6 +53,7 @@ extension JobTable {
             to: id,
             by: source.submitter,
             at: submission.time,
+            waits: member != nil && existing != nil,
             in: cluster,
             into: &acceptance
         )
@@ -78,12 +87,15 @@ extension JobTable {
     }
 
     /// Stores a copy of `source` as the service's next version, and begins the rollout of that version.
+    ///
+    /// A version that `waits` becomes ``ServiceStatus/pending`` instead.
     mutating func addVersion(
         _ source: JobRecord,
         _ cause: ServiceStatus.Version.Cause,
         to id: JobID,
         by user: UserID,
         at time: Timestamp,
+        waits: Bool = false,
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) throws(Refusal) {
@@ -113,11 +125,13 @@ extension JobTable {
             created: time
         )
         change.record.flow?.service?.versions.append(version)
-        if source.specification.service?.instances != service.specification.service?.instances {
+        if !waits, source.specification.service?.instances != service.specification.service?.instances {
             change.record.flow?.service?.scaledTo = nil
         }
-        // The present version keeps running undisturbed until the new one has its image.
-        if !template.specification.awaitsDelivery || service.specification.awaitsDelivery {
+        // The present version keeps running undisturbed until the new one has its turn and its image.
+        if waits {
+            change.record.flow?.service?.pending = number
+        } else if !template.specification.awaitsDelivery || service.specification.awaitsDelivery {
             change.setTarget(number, template, isRollback: false)
         }
         change.emitServiceEvent(.versionAdded(version))
@@ -125,14 +139,15 @@ extension JobTable {
         store(change, into: &acceptance)
     }
 
-    /// Refuses a version with a route that another service has, or would get back by an automatic rollback.
+    /// Refuses a version with a route that another service has, waits for, or would get back by an automatic rollback.
     func requireFreeRoutes(of version: JobRecord, in service: JobID, _ cluster: JobContext) throws(Refusal) {
         let requestedRoutes = version.specification.service?.routes ?? []
         guard !requestedRoutes.isEmpty else { return }
         for other in jobs(in: .services) where other.id != service {
             guard let status = other.service else { continue }
             let stable = status.stable.flatMap { try? template($0, of: status) }
-            for taken in [other, stable].flatMap({ $0?.specification.service?.routes ?? [] }) {
+            let pending = status.pending.flatMap { try? template($0, of: status) }
+            for taken in [other, stable, pending].flatMap({ $0?.specification.service?.routes ?? [] }) {
                 for route in requestedRoutes {
                     guard let claim = route.conflict(with: taken, hasSameOwner: other.submitter == version.submitter)
                     else { continue }

@@ -19,6 +19,9 @@ extension JobTable {
     package mutating func apply(_ command: ServiceCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
         case .applyService(let submission, let version): try applyService(submission, replacing: version, in: cluster)
+        case .applyStack(let file): try applyStack(file, in: cluster)
+        case .changeStack(let id, let change, let user, let time):
+            try changeStack(id, change, by: user, at: time, in: cluster)
         case .restartService(let id, let secret, let user, let time):
             try restartService(id, secret: secret, by: user, at: time, in: cluster)
         case .rollBackService(let id, let version, let user, let time):
@@ -121,6 +124,7 @@ extension JobTable {
         try requireCapacity()
         var instance = try template(version, of: status).child(index, id: id.child(index), variables: [])
         instance.specification.name = "\(service.specification.name)[\(index)]"
+        instance.specification.stack = service.specification.stack
         instance.submitted = time
         instance.stateSince = time
         instance.flow?.parent = id
@@ -166,7 +170,8 @@ extension JobTable {
         let isReady = status.desired == 0 && status.stable != nil || instances.contains(where: \.isServing)
         change.record.flow?.service?.isReady = isReady
         if status.versions.count > ServiceStatus.versionLimit {
-            let usedVersions = Set(instances.map(\.instance?.version) + [status.target, status.stable])
+            var usedVersions = Set(instances.map(\.instance?.version) + [status.target, status.stable])
+            usedVersions.formUnion(versionsKeptByStack(of: service) + [status.pending])
             for version in status.versions.dropLast(ServiceStatus.versionLimit)
             where !usedVersions.contains(version.number) {
                 change.record.flow?.service?.versions.removeAll { $0.number == version.number }

@@ -43,6 +43,9 @@ package enum ServiceCommand: SubsystemCommand {
     case setServiceBounds(service: JobID, instances: ServiceSettings.Instances, by: UserID, time: Timestamp)
     /// Wakes a work space, or lets it sleep now.
     case setWorkspaceAwake(service: JobID, isAwake: Bool, by: UserID, time: Timestamp)
+    /// Creates a stack or adds a version to it, with all of its services, steps and volumes.
+    indirect case applyStack(StackApplication)
+    case changeStack(stack: JobID, change: StackChange, by: UserID, time: Timestamp)
 
     // MARK: From the leader
 
@@ -83,17 +86,23 @@ package enum ServiceCommand: SubsystemCommand {
         case applyService, restartService, rollBackService, promoteService, scaleService, addInstance
         case setServiceBounds = "boundService"
         case retireInstance, stopInstance, wakeInstance, finishUpdate, failUpdate, reportHealth, setWorkspaceAwake
+        case applyStack, changeStack
     }
 
     package var requiredVersion: Int {
-        guard case .applyService(let submission, _) = self else { return 10 }
-        return max(10, submission.requiredVersion)
+        switch self {
+        case .applyService(let submission, _): max(10, submission.requiredVersion)
+        case .applyStack(let file): file.submissions.reduce(11) { max($0, $1.requiredVersion) }
+        case .changeStack: 11
+        default: 10
+        }
     }
 
     package var time: Timestamp? {
         switch self {
         case .applyService(let submission, _): submission.time
-        case .setWorkspaceAwake(_, _, _, let time): time
+        case .applyStack(let file): file.time
+        case .setWorkspaceAwake(_, _, _, let time), .changeStack(_, _, _, let time): time
         case .restartService(_, _, _, let time), .rollBackService(_, _, _, let time),
             .promoteService(_, _, _, let time), .setServiceBounds(_, _, _, let time),
             .scaleService(_, _, _, _, _, let time), .addInstance(_, _, _, _, let time),

@@ -54,6 +54,10 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     package var versions: [Version] = []
     /// The version that new instances get; the parent has its specification.
     package var target = 0
+    /// The version that becomes the target when the service has its turn in the update of its stack.
+    ///
+    /// Stored since state format 11.
+    package var pending: Int?
     /// The last version whose update has finished; nil until the first rollout finishes.
     package var stable: Int?
     package var update: Update?

@@ -70,8 +70,8 @@ extension ClusterState {
         let running = jobs(in: .startedParents).count {
             !$0.role.isAlwaysActive && $0.displayState == .running
         }
-        // Functions, services and service versions are stored as queued jobs that never run, so subtract them.
+        // Functions, stacks, services and their versions are stored as queued jobs that never run, so subtract them.
         let serviceRecordCount = jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }
-        return jobCount(in: .queued) - running - serviceRecordCount - count(of: .functions)
+        return jobCount(in: .queued) - running - serviceRecordCount - count(of: .functions) - count(of: .stacks)
     }
 }
