@@ -55,7 +55,7 @@ final class FileAttacher {
                 }
                 if cache[key] == nil {
                     cache[key] = .some(
-                        try await attachment(need, path, excluding: exclusions, isApplied: job.type.isDeclarative)
+                        try await attachment(need, path, excluding: exclusions, isApplied: job.type.isDeclarative || job.stack != nil)
                     )
                 }
                 guard case let attachment?? = cache[key] else { continue }
@@ -74,6 +74,7 @@ final class FileAttacher {
         let folder = document.workingDirectory
         let now = Timestamp(seconds: submission.now())
         guard let root = try? YAMLDocument.read(Array(document.content)) else { return [] }
+        if let stack = try? StackFile(root, folder: folder, now: now) { return stack.members.map(\.specification) }
         if let workflow = try? Workflow(root, folder: folder, now: now) { return workflow.jobs }
         return (try? JobSpecificationParser.parse(root, folder: folder, now: now)).map { [$0] } ?? []
     }

@@ -15,24 +15,27 @@ package struct DocumentWithBuilds: Sendable {
     package private(set) var builds: [(owner: String, build: ImageBuild)] = []
     /// Whether the jobs can wait for their builds in the cluster.
     ///
-    /// Schedules, services and functions cannot. They would run the newest image of the data set, which may come from
-    /// other files.
+    /// Schedules, services, stacks and functions cannot. They would run the newest image of the data set, which may
+    /// come from other files.
     package let canAwaitBuilds: Bool
     private let root: DocumentNode
 
     /// Returns nil, without validating the document, if it has no `image: {build: ...}`.
     package init?(_ root: DocumentNode, folder: String, now: Timestamp) throws(DocumentProblems) {
-        let nodes = root.value(at: "jobs")?.oneOrSeveral ?? [root]
+        let lists = Self.listKeys(of: root).compactMap { root.value(at: $0) }
+        let nodes = lists.isEmpty ? [root] : lists.flatMap(\.oneOrSeveral)
         guard nodes.contains(where: Self.hasBuild) else { return nil }
         self.root = root
         let jobs: [JobSpecification]
-        if let workflow = try Workflow(root, folder: folder, now: now) {
+        if let stack = try StackFile(root, folder: folder, now: now) {
+            jobs = stack.members.map(\.specification)
+        } else if let workflow = try Workflow(root, folder: folder, now: now) {
             jobs = workflow.jobs
         } else {
             jobs = [try JobSpecificationParser.parse(root, folder: folder, now: now)]
         }
         canAwaitBuilds =
-            root.value(at: "schedule") == nil
+            root.value(at: "schedule") == nil && !StackFile.isStack(root)
             && !jobs.contains { $0.image == .unbuilt && ($0.type.isDeclarative || $0.schedule != nil) }
         for node in nodes {
             if let build = try ImageBuild(ofJob: node, folder: folder) { builds.append((jobs[0].name, build)) }
@@ -46,8 +49,17 @@ package struct DocumentWithBuilds: Sendable {
             guard Self.hasBuild(job), let (build, image) = rest.popFirst(), let image else { return job }
             return Self.job(job, with: image, of: build)
         }
-        guard let jobs = root.value(at: "jobs") else { return replaced(root).rewrittenText }
-        return root.setting("jobs", to: .list(jobs.oneOrSeveral.map(replaced))).rewrittenText
+        var result = replaced(root)
+        for key in Self.listKeys(of: root) {
+            guard let jobs = root.value(at: key) else { continue }
+            result = result.setting(key, to: .list(jobs.oneOrSeveral.map(replaced)))
+        }
+        return result.rewrittenText
+    }
+
+    /// The keys under which a file may list several jobs or services.
+    private static func listKeys(of root: DocumentNode) -> [String] {
+        StackFile.isStack(root) ? StackFile.memberKeys : ["jobs"]
     }
 
     private static func hasBuild(_ job: DocumentNode) -> Bool { job.value(at: "image")?.value(at: "build") != nil }
