@@ -149,6 +149,27 @@ ingress:
   # The port for HTTPS, such as 443; 0 is none. (TCP port; 0...65535; default 0)
   https: 0
 
+# Certificates for routes with `tls: acme`. The leader orders them with lego, so use the same values
+# on all eligible voters.
+acme:
+  # The directory of the CA. By setting it you accept the CA's terms of service. (an https URL; or
+  # nothing; default "")
+  server: ""
+  # The contact of the cluster's account at the CA. (a mail address; or nothing; default "")
+  email: ""
+  # The provider for DNS challenges; without one, the ingress nodes answer HTTP challenges. (a name
+  # from `lego dnshelp`; or nothing; default "")
+  dns: ""
+  # The key of an existing account, for a CA that requires external account binding. (an absolute
+  # path; or nothing; default "")
+  accountKey: ""
+  # Further options for lego. Other users of the machine can see them, so give no secrets. (list
+  # such as [--key-type=rsa2048]; default [])
+  options: []
+  # For how many new host names one user may get certificates within seven days. (number; 1...1000;
+  # default 20)
+  newHostsPerWeek: 20
+
 # How often CPU time, memory and devices are sampled.
 sampling:
   # The interval between samples of a container; a shorter one reacts sooner and uses more CPU.

@@ -37,7 +37,7 @@ extension AgentConfiguration {
         problems += unknown + malformed
         for override in fromEnvironment + fromFlags { problems += configuration.apply(override) }
         // Keys are checked against each other only if each is valid by itself.
-        if problems.isEmpty { problems += configuration.network.problems }
+        if problems.isEmpty { problems += configuration.network.problems + configuration.acme.problems }
         guard problems.isEmpty else { throw DocumentProblems(problems) }
         return configuration
     }

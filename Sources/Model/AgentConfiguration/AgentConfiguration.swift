@@ -17,6 +17,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var metrics = MetricsConfiguration()
     package var https = HTTPSConfiguration()
     package var ingress = IngressConfiguration()
+    package var acme = ACMESettings()
     package var sampling = SamplingConfiguration()
     package var qos = AllocationConfiguration()
     package var checkpoints = CheckpointConfiguration()

@@ -1,7 +1,7 @@
 /// A section of the configuration, in the order of the file.
 package enum ConfigurationSection: String, Sendable, CaseIterable {
-    case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, https, ingress, sampling
-    case qos, checkpoints, images, containerLogs, gpus, log
+    case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, https, ingress, acme
+    case sampling, qos, checkpoints, images, containerLogs, gpus, log
     case machines, batch, notify, shutdown, limits
 
     /// The prefix of this section's environment variables, such as `GODWIT_CONTAINER_LOGS_`.
@@ -21,6 +21,9 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
         case .metrics: "Prometheus metrics. They are not protected: keep them on a loopback address."
         case .https: "Metrics of the whole cluster over HTTPS, for Prometheus with a user's certificate."
         case .ingress: "With either port set, this node runs HAProxy and serves the routes of all services."
+        case .acme:
+            "Certificates for routes with `tls: acme`. The leader orders them with lego, so use the same values on "
+                + "all eligible voters."
         case .sampling: "How often CPU time, memory and devices are sampled."
         case .qos: "How CPU is allocated to jobs."
         case .checkpoints: "Checkpoints that are kept on this node."

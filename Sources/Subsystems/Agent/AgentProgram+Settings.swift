@@ -48,6 +48,7 @@ extension AgentProgram {
         settings.rates = (configuration.checkpoints.copyRate, configuration.checkpoints.migrationRate)
         settings.gossip = configuration.gossip.profile
         settings.notify = configuration.notify
+        settings.acme = configuration.acme
         settings.sendmail = configuration.programs.sendmail
         settings.platform = platform
         settings.resourceRules = ResourceRules(

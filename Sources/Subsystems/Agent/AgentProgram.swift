@@ -1,3 +1,4 @@
+import ACME
 import HAProxy
 import AgentConfiguration
 package import JobModel
@@ -68,7 +69,8 @@ package enum AgentProgram {
     }
 
     static func capabilities(_ configuration: AgentConfiguration) async -> [PrerequisiteReport] {
-        let commonReports = await probe(configuration).result.prerequisites + gpuCheckpointCapability()
+        var commonReports = await probe(configuration).result.prerequisites + gpuCheckpointCapability()
+        if configuration.acme.server != nil { commonReports.append(Lego.prerequisiteReport) }
         return await Privileges.current.isRoot
             ? commonReports + NetworkPrograms.prerequisiteReports(ports: publicPorts(configuration)) + [
                 ProxyProcess.prerequisiteReport

@@ -81,6 +81,9 @@ package struct IngressCertificates: Sendable {
             let signingRequest = WireCertifyRequest.with { ($0.service, $0.host) = (request.service, request.host) }
             let pem = try await certifier.requestSignature(signingRequest, near: node.site).certificates
             return .with { $0.pem = pem }
+        case .acme:
+            let pem = try await secret(request.host, .acme)
+            return .with { $0.pem = Data(pem) }
         case .secret(let name):
             // Re-encode the certificate and key, so that no other content of the secret leaves the leader.
             do {

@@ -105,8 +105,11 @@ package actor IngressService: Service, ProxyTrafficSource {
     }
 
     fileprivate func problems() async -> [Problem] {
-        (problemLines + (await certificates.problems)).prefix(20).map {
-            Problem(Reason(.ingressProblem, node: node), message: "Ingress: \($0)")
+        // A problem that names a service is shown to the service's owner too.
+        let lines: [(service: JobID?, text: String)] =
+            problemLines.map { (nil, $0) } + (await certificates.problems).map { ($0.service, $0.text) }
+        return lines.prefix(20).map {
+            Problem(Reason(.ingressProblem, node: node, job: $0.service), message: "Ingress: \($0.text)")
         } + (await unreachableInstances())
     }
 

@@ -10,6 +10,9 @@ actor RouteCertificates {
         var service: JobID
         var certificate: ServiceRoute.Certificate
         var secretChanged: Timestamp?
+
+        /// Whether the leader has not got the certificate yet, which it reports itself.
+        var isPending: Bool { certificate == .acme && secretChanged == nil }
     }
 
     private struct Entry {
@@ -39,8 +42,10 @@ actor RouteCertificates {
         self.fetch = fetch
     }
 
-    /// Messages about certificates that have expired or repeatedly failed to be fetched.
-    var problems: [String] { entries.sorted { $0.key < $1.key }.compactMap(\.value.problem) }
+    /// Messages about certificates that have expired or repeatedly failed to be fetched, each with its service.
+    var problems: [(service: JobID, text: String)] {
+        entries.sorted { $0.key < $1.key }.compactMap { _, entry in entry.problem.map { (entry.source.service, $0) } }
+    }
 
     /// Records which certificates these services need, and returns those already fetched, by host name.
     func reconcile(_ services: [ServiceEndpoints]) -> [String: String] {
@@ -49,8 +54,10 @@ actor RouteCertificates {
         for service in services {
             for case .http(let host, _, let certificate?, _) in service.routes where newEntries[host] == nil {
                 var source = Source(service: service.id, certificate: certificate)
-                if case .secret(let name) = certificate {
-                    source.secretChanged = service.certificateTimes[name]
+                switch certificate {
+                case .secret(let name): source.secretChanged = service.certificateTimes[name]
+                case .acme: source.secretChanged = service.acmeTimes?[host]
+                case .cluster: break
                 }
                 let oldEntry = entries[host]
                 newEntries[host] = oldEntry?.source == source ? oldEntry : Entry(source: source, pem: oldEntry?.pem)
@@ -67,7 +74,7 @@ actor RouteCertificates {
         defer { timer?.cancel() }
         for await _ in wakeups.stream {
             timer?.cancel()
-            let due = entries.filter { $0.value.nextFetch.map { $0 <= now() } ?? true }
+            let due = entries.filter { !$0.value.source.isPending && $0.value.nextFetch.map { $0 <= now() } ?? true }
             for (host, entry) in due where !Task.isCancelled { await refresh(host, from: entry.source) }
             if !due.isEmpty { changed() }
             guard let next = entries.values.compactMap(\.nextFetch).min() else { continue }
@@ -86,7 +93,9 @@ actor RouteCertificates {
             guard entries[host]?.source == source else { return }
             var entry = Entry(source: source, pem: pem, nextFetch: now() + max((notAfter - now()) / 2, .seconds(60)))
             if notAfter < now() {
-                entry.problem = "The certificate of \(host) expired at \(notAfter); replace its secret."
+                var remedy = ""
+                if case .secret(let name) = source.certificate { remedy = "; replace it with `godwit secret set \(name)`" }
+                entry.problem = "The certificate of \(host) expired at \(notAfter)\(remedy)."
             }
             entries[host] = entry
         } catch {

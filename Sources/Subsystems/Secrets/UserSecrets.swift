@@ -41,6 +41,20 @@ extension SecretManager {
         return value
     }
 
+    /// Encrypts a value with the newest key, which only a voter can.
+    package func encrypt(
+        _ value: [UInt8],
+        as name: String,
+        of owner: UserID,
+        at time: Timestamp
+    ) async throws -> StoredSecret {
+        let state = await replica.state
+        guard state.encryptsSecrets, let key = keys.decrypt(state.checkpointKeys.last) else {
+            throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", isSafeToRetry: true)
+        }
+        return try key.encrypt(value, as: name, of: owner, at: time)
+    }
+
     func jobSecretsReply(_ request: WireJobSecretsRequest, of caller: NodeID) async throws -> WireJobSecretsReply {
         let state = try await linearizableState()
         guard let record = state.job(JobID(rawValue: request.job)), record.needsSecretsAndFiles(on: caller) else {
@@ -79,11 +93,7 @@ extension SecretManager {
         guard request.value.count <= SecretUse.byteLimit else {
             throw RPCFailure(.invalid, "a secret may have at most 64 KiB; encrypt a larger file and store its key")
         }
-        let state = await replica.state
-        guard state.encryptsSecrets, let key = keys.decrypt(state.checkpointKeys.last) else {
-            throw RPCFailure(.unavailable, "node \(node) has no encryption key yet; try again", isSafeToRetry: true)
-        }
-        let secret = try key.encrypt(Array(request.value), as: request.name, of: owner, at: time)
+        let secret = try await encrypt(Array(request.value), as: request.name, of: owner, at: time)
         return try await change(.setSecret(secret), of: owner)
     }
 

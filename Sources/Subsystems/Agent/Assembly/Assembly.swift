@@ -101,6 +101,7 @@ struct Assembly: Sendable {
             FunctionDependencies(replica: base.replica, secrets: parts.secrets, source: triggers, now: base.now),
             hub: base.hub
         )
+        let acme = parts.acme()
         let auditor = RequestAuditor(node: base.node, replica: base.replica, logger: base.logger, now: base.now)
         let coreSubsystems: [Subsystem?] = [
             // Services come before jobs, so that a service instance that wakes from sleep is placed in the same
@@ -165,6 +166,7 @@ struct Assembly: Sendable {
             trust.map(parts.certificates),
             .enrolment(parts.certifier),
             .ingressCertificates(parts.ingressCertificates),
+            unlessUserOwned(.acme(acme)),
             parts.scaling(files),
             .access(of: base.node, replica: base.replica, leader: leadership, now: base.now),
             .ports(
@@ -182,6 +184,7 @@ struct Assembly: Sendable {
         var serviceSources = ServiceHandlerDependencies()
         serviceSources.load = { await serviceLoads.current }
         serviceSources.recordActivity = { await serviceLoads.recordActivity(of: $0) }
+        serviceSources.acmePlan = { acme.plan }
         serviceSources.pinImage = { try await files.pinned($0, for: $1, of: $2) }
         serviceSources.listBranch = { try await triggers.commit(of: $0, for: $1) }
         let internalSubsystems =

@@ -41,6 +41,7 @@ struct AssemblySettings: Sendable {
     var rates = (copies: ByteCount.zero, migrations: ByteCount.zero)
     var gossip = GossipConfiguration.Profile.lan
     var notify = NotifyRules()
+    var acme = ACMESettings()
     var resourceRules = ResourceRules()
     var sendmail = AgentConfiguration(role: .worker).programs.sendmail
     var platform: NodePlatform?

@@ -1,3 +1,4 @@
+import ACME
 import Ingress
 import HAProxy
 import SubsystemCore
@@ -209,6 +210,21 @@ struct ComponentFactory: Sendable {
 
     var ingressCertificates: IngressCertificates {
         IngressCertificates(certifier: certifier) { [secrets] in try await secrets.secret($0, of: $1) }
+    }
+
+    func acme() -> ACMEService {
+        let folder = dependencies.network.configuration.folders.runtime + "/acme"
+        return ACMEService(
+            settings.acme,
+            client: Lego(settings.acme, folder: folder),
+            replica: base.replica,
+            vault: ACMEService.Vault(
+                decrypt: { [secrets] in try await secrets.secret($0, of: .acme) },
+                encrypt: { [secrets, now = base.now] in try await secrets.encrypt($0, as: $1, of: .acme, at: now()) }
+            ),
+            logger: base.logger,
+            now: base.now
+        )
     }
 
     func scaling(_ files: FileService) -> Subsystem {

@@ -1,3 +1,4 @@
+package import Certificates
 package import ClusterState
 import ControlMessages
 import JobFile
@@ -19,6 +20,8 @@ package struct ServiceHandlerDependencies: Sendable {
     package var listBranch: BranchLister = { _, _ in throw RPCFailure(.conflict, "this agent lists no branches") }
     /// The request load that the nodes have reported; nil unless this agent is the leader.
     package var load: @Sendable () async -> ServiceLoad? = { nil }
+    /// Says why routes with `tls: acme` have no certificate.
+    package var acmePlan: @Sendable () -> ACMEPlan = { ACMEPlan() }
     /// Resets the idle timer of a service.
     package var recordActivity: @Sendable (JobID) async -> Void = { _ in }
     /// Pins a registry image to its current digest, using the credentials of the service's owner.
@@ -88,9 +91,9 @@ struct ServiceHandler: Sendable {
             isPlan ? .plan : .submission,
             call
         )
-        try await requireCertificates(of: specification, owner: owner)
         var reply = WireServiceApplyReply()
-        reply.warnings = try await deliveries.builds.check(
+        reply.warnings = try await certificateChecks(in: state).admit(specification.service, of: owner)
+        reply.warnings += try await deliveries.builds.check(
             specification,
             replacing: existing?.record,
             of: owner,
@@ -185,23 +188,13 @@ struct ServiceHandler: Sendable {
         throw RPCFailure(.forbidden, refusal)
     }
 
-    /// Refuses an HTTPS route whose certificate is invalid or cannot be issued.
-    private func requireCertificates(of specification: JobSpecification, owner: UserID) async throws {
-        for case .http(let host, _, let source?, _) in specification.service?.routes ?? [] {
-            switch source {
-            case .cluster:
-                guard await !replica.state.nodes.contains(where: { $0.isIssuer && $0.state != .left }) else { continue }
-                throw RPCFailure(
-                    .conflict,
-                    "no agent can issue a certificate for \(host); set `identity.issuer` on one, or name a secret"
-                )
-            case .secret(let name):
-                guard let value = try await submitHandler.secrets.secret(name, of: owner) else { continue }
-                do { _ = try HostCertificate(pem: value) } catch {
-                    throw RPCFailure(.invalid, "the secret \(name) is not a certificate for \(host): \(error)")
-                }
-            }
-        }
+    func certificateChecks(in state: ClusterState) -> CertificateChecks {
+        CertificateChecks(
+            secrets: submitHandler.secrets,
+            acme: dependencies.acmePlan(),
+            state: state,
+            now: submitHandler.now()
+        )
     }
 
     private func withPinnedImage(_ specification: JobSpecification, owner: UserID) async throws -> JobSpecification {
@@ -280,7 +273,9 @@ struct ServiceHandler: Sendable {
         let state = await replica.state
         let service = try Self.service(request.service, in: state)
         var wire = service.wire(in: state)
-        wire.message = ([wire.message] + state.warnings(about: service)).filter { !$0.isEmpty }.joined(separator: " ")
+        var messages = [wire.message] + state.warnings(about: service)
+        if await replica.leadingTerm != nil { messages += await certificateChecks(in: state).messages(about: service) }
+        wire.message = messages.filter { !$0.isEmpty }.joined(separator: " ")
         if let load = await dependencies.load(), !service.settings.routes.isEmpty {
             wire.load = service.wireLoad(load, now: submitHandler.now())
         }
