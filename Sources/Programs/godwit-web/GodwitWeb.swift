@@ -1,3 +1,4 @@
+import ACME
 import ArgumentParser
 import ClusterModel
 import ControlAPI
@@ -73,10 +74,12 @@ struct GodwitWeb: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The disk space for uploads in progress, in $TMPDIR.", valueName: "MiB"))
     var uploadLimit: UInt32 = 4096
 
+    @OptionGroup(title: "Certificate from ACME, in place of --certificate") var acmeOptions: ACMEOptions
+
     mutating func validate() throws {
         // The systemd unit passes the files in /etc/godwit/web as credentials. The TLS certificate and key are
         // optional.
-        if !local, certificate == nil, let folder = environmentVariable("CREDENTIALS_DIRECTORY"),
+        if !local, certificate == nil, acmeOptions.acme == nil, let folder = environmentVariable("CREDENTIALS_DIRECTORY"),
             FileSystem.exists(folder + "/web_tls.crt")
         {
             certificate = folder + "/web_tls.crt"
@@ -96,6 +99,8 @@ struct GodwitWeb: AsyncParsableCommand {
             throw ValidationError("--workspace-domain needs an https --url, and a name such as workspaces.example.net")
         }
         if !local, ca == nil { throw ValidationError("Name the cluster's CA certificate with --ca") }
+        try acmeOptions.validate(url: url, workspaceDomain: workspaceDomain)
+        if acmeOptions.acme != nil, certificate != nil { throw ValidationError("Give --acme or --certificate, not both") }
         if key != nil, certificate == nil { throw ValidationError("--key needs --certificate") }
         if certificate != nil, url?.hasPrefix("https://") == false {
             throw ValidationError("With --certificate, --url begins with https://")
@@ -116,7 +121,13 @@ struct GodwitWeb: AsyncParsableCommand {
         let link = LoginLinkPrinter(opensBrowser: open, workspace: workspace)
         let server = WebServer(settings, show: link.show)
         if local { try await server.checkOwner() }
-        let channel = try await startListening(for: server)
+        let place = try listenAddress()
+        let stored = try acmeOptions.certificate(url: url, workspaceDomain: workspaceDomain, listenHost: place.host)
+        // Wait instead of exiting, because the restarts of a failing service would soon reach the CA's limits.
+        if let stored, stored.renewalTime == nil { try await stored.obtain(report: report) }
+        let renewal = Task(name: "acme.renewal") { try await stored?.keepRenewed(report: report) }
+        defer { renewal.cancel() }
+        let channel = try await startListening(for: server, at: place, certificateFile: stored?.file ?? certificate)
         if case .shared(let address) = settings.audience {
             report("serving \(address.text)")
         } else if let address = channel.localAddress {
@@ -174,20 +185,28 @@ struct GodwitWeb: AsyncParsableCommand {
         return folder
     }
 
-    private func startListening(for server: WebServer) async throws -> any Channel {
+    private func listenAddress() throws -> (host: Substring, port: UInt16) {
         let text = listen ?? "127.0.0.1:7480"
         guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[colon...].dropFirst()),
             colon > text.startIndex
         else { throw RPCFailure(.invalid, "write --listen as HOST:PORT, for example 127.0.0.1:7480") }
-        guard certificate != nil || allowPlainHttp || isLoopbackHost(text) else {
+        guard certificate != nil || acmeOptions.acme != nil || allowPlainHttp || isLoopbackHost(text) else {
             let remedy =
                 local ? "listen on 127.0.0.1, and use an SSH tunnel" : "add --certificate, or --allow-plain-http"
             throw RPCFailure(.invalid, "tokens would reach \(text) unencrypted; \(remedy)")
         }
-        let renewing = try certificate.map { try RenewingCertificate(file: $0, keyFile: key ?? $0) }
+        return (text[..<colon], port)
+    }
+
+    private func startListening(
+        for server: WebServer,
+        at address: (host: Substring, port: UInt16),
+        certificateFile: String?
+    ) async throws -> any Channel {
+        let renewing = try certificateFile.map { try RenewingCertificate(file: $0, keyFile: key ?? $0) }
         func bind(_ port: UInt16) async throws -> any Channel {
             try await HTTPListener(
-                host: text[..<colon].filter { !"[]".contains($0) },
+                host: address.host.filter { !"[]".contains($0) },
                 port: Int(port),
                 group: MultiThreadedEventLoopGroup(numberOfThreads: 1),
                 security: renewing.map { .server($0.current) },
@@ -195,7 +214,7 @@ struct GodwitWeb: AsyncParsableCommand {
                 respond: server.respond
             ).listen()
         }
-        do { return try await bind(port) } catch  where local && listen == nil {
+        do { return try await bind(address.port) } catch  where local && listen == nil {
             // The default port may be taken by another user of this machine, so use any free port.
             return try await bind(0)
         }
