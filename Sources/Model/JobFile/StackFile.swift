@@ -17,11 +17,9 @@ package struct StackFile: Sendable, Equatable {
 
     /// A volume that is created if it is missing.
     package struct Volume: Sendable, Equatable {
-        /// The quota of a new volume whose entry gives none.
-        package static let defaultQuota = ByteCount.gibibytes(1)
-
         /// The volume's name in the cluster.
         package var name: String
+        /// The entry's `size`; without one, a new volume gets the default, and an existing one keeps its quota.
         package var quota: ByteCount?
         package var storage: String?
     }
@@ -29,7 +27,7 @@ package struct StackFile: Sendable, Equatable {
     /// The keys that list members.
     static let memberKeys = ["services", "steps"]
     private static let keys =
-        memberKeys + ["stack", "volumes", "volumes[].name", "volumes[].quota", "volumes[].storage"]
+        memberKeys + ["stack", "volumes", "volumes[].name", "volumes[].size", "volumes[].storage"]
 
     /// The keys that a step cannot have, because it is one container that runs when the update reaches it.
     private static let refusedStepKeys = ["array", "schedule", "objective", "nodes", "batchScript", "function"]
@@ -58,7 +56,7 @@ package struct StackFile: Sendable, Equatable {
     ) throws(DocumentProblems) {
         guard Self.isStack(document) else { return nil }
         var parser = JobSpecificationParser(folder: folder, now: now)
-        parser.reader = DocumentReader(keys: Self.keys, synonyms: ["name": "stack", "jobs": "steps", "size": "quota"])
+        parser.reader = DocumentReader(keys: Self.keys, synonyms: ["name": "stack", "jobs": "steps", "quota": "size"])
         let root = parser.reader.mapping(document, path: "")
         name = otherName ?? root?["stack"].flatMap { parser.reader.text($0, path: "stack") } ?? ""
         guard isDNSLabel(name) else {
@@ -102,7 +100,7 @@ package struct StackFile: Sendable, Equatable {
     }
 
     private mutating func readVolumes(_ list: DocumentNode, _ parser: inout JobSpecificationParser) {
-        let nodes = parser.reader.list(list, path: "volumes", expected: "a list such as [{name: data, quota: 5GiB}]")
+        let nodes = parser.reader.list(list, path: "volumes", expected: "a list such as [{name: data, size: 5GiB}]")
         if nodes?.count ?? 0 > StackMember.countLimit {
             return parser.reader.report(list.position, "volumes", "list at most \(StackMember.countLimit) volumes")
         }
@@ -117,7 +115,7 @@ package struct StackFile: Sendable, Equatable {
             }
             guard let short = nameNode.flatMap({ parser.reader.text($0, path: path) }) else { continue }
             var volume = Volume(name: scoped(short, at: node.position, path, &parser.reader))
-            volume.quota = mapping?["quota"].flatMap { parser.memory($0, "\(path).quota") }
+            volume.quota = mapping?["size"].flatMap { parser.memory($0, "\(path).size") }
             volume.storage = mapping?["storage"].flatMap { parser.reader.text($0, path: "\(path).storage") }
             if volumes.contains(where: { $0.name == volume.name }) {
                 parser.reader.report(node.position, path, "two volumes are called '\(short)'; remove one")

@@ -48,7 +48,7 @@ extension ClusterState {
             }
             do throws(Refusal) { _ = try accept(command) } catch {
                 let sentence = "The stack cannot have the volume '\(volume.name)' with \(volume.quota). \(error.message)"
-                let keys = "In the stack's `volumes`, the keys `quota` and `storage` choose these."
+                let keys = "In the stack's `volumes`, the keys `size` and `storage` choose these."
                 throw Refusal(error.code, "\(sentence) \(keys)", reason: error.reason)
             }
         }
