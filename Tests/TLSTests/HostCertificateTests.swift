@@ -14,6 +14,16 @@ struct HostCertificateTests {
         #expect(throws: TLSError.self) { try root.issue(host: "a,URI:spiffe://flock/user/ada", now: thisSecond) }
     }
 
+    @Test func `A certificate has a defect for another host name, and outside its lifetime`() throws {
+        let now = thisSecond
+        let issued = try Cluster().authority.issue(host: "shop.example.org", now: now)
+        let day = Duration.seconds(86_400)
+        #expect(issued.defect(for: "shop.example.org", at: now) == nil)
+        #expect(issued.defect(for: "example.org", at: now) == "is for other host names")
+        #expect(issued.defect(for: "shop.example.org", at: now + day * 91)?.hasPrefix("expired at") == true)
+        #expect(issued.defect(for: "shop.example.org", at: now - day * 2)?.hasPrefix("is valid only from") == true)
+    }
+
     @Test func `Only certificates and their key are kept of a secret`() throws {
         let authority = try Cluster().authority
         let (one, other) = (
