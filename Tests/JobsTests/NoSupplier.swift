@@ -10,10 +10,15 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
 
     func imageAccess(of job: JobID) -> ImageAccess { ImageAccess() }
     func imageAccess(of job: JobID, forBase reference: String) -> ImageAccess { ImageAccess() }
+    func imageAccess(of job: JobID, forExtra image: JobSpecification.ImageSource) -> ImageAccess { ImageAccess() }
     func leftoverWarning(for job: JobRecord, beside folder: String) -> String? { nil }
     func requireSpace(for job: JobID, keeping folder: String?) {}
 
-    func fetchInputs(of job: JobID, environment: [JobSpecification.EnvironmentVariable]) throws -> ContainerInputs {
+    func fetchInputs(
+        of job: JobID,
+        container: String?,
+        environment: [JobSpecification.EnvironmentVariable]
+    ) throws -> ContainerInputs {
         throw UnexpectedCall()
     }
     func sharedFiles(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }

@@ -43,6 +43,11 @@ package struct ExtraContainer: Sendable, Codable, Equatable {
     package var title: String { "\(role == .initial ? "init container" : "sidecar") '\(name)'" }
 }
 
+extension [ExtraContainer] {
+    /// The containers in the order of their starts.
+    package var inStartOrder: Self { ExtraContainer.Role.allCases.flatMap { role in filter { $0.role == role } } }
+}
+
 extension JobSpecification {
     /// The init containers, followed by the sidecars.
     package var extraContainers: [ExtraContainer] {
@@ -52,11 +57,6 @@ extension JobSpecification {
 
     /// Whether the job has an init container or a sidecar.
     package var hasExtraContainers: Bool { givenContainer?.extraContainers != nil }
-
-    /// The init containers and sidecars in the order of their starts.
-    package var extraContainersInOrder: [ExtraContainer] {
-        ExtraContainer.Role.allCases.flatMap { role in extraContainers.filter { $0.role == role } }
-    }
 
     /// The mounts of the folders that last as long as the main container.
     package var sharedFolders: [VolumeMount] {

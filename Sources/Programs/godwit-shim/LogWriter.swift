@@ -32,19 +32,22 @@ struct LogBatch {
 /// container, so lines that cannot be written are dropped, and their count is logged once writing works again.
 struct LogWriter {
     private let folder: String
+    private let prefix: String
     private let fileBytes: Int
     private let fileCount: Int
     private var descriptor: Int32 = -1
-    private var number = 0
+    private var number: Int
     private var size = 0
     private var unreportedLineCount = 0
     /// The total number of lines that could not be written.
     private(set) var droppedLineCount = 0
 
-    init(folder: String, fileBytes: Int, fileCount: Int) {
+    init(folder: String, _ specification: ShimSpecification) {
         self.folder = folder
-        self.fileBytes = fileBytes
-        self.fileCount = fileCount
+        prefix = specification.logPrefix
+        number = specification.lastLogFile
+        fileBytes = specification.logFileBytes
+        fileCount = specification.logFileCount
     }
 
     mutating func write(_ batch: LogBatch) {
@@ -96,6 +99,6 @@ struct LogWriter {
 
     private func path(_ number: Int) -> String {
         let digits = String(number)
-        return "\(folder)/\(String(repeating: "0", count: max(0, 10 - digits.utf8.count)))\(digits).log"
+        return "\(folder)/\(prefix)\(String(repeating: "0", count: max(0, 10 - digits.utf8.count)))\(digits).log"
     }
 }

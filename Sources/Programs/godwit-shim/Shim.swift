@@ -30,11 +30,7 @@ struct Shim {
         self.specification = specification
         emulator = CgroupEmulator()
         fence = Fence(specification, emulator: emulator)
-        log = LogWriter(
-            folder: "logs",
-            fileBytes: specification.logFileBytes,
-            fileCount: specification.logFileCount
-        )
+        log = LogWriter(folder: specification.logFolder, specification)
     }
 
     mutating func run() {
@@ -304,7 +300,7 @@ struct Shim {
 
     private mutating func switchLog(to folder: String) {
         log.finish()
-        log = LogWriter(folder: folder, fileBytes: specification.logFileBytes, fileCount: specification.logFileCount)
+        log = LogWriter(folder: folder, specification)
     }
 
     private mutating func drain() {

@@ -8,6 +8,12 @@ struct ShimSpecification {
     var processFile: String?
     /// Not written with `== nil`, which needs Unicode tables that Embedded Swift does not link.
     var hasForegroundRuntime: Bool { if case .none = processFile { true } else { false } }
+    /// The folder of the log, which for an init container or a sidecar is that of the job's main container.
+    var logFolder = "logs"
+    /// What precedes the number in the name of each log file.
+    var logPrefix = ""
+    /// The number of the last log file that earlier runs of a sidecar have written.
+    var lastLogFile = 0
     /// The most one log file may hold, in bytes.
     var logFileBytes = 16 << 20
     /// How many log files are kept.
@@ -42,6 +48,9 @@ struct ShimSpecification {
             case "command": command.append(value)
             case "search-path": searchPath = value
             case "process-file": processFile = value
+            case "log-folder": logFolder = value
+            case "log-prefix": logPrefix = value
+            case "last-log-file": lastLogFile = max(0, Int(value) ?? 0)
             case "log-file-bytes": logFileBytes = max(4096, Int(value) ?? logFileBytes)
             case "log-file-count": logFileCount = max(1, Int(value) ?? logFileCount)
             case "stream-bytes": streamBytes = Int(value)

@@ -53,7 +53,7 @@ package struct SecurityContext: Sendable, Hashable {
                 remedy: "Leave `capabilities.add` out, or ask an administrator for the admin role."
             )
         }
-        if job.seesHostFiles, let wanted = job.user, !["\(unixUser.uid)", "\(unixUser)"].contains(wanted) {
+        if job.seesHostFiles, let wanted = job.users.first(where: { !["\(unixUser.uid)", "\(unixUser)"].contains($0) }) {
             throw AccessDenial(
                 "A job of \(user) with a mount or root file system of the node runs as \(unixUser), not as '\(wanted)'.",
                 remedy: "Leave `user` out, or ask an administrator for another Unix user or the admin role."
@@ -129,8 +129,8 @@ extension JobSpecification {
         )
     }
 
-    /// Whether the container sees host files directly, through a mount or its root folder.
-    fileprivate var seesHostFiles: Bool {
+    /// Whether a container of the job sees host files directly, through a mount or its root folder.
+    package var seesHostFiles: Bool {
         if case .rootFolder = image { true } else { !mounts.isEmpty }
     }
 }

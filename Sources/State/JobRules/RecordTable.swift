@@ -197,6 +197,11 @@ extension JobRecord {
             let texts = step.command + step.environment.map(\.name) + Array(step.streams.values)
             count += texts.reduce(step.workingDirectory?.utf8.count ?? 0) { $0 + $1.utf8.count }
         }
+        for extra in specification.extraContainers {
+            let texts: [String] = extra.command + extra.arguments + extra.environment.map(\.name)
+            count += texts.reduce(extra.workingDirectory?.utf8.count ?? 0) { $0 + $1.utf8.count }
+        }
+        for mount in specification.sharedFolders + specification.instanceVolumes { count += mount.target.utf8.count }
         for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }
         for output in specification.files.stageOut ?? [] {
             count += output.path.utf8.count + output.destination.text.utf8.count + (output.prefix?.utf8.count ?? 0)

@@ -46,6 +46,7 @@ extension FileService {
         )
         if let name = job.files.registryLogin {
             access.login = (name, { [secrets] in try await secrets.secret(name, of: owner) })
+            access.loginReference = job.loginReference
         }
         return try await nodeFiles?.images.pinned(reference, access) ?? reference
     }
@@ -206,7 +207,8 @@ extension FileService {
         let hasNoPrivateData =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.nonDefaultCapabilities.isEmpty
             && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess
-        return hasNoPrivateData && job.volumes.isEmpty && !job.usesDatasets && job.steps == nil
+        let hasOneContainer = job.steps == nil && !job.hasExtraContainers
+        return hasNoPrivateData && job.volumes.isEmpty && !job.usesDatasets && hasOneContainer
             || UnschedulableReason.violatedConstraint(of: job, on: other) == nil
                 && !UnschedulableReason.isRefused(job, by: other)
     }

@@ -17,12 +17,12 @@ extension FileService {
     /// Copies a host path with the permissions of the job's user, so that the copy can be moved into the container.
     func stageIn(
         _ path: String,
-        at target: String,
+        as input: InputFile,
         for job: JobRecord,
         _ progress: Progress
     ) async throws -> ContainerFile {
         let nodeFiles = try requireNodeFiles()
-        let copy = "\(nodeFiles.callsFolder)/\(job.id)/input-\(stableHash(target))"
+        let copy = "\(nodeFiles.callsFolder)/\(job.id)/input-\(stableHash((input.container ?? "") + input.target))"
         try await tryOnThread { try FileSystem.removeAll(copy) }
         try FileSystem.createFolder(FileSystem.parent(of: copy), mode: 0o700)
         let state = Shared((byteCount: Int64(0), isCancelled: false))
@@ -40,7 +40,7 @@ extension FileService {
         } onCancel: {
             state.value.withLock { $0.isCancelled = true }
         }
-        var file = ContainerFile(.copy(of: copy), at: target)
+        var file = ContainerFile(.copy(of: copy), at: input.target)
         file.mayBeMoved = true
         return file
     }

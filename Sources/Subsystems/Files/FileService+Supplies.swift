@@ -21,6 +21,21 @@ extension FileService: JobSupplier {
         return access
     }
 
+    package func imageAccess(of id: JobID, forExtra image: JobSpecification.ImageSource) async -> ImageAccess {
+        let state = await replica.state
+        let job = state.job(id)
+        var access = await imageAccess(for: job)
+        // These describe the main container's image, which is also the only one that other nodes offer.
+        access.dataset = nil
+        access.upload = nil
+        access.fetchFromPeer = nil
+        access.needsHealthCheck = false
+        access.loginReference = job?.specification.loginReference
+        let alone = JobSpecification(name: "", kind: .batch, image: image)
+        do { access.rule = try state.imageRule(for: alone, version: nil) } catch { access.denial = error }
+        return access
+    }
+
     func imageAccess(for job: JobRecord?) async -> ImageAccess {
         var access = ImageAccess()
         let state = await replica.state
@@ -65,16 +80,17 @@ extension FileService: JobSupplier {
 
     package func fetchInputs(
         of id: JobID,
+        container: String? = nil,
         environment: [JobSpecification.EnvironmentVariable]
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable]) {
         let job = try await record(id)
         var environment = environment
         var secretFiles = [ContainerFile]()
-        let names =
-            (job.specification.files.secrets ?? []).map(\.name)
-            + [job.specification.files.output?.login].compactMap(\.self)
+        let isMain = container == nil
+        let uses = (job.specification.files.secrets ?? []).filter { $0.container == container }
+        let names = uses.map(\.name) + [isMain ? job.specification.files.output?.login : nil].compactMap(\.self)
         let values = names.isEmpty ? [:] : try await secrets.secrets(names, of: job)
-        for use in job.specification.files.secrets ?? [] {
+        for use in uses {
             let value = values[use.name] ?? []
             if let target = use.target {
                 secretFiles.append(ContainerFile(.bytes(value, mode: use.mode ?? 0o400), at: target))
@@ -89,20 +105,25 @@ extension FileService: JobSupplier {
         }
         // Check the bucket now rather than after hours of work. Function calls are too short to justify the two extra
         // requests.
-        if !job.role.returnsResult, let output = job.specification.files.output,
+        if isMain, !job.role.returnsResult, let output = job.specification.files.output,
             case .storage(let bucket) = output.destination
         {
             let name = output.login ?? ""
             let place = bucket.appending(job.outputSubfolders.joined(separator: "/"))
             try await probe(place, for: job, secret: values[name] ?? [], named: name)
         }
-        if job.stepIndex == 0 { try await probeStageOut(of: job) }
+        if isMain, job.stepIndex == 0 { try await probeStageOut(of: job) }
         var files: [ContainerFile] = []
-        if job.call != nil { (files, environment) = try await fetchInputs(ofCall: job, environment: environment) }
+        if isMain, job.call != nil {
+            (files, environment) = try await fetchInputs(ofCall: job, environment: environment)
+        }
         let variables = Dictionary(environment.map { ($0.name, $0.value) }) { $1 }
         // Later steps get the other inputs from the step before them.
         let isFirstStep = job.stepIndex == 0
-        for input in try await inputs(of: job, where: { isFirstStep || $0.isPinnedByDigest || $0.source == .folder }) {
+        let wanted = try await inputs(of: job) {
+            $0.container == container && (isFirstStep || $0.isPinnedByDigest || $0.source == .folder)
+        }
+        for input in wanted {
             for entry in try await expanded(input, of: job) { files.append(try await file(entry, of: job, variables)) }
         }
         return (files + secretFiles, environment)
@@ -205,7 +226,7 @@ extension FileService: JobSupplier {
             }
             let entry: FileStore.Entry
             switch input.source {
-            case .node(let path): return try await stageIn(path, at: input.target, for: job, progress)
+            case .node(let path): return try await stageIn(path, as: input, for: job, progress)
             case .folder, .storageFolder: return ContainerFile(.folder, at: input.target)
             case .text(let text): return try inlineFile(Array(text.utf8))
             case .upload: entry = try await copy(input.digest ?? "", of: job, progress)

@@ -36,6 +36,8 @@ struct ContainerFolder: Sendable, Equatable {
     var freezeMarker: String { "\(path)/frozen" }
     /// Exists while a user has paused the container.
     var pauseMarker: String { "\(path)/paused" }
+    /// Exists once a main container has passed all checks, and may wait for its init containers.
+    var waitMarker: String { "\(path)/may-wait" }
     /// The FIFO that tells the shim the container's time limit.
     var alarmPipe: String { "\(path)/alarm" }
     /// Exists while a post-copy restore is still fetching memory.
@@ -63,6 +65,8 @@ struct ContainerFolder: Sendable, Equatable {
         /// The container's own network; nil means the node's.
         var network: ContainerNetwork?
         var isolation: ContainerIsolation?
+        /// The names of the job's init containers and sidecars in the order of their starts; nil if it has none.
+        var extraContainers: [String]?
         /// The boot ID at creation; nil in records of older agents.
         ///
         /// It reveals a reboot, after which a missing file proves nothing: the file may never have been flushed to

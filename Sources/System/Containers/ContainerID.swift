@@ -19,6 +19,22 @@ package struct ContainerID: Identifier {
         return (JobID(rawValue: String(rawValue[..<dash])), Incarnation(rawValue: number))
     }
 
+    private static let extraSuffix = ".extra"
+
+    /// The ID of one of this container's init containers or sidecars.
+    package func extra(_ name: String) -> ContainerID { ContainerID(rawValue: "\(self).\(name)\(Self.extraSuffix)") }
+
+    /// The main container and the name of an init container or sidecar; nil for any other container.
+    var extraParts: (main: ContainerID, name: String)? {
+        guard rawValue.hasSuffix(Self.extraSuffix), case let rest = rawValue.dropLast(Self.extraSuffix.count),
+            let dot = rest.lastIndex(of: ".")
+        else { return nil }
+        return (ContainerID(rawValue: String(rest[..<dot])), String(rest[dot...].dropFirst()))
+    }
+
+    /// The main container of the same job, which may be this one.
+    var main: ContainerID { extraParts?.main ?? self }
+
     /// Whether the ID is safe as the name of a folder, a cgroup and a runc container.
     ///
     /// It must have 1 to 128 characters of `[A-Za-z0-9_.-]`, and must not start with `.` or `-`.

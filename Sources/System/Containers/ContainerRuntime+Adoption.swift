@@ -28,6 +28,7 @@ extension ContainerRuntime {
             adopted.append(try await adopt(ContainerID(rawValue: name), holding: held, dumpDeadline: dumpDeadline))
         }
         await removeStrayNetworks(except: Set(names))
+        await removeStrayExtraContainers(among: names)
         let known = Set(names.map { networkPrefix + $0 })
         Mounts.removeStagedMounts { $0.hasPrefix(networkPrefix) && !known.contains($0) }
         return adopted
@@ -73,7 +74,7 @@ extension ContainerRuntime {
             found.mayHaveRun = false
         } else if let exit = folder.readExit() {
             found.state = .exited(exit)
-        } else if awaitsInspection(id) {
+        } else if awaitsInspection(id), !FileSystem.exists(folder.waitMarker) {
             try await kill(id)
         } else if let process = folder.readProcess() {
             if let exit = try await killIfPostCopyInterrupted(id, folder, process.identity) {

@@ -131,6 +131,7 @@ extension ContainerRuntime {
         let specification = try container.readSpecification()
         try container.refuseUnsupportedSignal(in: arguments)
         try specification.requireEnterable(else: .settingInvalid)
+        try requireRunningProgram(in: id)
         var process = specification.process
         process.args = SIFLauncher.prefix(in: process.env) + arguments
         process.terminal = terminal != nil

@@ -7,8 +7,8 @@ internal import Waiting
 // Pauses a container before its first instruction, to run a `PrivilegeInspection`, verify its `MountedFiles`, or attach
 // its file tracker.
 extension ContainerRuntime {
-    /// Inspects a container after `runc create`, and starts it if it passes.
-    func startInspected(
+    /// Inspects a container after `runc create`, and throws unless it may start.
+    func inspect(
         _ created: RunningContainer,
         as unixUser: UnixUser?,
         _ user: RuntimeSpecification.Process.User
@@ -19,14 +19,18 @@ extension ContainerRuntime {
             try inspection.requireDirectory()
         }
         try await attachTracker(in: folder(of: created.id), to: created.process.pid)
+    }
+
+    /// Lets the program of a container run after `runc create`.
+    package func startProgram(of id: ContainerID) async throws {
         let result = try await runc.run(
-            ["--root", configuration.runcRoot, "start", created.id.rawValue],
+            ["--root", configuration.runcRoot, "start", id.rawValue],
             timeout: configuration.startTimeout
         )
         guard result.isSuccess else {
             // runc refuses a container that the shim has frozen because the lease expired; the job is not at fault.
             throw ContainerError(
-                FileSystem.exists(leaseMark(of: created.id)) ? .fenced : .runtimeFailed,
+                FileSystem.exists(leaseMark(of: id.main)) ? .fenced : .runtimeFailed,
                 "The container could not be started: \(lastErrorLine(of: result.errorMessage))",
                 remedy: "Start the job again."
             )

@@ -11,6 +11,8 @@ extension ContainerRuntime {
     }
 
     /// Starts the shim and waits for its report; `verb` is runc's subcommand, or a foreground engine's whole command.
+    ///
+    /// `jobCgroup` is the parent of the cgroups of a job with several containers, which an expired lease freezes.
     func launch(
         _ id: ContainerID,
         _ folder: ContainerFolder,
@@ -19,6 +21,7 @@ extension ContainerRuntime {
         operation: Operation,
         isFenced: Bool,
         keepsMoreLogs: Bool,
+        jobCgroup: Cgroup? = nil,
         fetching fetch: PageFetch? = nil
     ) async throws -> RunningContainer {
         let bundle = FileSystem.exists(folder.stagedBundle) ? folder.stagedBundle : folder.bundle
@@ -41,7 +44,8 @@ extension ContainerRuntime {
         lines.append("log-file-count \(configuration.logFileCount * factor)")
         if let events = cgroup.flatMap(memoryEvents) { lines.append("memory-events \(events)") }
         if let list = cgroup?.processList { lines.append("processes \(list)") }
-        if isFenced { lines += leaseLines(of: id, cgroup) }
+        if isFenced { lines += leaseLines(of: id.main, jobCgroup ?? cgroup) }
+        lines += try extraLogLines(of: id)
         lines += memoryGuardLines(of: id, cgroup)
         if id.isReused { lines.append("tasks yes") }
         lines += fetch?.lines ?? []

@@ -3,6 +3,7 @@ internal import JobModel
 internal import Glibc
 package import LinuxSystem
 internal import Synchronization
+internal import Waiting
 
 /// Starts, stops, checkpoints and restores this node's containers, and adopts them after a restart of the agent.
 ///
@@ -32,6 +33,8 @@ package final class ContainerRuntime: Sendable {
     let cachedLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
     let disk = Mutex((watch: DiskMonitor(), inodes: DiskMonitor(), isRunning: false))
     let deletedFileScans = DeletedFileScans()
+    /// Held for a main container while one of its init containers or sidecars starts.
+    let extraStarts = KeyedLock<ContainerID>()
 
     /// Creates missing folders and locates the executables, without touching any container.
     ///
@@ -79,9 +82,13 @@ package final class ContainerRuntime: Sendable {
     // MARK: Starting
 
     /// Starts a container and returns once its init process runs; on failure everything is cleaned up.
+    ///
+    /// The program of a container with init containers or sidecars waits for ``startProgram(of:)``.
     package func start(_ request: StartRequest) async throws -> RunningContainer {
         var request = request
         request.suppliedMounts += try request.files.suppliedMounts()
+        if request.id.extraParts != nil { return try await startExtraContainer(request) }
+        if request.setup.extraContainers != nil { return try await createMainContainer(request) }
         return try await ContainerStart(request, in: self).run()
     }
 
@@ -139,7 +146,11 @@ package final class ContainerRuntime: Sendable {
         if isNetworkLocked(of: id) {
             await bestEffort("unlock the network", of: id) { try await unlockNetwork(of: id) }
         }
-        if folder.usesPRoot {
+        if isWaiting(id) {
+            // There is no program to signal yet.
+            await stopExtraContainers(of: id, grace: grace)
+            await bestEffort("kill a container", of: id) { try await kill(id) }
+        } else if folder.usesPRoot {
             folder.signalInit(folder.readRecord()?.stopSignal ?? SIGTERM)
         } else if let process = folder.readProcess(), let pidfd = try? Pidfd(of: process.identity) {
             // ESRCH means that the process has just exited.
@@ -181,6 +192,7 @@ package final class ContainerRuntime: Sendable {
     package func remove(_ id: ContainerID) async throws {
         let folder = try folder(of: id)
         let group = try group(of: id)
+        try await removeExtraContainers(of: id)
         if FileSystem.exists(folder.path), folder.readExit() == nil {
             bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMarker) }
             try await group.kill()
@@ -297,6 +309,7 @@ package final class ContainerRuntime: Sendable {
     /// The container's cgroup, for samples and limits.
     package func cgroup(of id: ContainerID) throws -> Cgroup {
         guard id.isSafe else { throw unsafeNameError(id) }
+        if let (main, name) = id.extraParts { return try cgroup(of: main).member(name) }
         guard let slice else { throw SystemError("find the cgroup of", id.rawValue, code: ENOENT) }
         return try slice.cgroup(id.rawValue)
     }

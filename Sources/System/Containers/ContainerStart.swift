@@ -11,6 +11,10 @@ struct ContainerStart {
     private var unlimited: StartRequest
     private let folder: ContainerFolder
     private let group: any ProcessGroup
+    /// The cgroup that runc gets; in a job with several containers it lies below the job's.
+    private let ownCgroup: Cgroup?
+    /// The container whose namespaces an init container or sidecar joins.
+    private let main: MainContainer?
     private var bundle: BundleBuilder
     private let paths: MountSources
     private var map: IDMap?
@@ -23,12 +27,16 @@ struct ContainerStart {
     ///
     /// A portable container needs no check, because in its user namespace runc has only the Unix user's permissions.
     private var inspected: UnixUser? { bundle.portable == nil ? paths.unixUser : nil }
-    private var waitsForAgent: Bool { inspected != nil || request.tracking != nil }
+    private var waitsForAgent: Bool { inspected != nil || request.tracking != nil || hasExtras || main != nil }
+    private var hasExtras: Bool { request.setup.extraContainers != nil }
+    /// The main container's disk limit covers all containers of the job.
+    private var isolation: ContainerIsolation? { main == nil ? request.isolation : nil }
     private var hasNetworkHook: Bool { specification.makesNetwork && request.network != nil }
 
     /// Checks the request and builds the specification, without creating the container.
-    init(_ request: StartRequest, in runtime: ContainerRuntime) throws {
+    init(_ request: StartRequest, beside main: MainContainer? = nil, in runtime: ContainerRuntime) throws {
         self.runtime = runtime
+        self.main = main
         self.request = request
         folder = try runtime.folder(of: request.id)
         guard runtime.configuration.engine != .none else {
@@ -46,7 +54,14 @@ struct ContainerStart {
             unlimited.cpuLimit = nil
             unlimited.memoryLimit = nil
         }
-        bundle = BundleBuilder(folder: folder, cgroupPath: group.path)
+        if request.setup.extraContainers == nil {
+            ownCgroup = group as? Cgroup
+        } else {
+            ownCgroup = try runtime.jobCgroup(of: request.id).member(ExtraContainer.mainName)
+            // Only the job's cgroup gets the quota, since cgroup v1 refuses to lower it below that of a child.
+            unlimited.cpuLimit = nil
+        }
+        bundle = BundleBuilder(folder: folder, cgroupPath: ownCgroup?.path ?? group.path)
         if let network = request.network {
             bundle.networkPath = NetworkNamespace.path(try runtime.newLink(request.id, network).namespace)
         }
@@ -56,6 +71,7 @@ struct ContainerStart {
             image: request.image,
             mounts: request.mounts,
             supplied: request.suppliedMounts,
+            sharesUnixUser: request.sharesUnixUser,
             by: runtime.userFiles.pathGuard(request.securityContext)
         )
         bundle.unixUser = paths.unixUser
@@ -80,6 +96,7 @@ struct ContainerStart {
         if request.isolation?.buildCache != nil {
             try BuildContainer.allow(in: &specification, isShifted: bundle.hasUserNamespace)
         }
+        try main?.shareNamespaces(with: &specification)
         self.specification = specification
         driverLinks = try bundle.driverLinks(of: devices, in: request.image)
         launched =
@@ -101,6 +118,7 @@ struct ContainerStart {
             isIsolated: request.isNetworkIsolated,
             memberHosts: request.member?.hosts ?? request.hosts
         )
+        try main?.copyNameFiles(to: folder)
         try await UserDatabase.write(for: specification, in: folder)
         try await runtime.prepareStreams(request.earlierOutput, in: folder)
         if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
@@ -114,7 +132,8 @@ struct ContainerStart {
             devices: request.devices.isEmpty && request.setup.devices == nil
                 ? nil : request.devices.map { String($0.number) },
             network: request.network,
-            isolation: request.isolation
+            isolation: isolation,
+            extraContainers: request.setup.extraContainers.map { $0.inStartOrder.map(\.name) }
         )
         // The job may have been cancelled long ago, while a file server blocked one of the steps.
         try Task.checkCancellation()
@@ -167,11 +186,12 @@ struct ContainerStart {
         try await runtime.launch(
             request.id,
             folder,
-            group as? Cgroup,
+            ownCgroup,
             waitsForAgent ? ["create"] : ["run", "--detach"],
             operation: .start(request),
             isFenced: request.isFenced,
-            keepsMoreLogs: request.keepsMoreLogs
+            keepsMoreLogs: request.keepsMoreLogs,
+            jobCgroup: hasExtras || main != nil ? runtime.jobCgroup(of: request.id.main) : nil
         )
     }
 
@@ -182,7 +202,14 @@ struct ContainerStart {
             try FUSEConnections.recordInherited(by: running.process.pid, in: folder)
             runtime.watchFUSEConnections(of: request.id, folder)
         }
-        if waitsForAgent { try await runtime.startInspected(running, as: inspected, specification.process.user) }
+        if waitsForAgent { try await runtime.inspect(running, as: inspected, specification.process.user) }
+        // If the main container is still alive, its PID has named the right namespaces.
+        try main?.requireAlive()
+        if hasExtras {
+            try runtime.beginWaiting(request)
+        } else if waitsForAgent {
+            try await runtime.startProgram(of: request.id)
+        }
         // Set the weight again, because runc converts cgroup v1 shares to a v2 weight with a different formula.
         if (group as? Cgroup)?.hierarchy.mode == .v2 {
             bestEffort("set the CPU weight", of: request.id) { try group.setCPUWeight(request.cpuAllocation) }
@@ -192,6 +219,6 @@ struct ContainerStart {
             try group.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
             runtime.clearRunMark(of: request.id)
         }
-        runtime.watchDisk(of: request.id, request.isolation)
+        runtime.watchDisk(of: request.id, isolation)
     }
 }

@@ -48,13 +48,18 @@ package struct LogPosition: Sendable, Hashable, Comparable, Codable {
 /// Reads the log that a shim writes, while it is being written and rotated.
 package struct LogReader: Sendable {
     let folder: String
+    /// What precedes the number in the name of each file.
+    let prefix: String
     /// The log's only file, if it is held in memory; the folder is not read then.
     private var loadedFile: (number: Int, content: [UInt8])?
     let isOpen: @Sendable () -> Bool
 
-    /// Reads the logs in a folder; `isOpen` says whether more output can follow.
-    package init(folder: String, isOpen: @escaping @Sendable () -> Bool) {
+    /// Reads the log of a job's main container in a folder, or that of an extra container.
+    ///
+    /// `isOpen` says whether more output can follow.
+    package init(folder: String, container: String? = nil, isOpen: @escaping @Sendable () -> Bool) {
         self.folder = folder
+        prefix = container.map { "container-\($0)." } ?? ""
         self.isOpen = isOpen
     }
 
@@ -151,7 +156,7 @@ package struct LogReader: Sendable {
         var lines: [LogLine] = []
         // Read the last two files, because just after a rotation the older one still has unread lines.
         for number in fileNumbers().suffix(2) where number >= position.file {
-            let size = FileSystem.status("\(folder)/\(Self.fileName(number))")?.size.rawValue ?? 0
+            let size = FileSystem.status(path(of: number))?.size.rawValue ?? 0
             let unread = number == position.file ? position.offset : 0
             let start = max(unread, size - Int64(Self.chunkBytes))
             guard start < size, let chunk = read(at: LogPosition(file: number, offset: start)) else { continue }
@@ -192,8 +197,7 @@ package struct LogReader: Sendable {
         if let loadedFile {
             return position.file == loadedFile.number ? Array(loadedFile.content.dropFirst(Int(position.offset))) : nil
         }
-        let path = "\(folder)/\(Self.fileName(position.file))"
-        guard let file = try? OwnedDescriptor(opening: path, O_RDONLY) else { return nil }
+        guard let file = try? OwnedDescriptor(opening: path(of: position.file), O_RDONLY) else { return nil }
         var bytes = [UInt8](repeating: 0, count: Self.chunkBytes)
         let number = file.rawValue
         let count = unsafe bytes.withUnsafeMutableBytes {
@@ -204,10 +208,13 @@ package struct LogReader: Sendable {
         return bytes
     }
 
-    private func fileNumbers() -> [Int] {
+    private func path(of number: Int) -> String { "\(folder)/\(prefix)\(Self.fileName(number))" }
+
+    /// The numbers of the log's remaining files, in order.
+    package func fileNumbers() -> [Int] {
         if let loadedFile { return [loadedFile.number] }
-        return ((try? FileSystem.list(folder)) ?? []).compactMap { $0.hasSuffix(".log") ? Int($0.dropLast(4)) : nil }
-            .sorted()
+        let names = ((try? FileSystem.list(folder)) ?? []).filter { $0.hasPrefix(prefix) && $0.hasSuffix(".log") }
+        return names.compactMap { Int($0.dropFirst(prefix.count).dropLast(4)) }.sorted()
     }
 }
 

@@ -90,7 +90,10 @@ extension ContainerRuntime {
     /// Changes a container's memory limit or, if it has one, its reservation.
     package func setMemoryLimit(_ limit: ByteCount?, of id: ContainerID) throws {
         let group = try group(of: id)
-        guard let limit, let reservation = memoryReservation(of: id) else { return try group.setMemoryLimit(limit) }
+        guard let limit, let reservation = memoryReservation(of: id) else {
+            try group.setMemoryLimit(limit)
+            return copyMemoryLimit(limit, toContainersOf: id)
+        }
         // `job resize` may go beyond `maxMemory`.
         if let maximum = try group.memoryLimit(), limit > maximum { try group.setMemoryLimit(limit) }
         try reservation.set(limit)

@@ -16,10 +16,11 @@ struct MountSources {
         image: PreparedImage,
         mounts: [JobSpecification.Mount],
         supplied: [SuppliedMount] = [],
+        sharesUnixUser: Bool = false,
         by pathGuard: PathGuard
     ) throws {
         root = image.key.isHostFolder ? try pathGuard.require(image.rootFolder, for: .image) : nil
-        let seesNode = root != nil || !mounts.isEmpty || image.key.isNodeRoot
+        let seesNode = root != nil || !mounts.isEmpty || image.key.isNodeRoot || sharesUnixUser
         // An agent without root runs every job as its own user.
         unixUser = !seesNode || !Privileges.current.isRoot ? nil : pathGuard.securityContext?.unixUser
         isRecursive = pathGuard.isRecursive

@@ -171,6 +171,7 @@ extension ContainerRuntime {
     /// The processes of a container, in a cgroup or not.
     package func group(of id: ContainerID) throws -> any ProcessGroup {
         if Privileges.current.isRoot, slice != nil { return try cgroup(of: id) }
+        if let (main, name) = id.extraParts { return try jobCgroup(of: main).member(name) }
         // A rootless agent may have had a different cgroup setup when it started this container.
         let folder = try folder(of: id)
         if FileSystem.exists(folder.controlFile) { return ProcessTree(folder: folder) }

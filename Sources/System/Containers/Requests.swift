@@ -104,6 +104,9 @@ package struct StartRequest: Sendable {
     /// Whether a container with the node's programs gets entries for its user in `/etc/passwd` and `/etc/group`.
     package var addsUserEntries = false
 
+    /// Whether the container runs as the job's Unix user because another container of the job sees the node's files.
+    package var sharesUnixUser = false
+
     /// Whether the container is denied the node's network.
     var isNetworkIsolated: Bool { isolation != nil && setup.usesHostNetwork != true }
 

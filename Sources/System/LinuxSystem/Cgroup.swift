@@ -14,6 +14,9 @@ package struct Cgroup: Sendable, Equatable {
     /// The last component of the path.
     package var name: String { String(path.split(separator: "/").last ?? "") }
 
+    /// A cgroup below this one, whether it exists or not; `name` is one path component.
+    package func child(_ name: String) -> Cgroup { Cgroup(hierarchy: hierarchy, path: "\(path)/\(name)") }
+
     /// Whether the cgroup exists in at least one hierarchy.
     package var exists: Bool { hierarchy.managedMounts.contains { FileSystem.exists($0.mountPoint + path) } }
 

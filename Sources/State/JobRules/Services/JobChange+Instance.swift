@@ -137,7 +137,10 @@ extension JobChange {
         }
         guard record.state.mayHaveContainer else { return finish(.instanceStopped) }
         guard !instance.isStopping else { return }
-        let sleeps = retirement.purpose == .sleep && hasRunningContainer && !instance.isNotAlive
+        // An instance with several containers has no checkpoints, so it ends and its successor starts cold.
+        let sleeps =
+            retirement.purpose == .sleep && hasRunningContainer && !instance.isNotAlive
+            && !record.specification.hasExtraContainers
         guard !sleeps || record.migration == nil else { throw Refusal(.stale, "Job \(record.id) is migrating.") }
         record.flow?.instance?.isStopping = true
         if sleeps { record.request = .checkpoint(stops: true, requested: time) } else { signalInstance() }

@@ -111,10 +111,12 @@ struct DocumentReader: Sendable {
         let steps = job.steps ?? []
         var commands = [("command", job.command), ("arguments", job.arguments)]
         commands += steps.enumerated().map { ("steps[\($0)].command", $1.command) }
+        commands += job.extraContainers.map { ("\($0.title): command", $0.command + $0.arguments) }
         let arguments = commands.flatMap { key, arguments in
             arguments.enumerated().map { (path: "\(key)[\($0)]", count: $1.utf8.count) }
         }
-        let variables = (job.environment + steps.flatMap(\.environment)).map {
+        let others = steps.flatMap(\.environment) + job.extraContainers.flatMap(\.environment)
+        let variables = (job.environment + others).map {
             (path: "env.\($0.name.prefix(60))", count: $0.name.utf8.count + 1 + $0.value.utf8.count)
         }
         guard let oversized = (arguments + variables).first(where: { $0.count > argumentByteLimit }) else { return }

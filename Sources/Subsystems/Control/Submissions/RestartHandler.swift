@@ -264,6 +264,10 @@ struct RestartHandler: Sendable {
             for (index, step) in (fromFile.steps ?? []).enumerated() {
                 job.steps?[index].environment = step.environment
             }
+            for (index, extra) in job.extraContainers.enumerated() {
+                guard let given = fromFile.extraContainers.first(where: { $0.name == extra.name }) else { continue }
+                job.extraContainers[index].environment = given.environment
+            }
         } else if record.hasRedactedEnvironment || record.hasRedactedFields || !restart.fromFile.isEmpty {
             let lost = "the archive keeps no values of `env`, texts of files or tokens in URLs"
             let why = restart.fromFile.isEmpty ? lost : "the file has no such job"

@@ -116,7 +116,7 @@ struct BuildHook: JobHook {
     /// The values of a build's environment, arguments and secrets.
     private func secrets(of record: JobRecord, from host: SystemContainerHost) async throws -> [String] {
         let job = try await decrypt(record)
-        let inputs = try await host.supplier.fetchInputs(of: record.id, environment: [])
+        let inputs = try await host.supplier.fetchInputs(of: record.id, container: nil, environment: [])
         let files = inputs.files.compactMap { file -> String? in
             if case .bytes(let bytes, _) = file.content { String(decoding: bytes, as: UTF8.self) } else { nil }
         }

@@ -136,6 +136,7 @@ extension HookContext {
         guard let container, container.key == key, container.exit == nil, !hasOperation, let record else {
             return false
         }
+        guard container.hasStartedProgram || !record.specification.hasExtraContainers else { return false }
         return !container.isFrozen && !container.isPaused && container.leaseExpiredAt == nil && record.state == .running
             && record.node == node && record.incarnation == key.incarnation && record.instance?.retirement == nil
             && record.instance?.isNotAlive == false && record.memoryShortage == nil

@@ -38,6 +38,8 @@ import class Containers.WritePermit
 
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan { await runner.plan(record, key) }
     func stop(_ key: ContainerKey, grace: Duration) { runner.stop(key, grace: grace) }
+    /// Calls the hooks' `update` again, although the record has not changed.
+    func reconcile() async { await runner.controller.reconcile([runner.job]) }
     func addProgress(_ fraction: Double, to record: JobRecord) { runner.addProgress(fraction, to: record) }
     func writePermit(for key: ContainerKey) -> WritePermit { runner.writePermit(for: key) }
 

@@ -70,6 +70,7 @@ extension NodeController {
             ImageHook(host: host),
             ProvenanceHook(),
             FilesHook(host: host),
+            ExtraContainersHook(host: host as? any ExtraContainerHost, decrypt: decryptedSpecification),
             BuildHook(host: host as? SystemContainerHost, decrypt: decryptedSpecification),
             SubmountHook(host: host as? any SubmountHost, monitor: settings.mounts),
             GPULimitHook(host: host as? any GPUHost),

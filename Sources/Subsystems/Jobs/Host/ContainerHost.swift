@@ -78,6 +78,10 @@ package struct ContainerPlan: Sendable {
     var addsUserEntries = false
     /// The folders of the job's volumes, or the reason that it may not mount them.
     var volumes: Result<[VolumeFolder], Refusal> = .success([])
+    /// The init container or sidecar that `specification` describes; nil for the job's main container.
+    var extraContainer: ExtraContainer?
+    /// Whether the job has several containers, and all run as its Unix user because one sees the node's files.
+    var sharesUnixUser = false
     /// The source, bases and cache of a build.
     var buildMounts: [SuppliedMount] = []
 

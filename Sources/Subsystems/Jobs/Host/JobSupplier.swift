@@ -8,11 +8,16 @@ package protocol JobSupplier: Sendable {
     func imageAccess(of job: JobID) async -> ImageAccess
     /// The credentials and rules for fetching a base image of a build.
     func imageAccess(of job: JobID, forBase reference: String) async -> ImageAccess
+    /// The credentials and rules for fetching the image of an init container or a sidecar.
+    func imageAccess(of job: JobID, forExtra image: JobSpecification.ImageSource) async -> ImageAccess
     /// Writes the files of a source to an empty folder, with the rights of the job's owner, and returns their commit.
     func fetchCommit(of source: GitSource, login: String?, into folder: String, for job: JobID) async throws -> String
-    /// The input files of a new container, and `environment` with the job's secrets added.
+    /// The input files of a new container, and `environment` with the container's secrets added.
+    ///
+    /// `container` names an init container or a sidecar; nil is the main container.
     func fetchInputs(
         of job: JobID,
+        container: String?,
         environment: [JobSpecification.EnvironmentVariable]
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
     /// The input files that the job's checkpoints omit, and that must therefore be supplied again for a restore.

@@ -38,7 +38,7 @@ struct LogArchive: Sendable {
 
     /// Whether a container's log is complete, with no file lost to rotation.
     static func isComplete(_ logs: String) -> Bool {
-        (try? FileSystem.list(logs))?.first.map { Int($0.prefix(while: \.isNumber)) == 1 } ?? true
+        LogReader(folder: logs) { false }.fileNumbers().first ?? 1 == 1
     }
 
     /// The sorted IDs of the jobs that have archived logs.
@@ -51,9 +51,10 @@ struct LogArchive: Sendable {
     }
 
     /// Opens a log; a small archived one is loaded at once, because it may be packed at any time.
-    private func reader(of key: ContainerKey, in folder: String) throws -> LogReader {
-        guard folder == files.path(of: key), let file = try files.smallFile(of: key) else {
-            return LogReader(folder: folder) { false }
+    private func reader(of key: ContainerKey, in folder: String, container: String?) throws -> LogReader {
+        // A folder with the log of an extra container is never packed.
+        guard container == nil, folder == files.path(of: key), let file = try files.smallFile(of: key) else {
+            return LogReader(folder: folder, container: container) { false }
         }
         return LogReader(file: file.number, content: file.content)
     }
@@ -81,7 +82,7 @@ struct LogArchive: Sendable {
                 if let cursor, incarnation < cursor.incarnation { continue }
                 var position = cursor?.incarnation == incarnation ? cursor?.position ?? .beginning : .beginning
                 let key = ContainerKey(job: query.job, incarnation: incarnation)
-                let reader = try reader(of: key, in: folder)
+                let reader = try reader(of: key, in: folder, container: query.container)
                 while true {
                     let lines = reader.next(&position)
                     cursor = (incarnation, position)
@@ -127,7 +128,8 @@ struct LogArchive: Sendable {
             // Read extra lines if one stream is filtered out.
             let factor = query.includesOutput && query.includesErrors ? 1 : 8
             let key = ContainerKey(job: query.job, incarnation: incarnation)
-            let (lines, position) = try reader(of: key, in: folder).tail(max(1, remainingCount) * factor)
+            let reader = try reader(of: key, in: folder, container: query.container)
+            let (lines, position) = try reader.tail(max(1, remainingCount) * factor)
             if end == nil { end = (incarnation, position) }
             let selectedLines = lines.filter(query.includes).suffix(wholeLines: remainingCount, isPartial: \.isPartial)
             batches.append(selectedLines.map { $0.wire(of: incarnation) })

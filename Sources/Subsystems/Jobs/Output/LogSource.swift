@@ -4,6 +4,8 @@ package import ControlMessages
 /// Selects lines of a job's log.
 package struct LogQuery: Sendable {
     var job: JobID
+    /// The init container or sidecar whose lines are wanted; nil is the main container.
+    package var container: String?
     /// How many of the last lines to start with; nil means all.
     package var tailLineCount: Int?
     /// Whether to follow the log until the job has ended.

@@ -52,6 +52,10 @@ struct ContainerStatus {
     var lastOOMReport = Timestamp.epoch
     /// The task that reports an OOM kill or a failed limit, and reverts a refused limit.
     var pendingReport: Task<Void, Never>?
+    /// Whether the job's init containers and sidecars are being run.
+    var isRunningExtras = false
+    /// Whether the program of a job with init containers or sidecars is known to have started.
+    var hasStartedProgram = false
     /// Whether the container's health checks have started.
     var hasStartedHealthChecks = false
     /// The last result of the `busy` command, with which an interactive work space reports that it is in use.

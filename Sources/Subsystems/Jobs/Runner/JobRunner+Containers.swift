@@ -17,7 +17,7 @@ extension JobRunner {
         let claim = claim ?? controller.claim(record)
         var plan = ContainerPlan(
             key: key,
-            specification: record.specification,
+            specification: record.specification.mainContainerOnly,
             allocation: startAllocation,
             cpuLimit: record.cpuLimit,
             memoryLimit: record.memoryLimit,
@@ -28,6 +28,7 @@ extension JobRunner {
             isFenced: record.specification.onPartition == .stop,
             securityContext: securityContext
         )
+        plan.sharesUnixUser = record.specification.hasExtraContainers && record.specification.seesHostFiles
         plan.isAddressLeased = record.leasedAddress != nil
         if record.specification.isIsolated {
             plan.isolation = ContainerIsolation(owner: record.submitter, diskLimit: record.specification.container.disk)

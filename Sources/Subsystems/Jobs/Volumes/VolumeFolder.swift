@@ -109,7 +109,12 @@ extension ContainerPlan {
     /// Opens the folders of the container's volumes.
     func volumeMounts() async throws -> [SuppliedMount] {
         var mounts: [SuppliedMount] = []
-        for (mount, folder) in zip(specification.volumes, try volumes.get()) {
+        let folders = try volumes.get()
+        for mount in specification.volumes {
+            // The folders are those of all containers of the job.
+            guard let folder = folders.first(where: { $0.volume.id.name == mount.name }) else {
+                throw Refusal(.notFound, "Volume '\(mount.name)' is not known on this node. Start the job again.")
+            }
             let held = try await tryOnThread { try folder.open() }
             var supplied = SuppliedMount(folder: held, target: mount.target, isReadOnly: mount.isReadOnly)
             supplied.filling = VolumeFilling(

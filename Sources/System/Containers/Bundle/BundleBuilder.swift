@@ -93,6 +93,8 @@ struct BundleBuilder {
         // godwit-init looks up a gang member's program, because the member's `ssh` is not in the image.
         if request.member != nil { initArguments = InitProcess.wrappedInInit(arguments) }
         if request.isStep, hasInit { initArguments = InitProcess.wrappedInInit(initArguments) }
+        // An init container may put the program into a shared folder.
+        if request.setup.extraContainers != nil, hasInit { initArguments = InitProcess.searchingLater(initArguments) }
         if portable != nil || request.id.isReused { initArguments = InitProcess.wrappedInInit(initArguments) }
         if request.setup.stopsAllProcesses == true || request.member?.isIdle == true {
             initArguments = InitProcess.stoppingAll(

@@ -90,6 +90,11 @@ enum InitProcess {
         arguments.first == path ? arguments : [path, "--search"] + arguments
     }
 
+    /// Wraps a command whose program may not exist yet, unless it is an init system itself.
+    static func searchingLater(_ arguments: [String]) -> [String] {
+        knownInits.contains(FileSystem.name(of: arguments.first ?? "")) ? arguments : wrappedInInit(arguments)
+    }
+
     /// The prefix of CRIU's command line in a ``PortableContainer``.
     static let criuCommandPrefix = [path, "--criu"]
 

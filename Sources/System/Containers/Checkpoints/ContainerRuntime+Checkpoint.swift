@@ -51,6 +51,13 @@ extension ContainerRuntime {
         in folder: String,
         withMemory: Bool = true
     ) async throws {
+        guard extraContainers(of: id).isEmpty else {
+            throw ContainerError(
+                .checkpointObstructed,
+                "The job has several containers (`init` or `sidecars`).",
+                remedy: "Let the program write its own checkpoints."
+            )
+        }
         try requireCRIU(for: "checkpointed")
         let specification = try existingFolder(of: id).readSpecification()
         try specification.requireEnterable(else: .checkpointObstructed)

@@ -18,6 +18,8 @@ package struct ImageAccess: Sendable {
     package var user: UserID?
     /// The name of the secret with the registry credentials, and a function that reads it.
     package var login: (name: String, value: @Sendable () async throws -> [UInt8])?
+    /// The reference whose registry gets a login of the form `USER:PASSWORD`; nil is that of the image.
+    package var loginReference: String?
     /// The digest of an uploaded archive, and a function that returns its local path.
     package var upload: (digest: String, file: @Sendable () async throws -> String)?
     /// The image, if it is stored as a data set.

@@ -133,7 +133,7 @@ extension ImageCache {
         in folder: String
     ) async throws -> (options: [String], logins: [UInt8]?) {
         guard let login = access.login else { return ([], nil) }
-        let content = try ImageAccess.authFile(try await login.value(), for: reference)
+        let content = try ImageAccess.authFile(try await login.value(), for: access.loginReference ?? reference)
         try FileSystem.writeAtomically(content, to: folder + "/logins.json", mode: 0o600)
         return (["--authfile", folder + "/logins.json"], content)
     }

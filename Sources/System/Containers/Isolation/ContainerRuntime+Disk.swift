@@ -20,10 +20,10 @@ extension ContainerRuntime {
     /// This walks the whole layer, so it is too slow for frequent calls.
     package func diskUse(of id: ContainerID) async throws -> ByteCount {
         let folder = try existingFolder(of: id)
-        let total = await DiskUse.bytes(of: [folder.upper, folder.logs])
+        let total = await DiskUse.bytes(of: [folder.upper, folder.logs] + extraFolders(of: id))
         // The recorded stdout and stderr duplicate the log, so count only their size beyond the log's.
         let streams = max(.zero, folder.streams.size - Self.sizeOfFiles(in: folder.logs))
-        let deleted = await deletedBytes(in: [(id, "")])
+        let deleted = await deletedBytes(in: [(id, "")] + sharedFolderMounts(of: id))
         let unmeasured = freeSpace.map { deletedFileScans.unmeasuredBytes(of: id, free: $0) } ?? .zero
         var cached = ByteCount.zero
         if let cache = isolation(of: id)?.buildCache {
@@ -100,7 +100,7 @@ extension ContainerRuntime {
         var uses: [ContainerID: DiskUse] = [:]
         for id in disk.withLock({ $0.inodes.containers }) {
             guard let layer = try? folder(of: id).upper else { continue }
-            let paths = [layer] + [isolation(of: id)?.buildCache?.folder].compactMap(\.self)
+            let paths = [layer] + extraFolders(of: id) + [isolation(of: id)?.buildCache?.folder].compactMap(\.self)
             // A count that times out implies very many files, so charge the container with all used inodes.
             uses[id] = await DiskUse.of(paths) ?? DiskUse(bytes: 0, files: space.totalFiles - space.freeFiles)
         }

@@ -62,7 +62,7 @@ package struct NodeFiles: Sendable {
         let userOutputIDs = (kept.ids + kept.resultIDs).filter {
             (try? kept.description(of: $0))?.user == user.rawValue
         }
-        let images = Set(jobs.compactMap { jobImages.image(of: $0)?.key }).flatMap(self.images.folders)
+        let images = Set(jobs.flatMap(jobImages.keys)).flatMap(self.images.folders)
         let inputs = jobs.flatMap { ["\(callsFolder)/\($0)", "\(stepsFolder)/\($0)"] }
         let sharesDisk = FileSystem.status(state + "/checkpoints/.")?.device == FileSystem.status(state + "/.")?.device
         return userOutputIDs.compactMap { try? kept.folder(of: $0) } + images + inputs
@@ -72,8 +72,8 @@ package struct NodeFiles: Sendable {
     // MARK: Images
 
     /// Records which image a job uses; if the write fails, the record lasts until the agent exits.
-    func pin(_ image: PinnedImage, of job: JobID, isStored: Bool) {
-        do { try jobImages.pin(image, of: job, isStored: isStored) } catch {
+    func pin(_ image: PinnedImage, of job: JobID, container: String = "", isStored: Bool) {
+        do { try jobImages.pin(image, of: job, container: container, isStored: isStored) } catch {
             logger.warning("image.note.failed", metadata: ["job": "\(job)", "error": "\(error)"])
         }
     }

@@ -57,7 +57,10 @@ extension SystemContainerHost {
     /// Sets the memory limit on a separate thread, because the write blocks while the kernel reclaims memory.
     package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
         guard let group = countersByContainer.withLock({ $0[key] })?.group else { return }
-        try await tryOnThread { try group.setMemoryLimit(share) }
+        try await tryOnThread { [runtime, id = id(key)] in
+            try group.setMemoryLimit(share)
+            runtime.copyMemoryLimit(share, toContainersOf: id)
+        }
     }
 }
 

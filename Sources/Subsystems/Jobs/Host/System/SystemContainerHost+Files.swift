@@ -31,7 +31,11 @@ extension SystemContainerHost {
             try await runtime.userFiles.deliver(nil, to: folder, under: plan.securityContext)
         }
         let copies = plan.specification.datasets == nil ? [] : try await datasets.datasetCopies(of: plan.key.job)
-        let inputs = try await supplier.fetchInputs(of: plan.key.job, environment: plan.specification.environment)
+        let inputs = try await supplier.fetchInputs(
+            of: plan.key.job,
+            container: plan.extraContainer?.name,
+            environment: plan.specification.environment
+        )
         return (copies + inputs.files, inputs.environment)
     }
 

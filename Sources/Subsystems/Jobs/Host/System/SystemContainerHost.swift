@@ -203,6 +203,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let submounts = try await submounts(of: plan, images: nil)
         request.mounts = submounts.added(to: mounts(of: plan))
         request.submounts = submounts
+        request.sharesUnixUser = plan.sharesUnixUser
         request.member = plan.gangMember
         request.hosts = plan.hosts
         request.addsUserEntries = plan.addsUserEntries
@@ -429,7 +430,15 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     func counters(of id: ContainerID) throws -> ContainerCounters? {
         let group = try runtime.group(of: id)
         // A container that has already ended may have no cgroup.
-        guard let read = try? group.makeReader() else { return nil }
+        guard var read = try? group.makeReader() else { return nil }
+        // cgroup v1 counts an OOM kill only in the victim's own cgroup.
+        if let main = runtime.mainCgroup(of: id), main.hierarchy.mode != .v2, let readMain = try? main.makeReader() {
+            read = { [readAll = read] in
+                var sample = try readAll()
+                sample.memoryKills = max(sample.memoryKills, (try? readMain())?.memoryKills ?? 0)
+                return sample
+            }
+        }
         return ContainerCounters(group: group, read: read, unchargedCPUTime: runtime.restoreTime(of: id))
     }
 
@@ -442,11 +451,16 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         return groups.flatMap { (try? $0.processes()) ?? [] }
     }
 
-    /// Starts a program in a job's container; nil if the job has no container on this node.
-    package func run(_ arguments: [String], in job: JobID, terminal: TerminalSize?) throws -> ContainerCommand? {
-        try openContainers.filter { $0.job == job }.max().map {
-            try runtime.run(arguments, in: id($0), terminal: terminal)
-        }
+    /// Starts a program in a job's main container or in an extra one; nil if that does not exist on this node.
+    package func run(
+        _ arguments: [String],
+        in job: JobID,
+        container: String? = nil,
+        terminal: TerminalSize?
+    ) throws -> ContainerCommand? {
+        guard let key = openContainers.filter({ $0.job == job }).max() else { return nil }
+        if let container, !hasStarted(container, beside: key) { return nil }
+        return try runtime.run(arguments, in: container.map(id(key).extra) ?? id(key), terminal: terminal)
     }
 
     package func sample(_ key: ContainerKey) -> CgroupSample? {
