@@ -220,7 +220,7 @@ let layers: [[Target]] = [
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
             module("Monitoring", ["HTTPServer", http]),
             module("Services", ["ServicePlanning", "Storage"]),
-            module("Ingress", ["HAProxy", "Services"]),
+            module("Ingress", ["HAProxy", "HTTPServer", "Services", http]),
             module("Records", ["Storage"]),
             module("Notifications", ["HTTPClient"]),
             module(

@@ -161,6 +161,10 @@ package struct IngressConfiguration: Sendable, Equatable {
     package var httpPort = 0
     /// TCP port; 0 is off.
     package var httpsPort = 0
+    /// The address of the web server at which browsers sign in for routes with a login.
+    package var loginURL: String?
+    package var headerLimit = ByteCount.kibibytes(32)
+    package var clientTimeout = Duration.seconds(60)
 }
 
 /// The HTTPS port, at which Prometheus scrapes the whole cluster.

@@ -300,6 +300,31 @@ extension ConfigurationField {
             "TCP port",
             "The port for HTTPS, such as 443; 0 is none."
         ),
+        .optional(
+            .ingress,
+            "login",
+            \.ingress.loginURL,
+            unit: "an https URL",
+            example: "https://godwit.example.org",
+            "The --url of godwit-web, where browsers sign in for routes with a login."
+        ) { text in
+            let isPlain = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-._~:/[]".contains($0)) }
+            return isPlain && URLParts(text, scheme: "https")?.authority.isEmpty == false ? text : nil
+        },
+        .bytes(
+            .ingress,
+            "headerLimit",
+            \.ingress.headerLimit,
+            ByteCount.kibibytes(16)...ByteCount.kibibytes(256),
+            "The size of all headers of a request or a response. Each request in flight takes twice as much memory."
+        ),
+        .duration(
+            .ingress,
+            "clientTimeout",
+            \.ingress.clientTimeout,
+            .seconds(5) ... .seconds(86400),
+            "How long a client may pause while it sends a request's body or reads a response."
+        ),
     ]
 }
 

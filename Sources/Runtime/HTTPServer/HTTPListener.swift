@@ -94,6 +94,13 @@ package struct HTTPListener: Service {
         }
     }
 
+    /// Starts listening on the Unix socket whose path was given as the host, and replaces one that is left over.
+    package func listenOnUnixSocket() async throws -> any Channel {
+        try await ServerBootstrap(group: group)
+            .childChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try accept(channel) } }
+            .bind(unixDomainSocketPath: host, cleanupExistingSocketFile: true).get()
+    }
+
     private func accept(_ channel: any Channel) throws {
         guard connections.admit(channel) else { throw ChannelError.operationUnsupported }
         let pipeline = channel.pipeline.syncOperations

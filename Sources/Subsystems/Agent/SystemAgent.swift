@@ -167,6 +167,10 @@ struct SystemAgent: Sendable {
             httpPort: configuration.ingress.httpPort,
             httpsPort: configuration.ingress.httpsPort
         )
+        dependencies.proxy?.headerLimit = configuration.ingress.headerLimit
+        dependencies.proxy?.clientTimeout = configuration.ingress.clientTimeout
+        dependencies.proxy?.loginURL = configuration.ingress.loginURL
+        dependencies.proxy?.accessLog = AccessLog(folder: configuration.folders.state + "/access-logs")
         assembly = try await Assembly(base, dependencies)
         var serverSettings = AgentProgram.serverConfiguration(
             configuration,

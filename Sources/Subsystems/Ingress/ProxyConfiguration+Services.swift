@@ -8,39 +8,72 @@ extension ProxyConfiguration {
         self.init()
         var ports = Set<Int>()
         for service in services {
-            let serviceID = service.id.rawValue
-            let servers = service.instances.compactMap { instance -> Server? in
-                guard let address = instance.address, let port = instance.port else { return nil }
-                // Disable an instance while a migration freezes it, so that requests queue. Otherwise the proxy's
-                // health check would fail the requests already sent to it.
-                return Server(
-                    name: instance.id.rawValue,
-                    address: address,
-                    port: port,
-                    isEnabled: instance.isServing && !instance.isStopping && !instance.isFrozen
-                )
-            }
-            var servesHTTP = false
+            acmeThumbprint = acmeThumbprint ?? service.acmeThumbprint
+            var plainPool: Pool?
             for route in service.routes {
+                var pool = Pool(for: route, of: service)
                 switch route {
                 case .http(let host, let path, let certificate, _):
-                    servesHTTP = true
-                    routes.append(Route(host: host, path: path, serviceID: serviceID))
+                    pool.variant = service.poolVariant(of: route)
+                    if pool.variant == nil { plainPool = pool } else { pools.append(pool) }
+                    routes.append(Route(host: host, path: path, serviceID: pool.serviceID, variant: pool.variant))
                     if certificate != nil { certificates.updateValue(pemByHost[host], forKey: host) }
+                    if certificate == .acme { acmeHosts.insert(host) }
                 case .tcp(let port, let sendsProxyProtocol, _):
-                    guard ports.insert(port).inserted else { continue }
-                    pools.append(
-                        Pool(
-                            serviceID: serviceID,
-                            tcpPort: port,
-                            sendsProxyProtocol: sendsProxyProtocol,
-                            servers: servers
-                        )
-                    )
+                    pool.tcpPort = port
+                    pool.sendsProxyProtocol = sendsProxyProtocol
+                    if ports.insert(port).inserted { pools.append(pool) }
                 }
             }
-            if servesHTTP { pools.append(Pool(serviceID: serviceID, servers: servers)) }
+            if let plainPool { pools.append(plainPool) }
         }
+    }
+}
+
+extension ProxyConfiguration.Pool {
+    fileprivate init(for route: ServiceRoute, of service: ServiceEndpoints) {
+        let options = route.options
+        let servers = service.instances.compactMap { instance -> ProxyConfiguration.Server? in
+            // An instance of another version listens as that version says. If it lacks the route, it is used only for
+            // plain HTTP/1.1 or TCP on its main port.
+            let own = (instance.routes ?? service.routes).first { $0.claim == route.claim }?.options
+            guard own != nil || options.port == nil && !options.usesHTTP2, let address = instance.address,
+                let port = own?.port ?? instance.port
+            else { return nil }
+            // Disable an instance while a migration freezes it, so that requests queue. Otherwise the proxy's health
+            // check would fail the requests already sent to it.
+            var server = ProxyConfiguration.Server(
+                name: instance.id.rawValue,
+                address: address,
+                port: port,
+                isEnabled: instance.isServing && !instance.isStopping && !instance.isFrozen
+            )
+            server.usesHTTP2 = own?.usesHTTP2 == true
+            return server
+        }
+        self.init(serviceID: service.id.rawValue, servers: servers)
+        policy.allowed = options.allowed
+        policy.needsLogin = options.login != nil
+        policy.redirects = options.redirects
+        policy.isSticky = options.isSticky
+        policy.usesHTTP2 = options.usesHTTP2
+        policy.timeout = options.timeout
+        if options.stripsPrefix, case .http(_, let path, _, _) = route, path != "/" {
+            policy.strippedBytes = path.utf8.count
+        }
+    }
+}
+
+extension ServiceEndpoints {
+    /// The name of an HTTP route's own pool; nil if it has no options in any running version, and so shares one.
+    ///
+    /// The name is a hash of the host and the path (FNV-1a), so it is the same on every node and in every version.
+    func poolVariant(of route: ServiceRoute) -> String? {
+        let versions = [route] + instances.compactMap { $0.routes?.first { $0.claim == route.claim } }
+        guard versions.contains(where: { $0.options != ServiceRoute.Options() }) else { return nil }
+        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
+        for byte in route.claim.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
+        return String(hash, radix: 36)
     }
 }
 

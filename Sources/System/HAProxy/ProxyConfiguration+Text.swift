@@ -1,18 +1,18 @@
-// The files and runtime commands that make HAProxy serve a sanitized configuration.
+import ClusterModel
+
+// The files that make HAProxy serve a sanitized configuration.
 extension ProxyConfiguration {
     /// The content of haproxy.cfg.
     ///
-    /// Users' host names and paths appear only in ``routeMap`` and ``certificateList(in:)``.
+    /// Users' host names and paths appear only in ``maps`` and ``certificateList(in:)``.
     func text(_ settings: ProxySettings, user: String, threads: Int) -> String {
         let folder = settings.folder
-        func bind(_ port: Int) -> String {
-            "bind \(settings.address):\(port)" + (settings.address == "::" ? " v4v6" : "")
-        }
         let binds =
-            (settings.httpPort == 0 ? [] : [bind(settings.httpPort)])
+            (settings.httpPort == 0 ? [] : [settings.bind(settings.httpPort)])
             + (settings.httpsPort == 0
-                ? [] : [bind(settings.httpsPort) + " ssl crt-list \(folder)/crt-list strict-sni"])
-        var text = """
+                ? []
+                : [settings.bind(settings.httpsPort) + " ssl crt-list \(folder)/crt-list strict-sni alpn h2,http/1.1"])
+        let common = """
             # Written by godwitd, which overwrites any change.
             global
               user \(user)
@@ -25,10 +25,16 @@ extension ProxyConfiguration {
               ssl-load-extra-files none
               stats socket \(folder)/admin mode 600 level admin
               log fd@3 format raw local0 info
+              # A buffer also holds an index of the headers, and those that the proxy adds.
+              tune.bufsize \(settings.headerLimit.rawValue + 4096)
+              tune.http.maxhdr 256
+              # Browsers then open WebSockets with HTTP/1.1, as all servers expect.
+              h2-workaround-bogus-websocket-clients
               .if version_atleast(3.1.2)
                 tune.lua.bool-sample-conversion normal
               .endif
               lua-load \(folder)/hold.lua
+              lua-load \(folder)/login.lua
             defaults
               mode http
               log global
@@ -43,11 +49,13 @@ extension ProxyConfiguration {
               srvtcpka-cnt 60
               retries 5
               timeout connect 1s
-              timeout client 60s
+              timeout client \(settings.clientTimeout.proxyText)
               timeout server 300s
               timeout tunnel 24h
             frontend entry
               \(binds.joined(separator: "\n  "))
+              bind \(folder)/jail/next name relay accept-proxy mode 600 user \(user)
+              # For requests that come without the client's address, which no protected route admits.
               bind \(folder)/jail/relay name relay mode 600 user \(user)
               timeout http-request 10s
               timeout http-keep-alive 60s
@@ -55,50 +63,84 @@ extension ProxyConfiguration {
               http-request set-header X-Forwarded-For %[src] unless relayed
               http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)] unless relayed
               http-request del-header Forwarded
-            \(Self.routing(in: folder, retriesIf: "METH_GET { fe_conn(attempt) lt 2000 }"))
+              # Many servers take `_` for `-`.
+              http-request del-header ^x.godwit.(user|pool|connection)$ -m reg
+              # No rule would see the requests in such a tunnel.
+              http-request del-header Upgrade if { req.hdr(upgrade) -m sub -i h2c }
+            \(Self.lookup(in: folder))
+            \(challengeRules(in: folder))
+            \(Self.unknownRouteRule)
+            \(accessRules(settings))
+              http-request set-var(txn.backend) str(repeat) if METH_GET !direct { fe_conn(attempt) lt 2000 }
+            \(Self.holdRules)
+              # The session may have ended while the request was held.
+              http-request lua.login if login admitted !passes_on
+              http-request set-var(txn.backend) str(login) if login !admitted
+              http-request set-header \(LoginExchange.userHeader) %[var(txn.user)] if admitted
+              http-request lua.hide if { req.fhdr(cookie) -m sub \(RouteSignIn.cookie) } !passes_on !signs_in
+              use_backend successor-h2 if passes_on { var(txn.route) -m sub ,http2 }
+              use_backend successor if passes_on
+              use_backend %[var(txn.backend)]
             \(Self.retrySections(in: folder, user: user))
             backend successor
               option http-server-close
-              server next unix@/relay
+              timeout server 25h
+              http-request set-log-level silent
+              server next unix@/next send-proxy-v2
+            backend successor-h2
+              http-reuse never
+              timeout server 25h
+              http-request set-log-level silent
+              server next unix@/next send-proxy-v2 proto h2
+            backend login
+              option http-server-close
+              retries 2
+              timeout server 15s
+              http-request set-header \(LoginExchange.poolHeader) %[var(txn.pool)]
+              server agent unix@/login
 
             """
-        for pool in pools {
-            if let port = pool.tcpPort {
-                text += """
-                    listen \(pool.name)
-                      mode tcp
-                      \(bind(port))
-                      log-format "%b"
-                      tcp-request inspect-delay 65s
-                      tcp-request content set-var(txn.backend) fe_name
-                      tcp-request content lua.hold if { nbsrv eq 0 }
-
-                    """
-            } else {
-                text += "backend \(pool.name)\n"
-            }
-            // Without `linger` each check ends with a reset, which many servers log.
-            text += "  option tcp-check\n  tcp-check connect default linger\n"
-            for server in pool.servers {
-                text += "  server \(server.name) \(pool.options(of: server))\(server.isEnabled ? "" : " disabled")\n"
-            }
-        }
-        return text
+        return common + pools.map { $0.section(settings) }.joined()
     }
 
-    /// The frontend rules that choose a request's pool, and hold the request while the pool has no server.
-    private static func routing(in folder: String, retriesIf condition: String = "FALSE") -> String {
+    /// The frontend rules that find a request's route, and the format of its line in the log.
+    ///
+    /// ``ProxyLogLine`` reads the fields before the bar, and ``AccessLog`` those after it.
+    private static func lookup(in folder: String) -> String {
         """
-          log-format "%b %Tw %Tc %Tr %Ta"
+          log-format "%b %Tw %Tc %Tr %Ta | %[var(txn.pool)] %[date(0,ms)] %[var(txn.client)] %[var(txn.user)] %[capture.req.method,bytes(0,20)] %[var(txn.host)] %ST %B %Ta %s %[var(txn.path),bytes(0,400)]"
           option idle-close-on-response
-          http-request set-var(txn.path) path,concat(/)
-          http-request set-var(txn.backend) req.hdr(host),field(1,:),field(1,/),lower,concat(,txn.path),map_beg(\(folder)/routes)
-          http-request return status 404 content-type text/plain string "No service has this host name and path.\\n" unless { var(txn.backend) -m found }
-          http-request set-var(txn.backend) str(repeat) if \(condition)
-          http-request lua.hold if { var(txn.backend),nbsrv eq 0 } !{ stopping }
-          use_backend successor if { stopping }
-          use_backend %[var(txn.backend)]
+          http-request set-var(txn.client) req.hdr(x-forwarded-for)
+          http-request set-var(txn.host) req.hdr(host),field(1,:),field(1,/),lower
+          http-request set-var(txn.path) path
+          http-request set-var(txn.route) var(txn.host),concat(,txn.path,/),map_beg(\(folder)/routes) if { path_beg / }
+          http-request set-var(txn.pool) var(txn.route),field(1,\\",\\")
+          http-request set-var(txn.backend) var(txn.pool)
+          acl direct var(txn.route) -m sub ,direct
         """
+    }
+
+    private static let unknownRouteRule =
+        "  " + refusal(404, "No service has this host name and path.") + " unless { var(txn.route) -m found }"
+
+    /// The rules that hold a request while its pool has no server, and decide whether the next worker gets it.
+    private static let holdRules = """
+          http-request lua.hold if { var(txn.backend),nbsrv eq 0 } !{ stopping }
+          http-request set-var(txn.passes_on) bool(1) if { stopping }
+          acl passes_on var(txn.passes_on) -m found
+        """
+
+    static func refusal(_ status: Int, _ text: String) -> String {
+        "http-request return status \(status) content-type text/plain string \"\(text)\\n\""
+    }
+
+    /// The rule that answers ACME's HTTP challenges, which needs only the account's thumbprint.
+    private func challengeRules(in folder: String) -> String {
+        guard let acmeThumbprint else { return "" }
+        return """
+              acl challenge path_reg ^/[.]well-known/acme-challenge/[A-Za-z0-9_-]{1,200}$
+              http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].\(acmeThumbprint)" if challenge { var(txn.host),map_str(\(folder)/acme-hosts) -m found }
+            """
     }
 
     /// The sections that send a GET once more after an empty response.
@@ -123,15 +165,18 @@ extension ProxyConfiguration {
           errorfile 502 /dev/null
           timeout http-keep-alive 70s
           http-request lua.pause if { so_name -m str second }
-        \(routing(in: folder))
+        \(lookup(in: folder))
+        \(unknownRouteRule)
+          # Only `entry` checks clients. The route may have become protected since an earlier worker did so.
+          \(refusal(503, "The route has changed; try again.")) if direct
+        \(holdRules)
+          use_backend again if passes_on
+          use_backend %[var(txn.backend)]
+        backend again
+          option http-server-close
+          http-request set-log-level silent
+          server next unix@/relay
         """
-    }
-
-    /// Prefixes of `HOST/PATH/` with their backends, the longest first.
-    var routeMap: String {
-        routes.map { (key: $0.host + $0.path + ($0.path.hasSuffix("/") ? "" : "/"), serviceID: $0.serviceID) }
-            .sorted { ($1.key.utf8.count, $0.key) < ($0.key.utf8.count, $1.key) }
-            .map { "\($0.key) \(BackendName(serviceID: $0.serviceID))\n" }.joined()
     }
 
     /// The content of the crt-list file.
@@ -140,97 +185,63 @@ extension ProxyConfiguration {
     func certificateList(in folder: String) -> String {
         certificates.keys.sorted().map { "\(folder)/\($0) \($0)\n" }.joined()
     }
-
-    /// The runtime commands that update a running proxy's servers to this configuration, with additions before
-    /// removals.
-    func commands(from currentServers: [ServerStatistics]) -> [String] {
-        let byBackend = Dictionary(grouping: currentServers, by: \.backend)
-        var additions = [String]()
-        var removals = [String]()
-        for pool in pools {
-            var staleServers = Dictionary((byBackend[pool.name] ?? []).map { ($0.name, $0) }) { first, _ in first }
-            for server in pool.servers {
-                let id = "\(pool.name)/\(server.name)"
-                let existing = staleServers.removeValue(forKey: server.name)
-                if existing == nil {
-                    additions.append("add server \(id) \(pool.options(of: server))")
-                } else if existing?.endpoint != server.endpoint {
-                    additions.append("set server \(id) addr \(server.address) port \(server.port)")
-                    // The container at the old address is gone, and a lost node closes none of its connections.
-                    additions.append("shutdown sessions server \(id)")
-                }
-                guard server.isEnabled != (existing?.isEnabled ?? false) else { continue }
-                if server.isEnabled {
-                    additions += ["enable health \(id)", "enable server \(id)"]
-                } else {
-                    removals.append("disable server \(id)")
-                }
-            }
-            for id in staleServers.keys.sorted().map({ "\(pool.name)/\($0)" }) {
-                removals += ["disable server \(id)", "shutdown sessions server \(id)", "del server \(id)"]
-            }
-        }
-        return additions + removals
-    }
-
-    /// The servers of a pre-reload worker that still have connections, but were removed or have changed address.
-    func staleServers(in currentServers: [ServerStatistics]) -> [ServerStatistics] {
-        currentServers.filter { row in
-            guard row.inFlight > 0, let pool = pools.first(where: { $0.name == row.backend }) else { return false }
-            return !pool.servers.contains { $0.name == row.name && $0.endpoint == row.endpoint }
-        }
-    }
-
-    /// The Lua script that makes a request wait while its backend has no server.
-    ///
-    /// At most 512 requests wait per backend, each for at most 60 s.
-    static let holdScript = """
-        local waiters, last = {}, 0
-
-        -- HAProxy may end a script without notice, so each waiter notes the time at which it last ran.
-        local function count(backend)
-          local found, now = 0, core.now().sec
-          for id, seen in pairs(waiters[backend] or {}) do
-            if now - seen > 5 then waiters[backend][id] = nil else found = found + 1 end
-          end
-          return found
-        end
-
-        core.register_action("hold", {"http-req", "tcp-req"}, function(txn)
-          local backend = txn:get_var("txn.backend")
-          if count(backend) >= 512 then return end
-          last = last + 1
-          local id, own, began = last, waiters[backend] or {}, core.now().sec
-          local now = began
-          waiters[backend], own[id] = own, now
-          txn:Info("wait " .. backend)
-          while txn.f:nbsrv(backend) == 0 and txn.sf:stopping() == "0" and now - began < 60 do
-            core.msleep(now - began < 3 and 5 or 50)
-            now = core.now().sec
-            own[id] = now
-          end
-          own[id] = nil
-        end)
-
-        -- A dying server may still accept a connection after it has closed the others.
-        core.register_action("pause", {"http-req"}, function() core.msleep(100) end)
-
-        core.register_cli({"show", "waiting"}, "show waiting", function(applet)
-          local lines = {}
-          for backend in pairs(waiters) do lines[#lines + 1] = backend .. " " .. count(backend) .. "\\n" end
-          applet:send(table.concat(lines))
-        end)
-
-        """
 }
 
 extension ProxyConfiguration.Pool {
-    /// The options of a `server` line.
-    ///
-    /// They include HAProxy's own health check, so that it avoids a dead server even while the agent or the leader is
-    /// down.
-    fileprivate func options(of server: ProxyConfiguration.Server) -> String {
-        server.endpoint + (sendsProxyProtocol ? " send-proxy-v2" : "")
-            + " check inter 2s fastinter 200ms downinter 200ms rise 1 fall 2"
+    /// The pool's section of haproxy.cfg.
+    fileprivate func section(_ settings: ProxySettings) -> String {
+        var lines = tcpPort.map { tcpRules(bind: settings.bind($0)) } ?? httpRules
+        // Without `linger` each check ends with a reset, which many servers log.
+        lines += ["option tcp-check", "tcp-check connect default linger"]
+        lines += servers.map { "server \($0.name) \(options(of: $0))\($0.isEnabled ? "" : " disabled")" }
+        return "\(tcpPort == nil ? "backend" : "listen") \(name)\n" + lines.map { "  \($0)\n" }.joined()
     }
+
+    private func tcpRules(bind: String) -> [String] {
+        var lines = [
+            "mode tcp", bind, "no option dontlognull",
+            #"log-format "%b | %b %[date(0,ms)] %ci - TCP - %[var(txn.refused)] %B %Tt %s %fp""#,
+            "tcp-request inspect-delay 65s",
+        ]
+        if let allowed = policy.allowed {
+            lines += allowed.map { "acl allowed src \($0)" }
+            lines += [
+                "tcp-request content set-var(txn.refused) int(403) unless allowed",
+                "tcp-request content reject unless allowed",
+            ]
+        }
+        lines += ["tcp-request content set-var(txn.backend) fe_name", "tcp-request content lua.hold if { nbsrv eq 0 }"]
+        if let timeout = policy.timeout { lines.append("timeout tunnel \(timeout.proxyText)") }
+        return lines
+    }
+
+    private var httpRules: [String] {
+        var lines: [String] = []
+        if let timeout = policy.timeout { lines.append("timeout server \(timeout.proxyText)") }
+        if case let count = policy.strippedBytes, count > 0 {
+            lines += [
+                "http-request set-header X-Forwarded-Prefix %[path,bytes(0,\(count))]",
+                "http-request replace-path ^.{\(count)}/?(.*) /\\1",
+            ]
+        }
+        if policy.isSticky {
+            // HAProxy's own `cookie` cannot be given to a server that is added at run time.
+            let cookie = "godwit-instance-\(variant ?? serviceID)"
+            lines += [
+                "http-request set-var(txn.instance) req.cook(\(cookie))",
+                "use-server %[var(txn.instance)] if { var(txn.instance) -m found }",
+                "http-response add-header Set-Cookie \"\(cookie)=%[srv_name]; Path=/; HttpOnly; SameSite=Lax\""
+                    + " unless { srv_name,strcmp(txn.instance) eq 0 }",
+            ]
+        }
+        return lines
+    }
+}
+
+extension ProxySettings {
+    fileprivate func bind(_ port: Int) -> String { "bind \(address):\(port)" + (address == "::" ? " v4v6" : "") }
+}
+
+extension Duration {
+    fileprivate var proxyText: String { "\(Int(self / .milliseconds(1)))ms" }
 }

@@ -8,17 +8,19 @@ import Synchronization
 final class ProxyLog: Sendable {
     private let pipe: OwnedDescriptor
     private let stopEvent: OwnedDescriptor
+    private let accessLog: AccessLog?
     private let latencies = Mutex<[String: [Int: Int]]>([:])
 
     /// Creates the pipe if it is missing, and starts reading it.
     ///
     /// `notify` is called after each batch of lines; its argument says whether a request is waiting for a server.
-    init(path: String, notify: @escaping @Sendable (Bool) -> Void) throws(SystemError) {
+    init(path: String, accessLog: AccessLog?, notify: @escaping @Sendable (Bool) -> Void) throws(SystemError) {
+        self.accessLog = accessLog
         guard unsafe mkfifo(path, 0o600) == 0 || errno == EEXIST else { throw .last("create the pipe", path) }
         pipe = try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK)
         stopEvent = try OwnedDescriptor.event()
-        // Discard the lines that were written while no agent ran.
-        _ = try? pipe.read(upTo: 1 << 16)
+        // The latencies of the lines that were written while no agent ran are out of date.
+        if let bytes = try? pipe.read(upTo: 1 << 16) { accessLog?.append(proxyOutput: bytes) }
         try SystemThread.start(name: "godwit-proxy") { self.read(notify) }
     }
 
@@ -44,6 +46,7 @@ final class ProxyLog: Sendable {
                 }
             }
             if !lines.isEmpty { notify(lines.contains(.waiting)) }
+            accessLog?.append(proxyOutput: bytes)
             // Pause so that lines are read in batches under load.
             usleep(5000)
         }

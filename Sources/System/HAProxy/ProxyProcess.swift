@@ -111,6 +111,22 @@ package actor ProxyProcess {
         return Set(rows.filter { $0.secondsDown >= 10 }.map(\.name))
     }
 
+    /// Closes the open requests that `select` chooses, and returns all that were open; nil if the proxy is silent.
+    package func closeStreams(where select: @escaping @Sendable (ClientStream) -> Bool) async -> Set<ClientStream>? {
+        guard master != nil else { return [] }
+        return try? await tryOnThread { [sockets] in try sockets.closeStreams(where: select) }
+    }
+
+    /// Creates the folder of ``ProxySettings/loginSocket``.
+    package func prepareFolder() throws { try prepare() }
+
+    /// Lets the worker connect to ``ProxySettings/loginSocket``; only root can reach it from outside the chroot.
+    package func shareLoginSocket() throws {
+        guard unsafe chmod(settings.loginSocket, 0o666) == 0 else {
+            throw SystemError.last("set the mode of", settings.loginSocket)
+        }
+    }
+
     /// Stops watching the proxy, and leaves it running.
     package func detach() {
         log?.close()
@@ -164,7 +180,10 @@ package actor ProxyProcess {
             throw SystemError.last("set the mode of", folder + "/jail")
         }
         try FileSystem.replace(folder + "/hold.lua", with: ProxyConfiguration.holdScript)
-        log = try ProxyLog(path: folder + "/log") { [notify] in notify($0 ? .waiting : .traffic) }
+        try FileSystem.replace(folder + "/login.lua", with: ProxyConfiguration.loginScript)
+        log = try ProxyLog(path: folder + "/log", accessLog: settings.accessLog) { [notify] in
+            notify($0 ? .waiting : .traffic)
+        }
     }
 
     private func portsInUse(of configuration: ProxyConfiguration) -> [Int] {
@@ -223,7 +242,7 @@ package actor ProxyProcess {
                 threads: min(4, max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
             )
             try FileSystem.replace(folder + "/haproxy.cfg", with: text)
-            try FileSystem.replace(folder + "/routes", with: configuration.routeMap)
+            for (name, content) in configuration.maps { try FileSystem.replace("\(folder)/\(name)", with: content) }
             try FileSystem.replace(folder + "/crt-list", with: configuration.certificateList(in: certificateFolder))
             try await startOrReload()
             let ports = configuration.pools.compactMap(\.tcpPort).map(String.init)

@@ -78,6 +78,20 @@ struct ProxySockets: Sendable {
         }
     }
 
+    /// Closes the chosen requests in every worker, and returns all that were open.
+    func closeStreams(where select: (ClientStream) -> Bool) throws -> Set<ClientStream> {
+        var streams = Set<ClientStream>()
+        for worker in try processes().workers {
+            for line in try sendCommand("@!\(worker) show sess", at: "master").split(separator: "\n") {
+                guard let stream = ClientStream(sessionLine: line) else { continue }
+                streams.insert(stream)
+                guard select(stream) else { continue }
+                _ = try sendCommand("@!\(worker) shutdown session \(line.prefix { $0 != ":" })", at: "master")
+            }
+        }
+        return streams
+    }
+
     /// Asks the master to reload the configuration files; returns false if it keeps the old worker or has died.
     func reload(_ master: ProcessIdentity) throws -> Bool {
         let before = try processes()

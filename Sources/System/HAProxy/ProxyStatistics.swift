@@ -111,7 +111,7 @@ enum ProxyLogLine: Equatable {
     case ended(serviceID: String, milliseconds: Int?)
 
     init?(_ line: Substring) {
-        let fields = line.split(separator: " ")
+        let fields = line.prefix { $0 != "|" }.split(separator: " ")
         if fields.count == 2, fields[0] == "wait" {
             self = .waiting
             return

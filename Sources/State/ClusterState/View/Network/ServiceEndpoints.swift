@@ -19,10 +19,15 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
         package let isFrozen: Bool
         /// Whether its container finishes its open requests before it stops or sleeps.
         package let isRetiring: Bool
+        /// The routes of its version; nil if they are those of the service.
+        package let routes: [ServiceRoute]?
     }
 
     package let id: JobID
     let submitted: Timestamp
+    /// The service's owner.
+    package let owner: UserID?
+    /// The routes as `ServiceView.servedRoutes` gives them.
     package let routes: [ServiceRoute]
     /// Whether the service has a port and is not being removed.
     package let takesCalls: Bool
@@ -42,7 +47,9 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
     package init(_ service: ServiceView, secrets: SecretTable) {
         id = service.record.id
         submitted = service.record.submitted
-        routes = service.settings.routes
+        owner = service.record.submitter
+        let routes = service.servedRoutes
+        self.routes = routes
         takesCalls = service.settings.port != nil && !service.isRemoving
         allowedSites = service.allowedSites
         progressTimeout = service.settings.update.progressTimeout
@@ -65,7 +72,8 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
                 isServing: job.isServing,
                 isStopping: job.state == .stopping,
                 isFrozen: [.prepared, .handedOver].contains(job.migration?.phase),
-                isRetiring: job.instance?.retirement != nil && job.state.mayHaveContainer
+                isRetiring: job.instance?.retirement != nil && job.state.mayHaveContainer,
+                routes: (job.specification.service?.routes).flatMap { $0 == routes ? nil : $0 }
             )
         }
     }
