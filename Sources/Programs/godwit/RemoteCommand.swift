@@ -15,6 +15,7 @@ struct RemoteCommand: Sendable {
     init(
         _ arguments: [String],
         in job: String,
+        container: String? = nil,
         terminal: TerminalSize? = nil,
         through agent: any AgentConnection
     ) async throws {
@@ -24,6 +25,7 @@ struct RemoteCommand: Sendable {
                 $0.job.nameOrID = job
                 $0.command = arguments
                 $0.isOwn = arguments.isEmpty
+                $0.container = container ?? ""
             }
         )
         var first = Self.message(terminal)

@@ -2132,6 +2132,9 @@ package nonisolated struct WireJobExecRequest: Sendable {
   /// in place of a command: the program of a job with `attended`, which ends with it
   package var isOwn: Bool = false
 
+  /// an init container or a sidecar; absent: the main container
+  package var container: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -4005,6 +4008,9 @@ package nonisolated struct WireJobLogsRequest: Sendable {
   package var noStdout: Bool = false
 
   package var noStderr: Bool = false
+
+  /// an init container or a sidecar; absent: the main container
+  package var container: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -8150,7 +8156,7 @@ nonisolated extension WirePortOpenRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireJobExecRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobExecRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}command\0\u{3}is_own\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}command\0\u{3}is_own\0\u{1}container\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -8161,6 +8167,7 @@ nonisolated extension WireJobExecRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 1: try { try decoder.decodeSingularMessageField(value: &self._job) }()
       case 2: try { try decoder.decodeRepeatedStringField(value: &self.command) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.isOwn) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.container) }()
       default: break
       }
     }
@@ -8180,6 +8187,9 @@ nonisolated extension WireJobExecRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.isOwn != false {
       try visitor.visitSingularBoolField(value: self.isOwn, fieldNumber: 3)
     }
+    if !self.container.isEmpty {
+      try visitor.visitSingularStringField(value: self.container, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8187,6 +8197,7 @@ nonisolated extension WireJobExecRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs._job != rhs._job {return false}
     if lhs.command != rhs.command {return false}
     if lhs.isOwn != rhs.isOwn {return false}
+    if lhs.container != rhs.container {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -11314,7 +11325,7 @@ nonisolated extension WireSample: SwiftProtobuf.Message, SwiftProtobuf._MessageI
 
 nonisolated extension WireJobLogsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobLogsRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}follow\0\u{3}tail_lines\0\u{3}no_stdout\0\u{3}no_stderr\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}follow\0\u{3}tail_lines\0\u{3}no_stdout\0\u{3}no_stderr\0\u{1}container\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -11327,6 +11338,7 @@ nonisolated extension WireJobLogsRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.tailLines) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.noStdout) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.noStderr) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.container) }()
       default: break
       }
     }
@@ -11352,6 +11364,9 @@ nonisolated extension WireJobLogsRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.noStderr != false {
       try visitor.visitSingularBoolField(value: self.noStderr, fieldNumber: 5)
     }
+    if !self.container.isEmpty {
+      try visitor.visitSingularStringField(value: self.container, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -11361,6 +11376,7 @@ nonisolated extension WireJobLogsRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.tailLines != rhs.tailLines {return false}
     if lhs.noStdout != rhs.noStdout {return false}
     if lhs.noStderr != rhs.noStderr {return false}
+    if lhs.container != rhs.container {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

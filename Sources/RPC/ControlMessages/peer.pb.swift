@@ -53,6 +53,9 @@ package nonisolated struct WirePortPassRequest: Sendable {
   /// in place of a port: the job's own program
   package var isOwn: Bool = false
 
+  /// with a command: an init container or a sidecar; absent: the main container
+  package var container: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1151,7 +1154,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".PortPassRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}job_id\0\u{1}address\0\u{1}port\0\u{3}is_admin\0\u{1}command\0\u{3}is_own\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{3}job_id\0\u{1}address\0\u{1}port\0\u{3}is_admin\0\u{1}command\0\u{3}is_own\0\u{1}container\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1166,6 +1169,7 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
       case 5: try { try decoder.decodeSingularBoolField(value: &self.isAdmin) }()
       case 6: try { try decoder.decodeRepeatedStringField(value: &self.command) }()
       case 7: try { try decoder.decodeSingularBoolField(value: &self.isOwn) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self.container) }()
       default: break
       }
     }
@@ -1193,6 +1197,9 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if self.isOwn != false {
       try visitor.visitSingularBoolField(value: self.isOwn, fieldNumber: 7)
     }
+    if !self.container.isEmpty {
+      try visitor.visitSingularStringField(value: self.container, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1204,6 +1211,7 @@ nonisolated extension WirePortPassRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.isAdmin != rhs.isAdmin {return false}
     if lhs.command != rhs.command {return false}
     if lhs.isOwn != rhs.isOwn {return false}
+    if lhs.container != rhs.container {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -143,7 +143,7 @@ struct SystemAgent: Sendable {
             processes: { host.processes(of: $0) },
             containers: JobContainers(
                 processes: { host.processes(of: $0) },
-                run: { try host.run($0, in: $1, terminal: $2) }
+                run: { try host.run($0, in: $1, container: $2, terminal: $3) }
             ),
             tls: (tls, lateServer, peers),
             relay: relay

@@ -76,12 +76,18 @@ final class PortService: Sendable {
         guard !job.isPaused else {
             throw RPCFailure(.conflict, "the job is paused; resume it with `godwit job resume \(job.id)`")
         }
+        let extra: ExtraContainer?
+        do { extra = try job.specification.extraContainer(named: request.container) } catch {
+            throw RPCFailure(.invalid, "\(error)")
+        }
         // The arguments are left out of the audit log, because they may be secret.
-        let auditMessage = "Asked to run \(program.prefix(100)) in job '\(job.specification.name)'."
+        let place = extra.map { "\($0.title) of " } ?? ""
+        let auditMessage = "Asked to run \(program.prefix(100)) in \(place)job '\(job.specification.name)'."
         let passRequest = WirePortPassRequest.with {
             $0.jobID = job.id.rawValue
             $0.command = request.isOwn ? [] : request.command
             $0.isOwn = request.isOwn
+            $0.container = extra?.name ?? ""
         }
         return try await grantAccess(passRequest, on: hostNode, AuditSubject(job), auditMessage, call)
     }
@@ -218,14 +224,15 @@ final class PortService: Sendable {
     ) async throws {
         let socket: TunnelledSocket
         switch target {
-        case .command(let id, let arguments):
+        case .command(let id, let arguments, let container):
             // No program can start in a container that is still being created or is frozen.
             try await replica.wait(within: .seconds(120), every: .milliseconds(100)) {
                 guard let state = $0.job(id)?.state else { return true }
                 return !state.mayHaveContainer || state == .running || state == .stopping
             }
-            guard let command = try containers.run(arguments, id, TerminalSize(request)) else {
-                throw RPCFailure(.conflict, "the job has no container at the moment; try again when it runs")
+            guard let command = try containers.run(arguments, id, container, TerminalSize(request)) else {
+                let name = container.map { " '\($0)'" } ?? ""
+                throw RPCFailure(.conflict, "the job has no container\(name) at the moment; try again when it runs")
             }
             return try await command.relayStreams(incoming, replies)
         case .job(let id, let port):

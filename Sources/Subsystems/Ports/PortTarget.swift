@@ -7,13 +7,13 @@ import Transport
 enum PortTarget: Sendable, Equatable {
     case job(JobID, port: UInt16)
     case address(IPv4Address, port: UInt16)
-    /// A command in a job's container; an empty one means the job's own program.
-    case command(JobID, [String])
+    /// A command in a job's main container or in an extra one; an empty one means the job's own program.
+    case command(JobID, [String], container: String?)
 
     /// The target's job; nil for an address.
     var job: JobID? {
         switch self {
-        case .job(let id, _), .command(let id, _): id
+        case .job(let id, _), .command(let id, _, _): id
         case .address: nil
         }
     }
@@ -27,7 +27,8 @@ enum PortTarget: Sendable, Equatable {
             guard request.command.reduce(0, { $0 + $1.utf8.count + 1 }) <= 128 << 10 else {
                 throw RPCFailure(.invalid, "the command exceeds 128 KiB; pass large data on its standard input")
             }
-            self = .command(JobID(rawValue: job), request.command)
+            let container = request.container.isEmpty ? nil : request.container
+            self = .command(JobID(rawValue: job), request.command, container: container)
             return
         }
         guard let port = UInt16(exactly: port), port > 0, job.isEmpty != address.isEmpty else {
@@ -46,7 +47,7 @@ enum PortTarget: Sendable, Equatable {
     /// Returns why a node may not connect to this target now; nil if it may.
     func denial(from node: NodeID, isForAdmin: Bool, in state: ClusterState) -> RPCFailure? {
         switch self {
-        case .job(let id, _), .command(let id, _):
+        case .job(let id, _), .command(let id, _, _):
             // Refuse a work space that is stopping or migrating, because open connections would delay its checkpoint.
             if let job = state.job(id), job.specification.isWorkspace,
                 job.instance?.retirement != nil || job.state.isFinal || job.state == .migrating

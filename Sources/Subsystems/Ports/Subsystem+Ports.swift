@@ -10,14 +10,16 @@ package import Replication
 
 /// Access to this node's containers for port forwarding and `job exec`; by default there are none.
 package struct JobContainers: Sendable {
+    /// Starts a program in a job's main container or in the named one; nil if that is not on this node.
+    package typealias Run = @Sendable ([String], JobID, String?, TerminalSize?) throws -> ContainerCommand?
+
     /// The processes of a job's container.
     let processes: @Sendable (JobID) -> [Int32]
-    /// Starts a program in a job's container; nil if the job has none on this node.
-    let run: @Sendable ([String], JobID, TerminalSize?) throws -> ContainerCommand?
+    let run: Run
 
     package init(
         processes: @escaping @Sendable (JobID) -> [Int32] = { _ in [] },
-        run: @escaping @Sendable ([String], JobID, TerminalSize?) throws -> ContainerCommand? = { _, _, _ in nil }
+        run: @escaping Run = { _, _, _, _ in nil }
     ) {
         self.processes = processes
         self.run = run

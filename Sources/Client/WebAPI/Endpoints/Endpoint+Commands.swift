@@ -26,7 +26,7 @@ extension Endpoint {
                 "Run a command in a job's container",
                 calls: calls,
                 body: .json,
-                fields: ["command"],
+                fields: ["command", "container"],
                 output: .events(WirePortConnectReply.self),
                 handler: execute
             ),
@@ -51,12 +51,18 @@ extension Endpoint {
         ]
     }
 
-    private static func start(_ words: [String], in job: String, _ call: APICall) async throws -> Command {
+    private static func start(
+        _ words: [String],
+        in job: String,
+        container: String = "",
+        _ call: APICall
+    ) async throws -> Command {
         let pass = try await call.agent.call(
             .jobExec,
             .with {
                 $0.job.nameOrID = job
                 $0.command = words
+                $0.container = container
             }
         )
         return try call.agent.exchange(
@@ -73,7 +79,7 @@ extension Endpoint {
         guard !input.command.isEmpty else {
             throw APIError(.badRequest, #"send the command, as in {"command": ["ls"]}"#)
         }
-        let command = try await start(input.command, in: input.job.nameOrID, call)
+        let command = try await start(input.command, in: input.job.nameOrID, container: input.container, call)
         command.finish()
         return .events { events in
             defer { command.cancel() }

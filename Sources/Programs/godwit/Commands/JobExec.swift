@@ -23,6 +23,8 @@ struct JobExec: GodwitCommand {
     @Flag(name: .shortAndLong, help: "Allocate a terminal; its output reaches yours unfiltered.")
     var tty = false
 
+    @OptionGroup var container: ContainerOption
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     @Argument(
@@ -51,6 +53,7 @@ struct JobExec: GodwitCommand {
                 .run(
                     Array(commandLine.dropFirst()),
                     in: commandLine[0],
+                    container: container.name,
                     through: agent,
                     until: interruptions,
                     in: context

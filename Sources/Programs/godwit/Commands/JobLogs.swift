@@ -58,6 +58,8 @@ struct JobLogs: GodwitCommand {
     @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
     var timestamps = false
 
+    @OptionGroup var container: ContainerOption
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -69,6 +71,7 @@ struct JobLogs: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobLogsRequest()
         request.follow = follow
+        request.container = container.name ?? ""
         request.tailLines = tail ?? 0
         request.noStdout = stderr && !stdout
         request.noStderr = stdout && !stderr

@@ -226,6 +226,8 @@ struct ServiceLogs: GodwitCommand {
     @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
     var timestamps = false
 
+    @OptionGroup var container: ContainerOption
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -283,6 +285,7 @@ struct ServiceLogs: GodwitCommand {
         let request = WireJobLogsRequest.with {
             $0.follow = follow
             $0.tailLines = tail ?? 0
+            $0.container = container.name ?? ""
         }
         var reader = LogReader(request: request, options: options, showsTimes: timestamps)
         reader.nameWidth = service.instances.map { printable($0.name).count }.max()

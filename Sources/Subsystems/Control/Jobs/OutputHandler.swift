@@ -39,6 +39,9 @@ struct OutputHandler: Sendable {
                     + "from the beginning"
             )
         }
+        do { _ = try record.specification.extraContainer(named: request.container) } catch {
+            throw RPCFailure(.invalid, "\(error)")
+        }
         let call = replies.call
         if request.follow, record.node == nil, !record.state.isFinal, !record.role.isGang {
             // Which node has the output is known only when the job starts.
@@ -225,6 +228,7 @@ struct OutputHandler: Sendable {
     func sendLocalOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
         var query = LogQuery(job: record.id)
         query.tailLineCount = request.tailLines == 0 ? nil : Int(request.tailLines)
+        query.container = try record.specification.extraContainer(named: request.container)?.name
         query.follows = request.follow
         query.includesOutput = !request.noStdout
         query.includesErrors = !request.noStderr
