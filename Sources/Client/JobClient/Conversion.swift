@@ -21,6 +21,8 @@ package struct Conversion: Sendable {
     package var sbatch: SbatchCall?
     /// The arguments of a batch script.
     package var arguments: [String] = []
+    /// Replaces the name of the stack that the file describes, or of its project.
+    package var stackName: String?
     /// The ways in which the job may differ from the original.
     package var acceptedDifferences: [Difference] = []
 

@@ -13,12 +13,22 @@ struct ServiceDocument {
     var forOlderAgents: WireDocument?
 }
 
+/// What a file for `service apply` describes.
+struct ServiceFile {
+    /// The stack file, if the services are applied together.
+    var stack: WireDocument?
+    /// The services, in the order in which to apply them one by one.
+    ///
+    /// Beside a stack, they are for a cluster that is too old for stacks; without them, such a cluster is refused.
+    var services: [ServiceDocument] = []
+}
+
 extension Submission {
-    /// The source as Godwit's own documents, one for each service, in the order in which they are to be applied.
+    /// The source as Godwit's own documents.
     ///
     /// Another system's file is converted, and its remarks are reported. A native file is split at `---` lines. All
     /// parts are validated before any is applied.
-    func serviceDocuments() async throws -> [ServiceDocument] {
+    func serviceDocuments() async throws -> ServiceFile {
         let services = try await convert { defaults in
             try conversion.services(
                 source,
@@ -29,14 +39,15 @@ extension Submission {
         }
         guard let first = services.first else {
             try requireNoConversionOption()
-            return try nativeDocuments().map { ServiceDocument(document: $0) }
+            if try isStackFile() { return ServiceFile(stack: source) }
+            return ServiceFile(services: try nativeDocuments().map { ServiceDocument(document: $0) })
         }
         report(.remarks(services.remarks))
         let differences = services.differences(beyond: conversion.acceptedDifferences)
         guard differences.isEmpty else {
             throw SubmissionFailure.differs(first.kind, accept: conversion.acceptedDifferences + differences)
         }
-        return services.map { service in
+        let documents: [ServiceDocument] = services.map { service in
             var document = source
             document.name += services.count == 1 ? " (converted)" : " (\(service.name), converted)"
             document.content = Data(service.text(named: service.name).utf8)
@@ -48,6 +59,18 @@ extension Submission {
                 document: document,
                 forOlderAgents: compatibleDocument == document ? nil : compatibleDocument
             )
+        }
+        return ServiceFile(services: documents)
+    }
+
+    /// Whether the source is a stack file; throws if it is an invalid one.
+    private func isStackFile() throws -> Bool {
+        guard let root = try? YAMLDocument.read(Array(source.content)) else { return false }
+        do throws(DocumentProblems) {
+            let time = Timestamp(seconds: now())
+            return try StackFile(root, folder: source.workingDirectory, now: time) != nil
+        } catch {
+            throw SubmissionFailure.invalidDocument(source, .local(error.description, problems: error.problems))
         }
     }
 

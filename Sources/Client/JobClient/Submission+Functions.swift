@@ -9,7 +9,11 @@ extension Submission {
     ///
     /// It stops at the first failure. Running it again is harmless, because an unchanged function stays as it is.
     package func applyFunctions(allowInfeasible: Bool, receive: (WireFunctionApplyReply) throws -> Void) async throws {
-        try await applyEach(of: serviceDocuments(), attaching: .content, receive: receive) { agent, document in
+        let file = try await serviceDocuments()
+        guard file.stack == nil else {
+            throw SubmissionFailure.usage("\(source.name) describes a stack; use 'godwit service apply'")
+        }
+        try await applyEach(of: file.services, attaching: .content, receive: receive) { agent, document in
             try await agent.call(
                 .functionApply,
                 .with {

@@ -6,15 +6,40 @@ import SwiftProtobuf
 import Transport
 
 extension Submission {
-    /// Applies each service of the file in order, or only plans it, and passes each reply to `receive`.
+    /// Applies the file, or only plans it, and passes the reply for each service to `receive`.
     ///
-    /// It stops at the first failure. Running it again is harmless, because an unchanged service gets no new version.
+    /// A stack is applied as a whole, and its own reply comes last. Other services are applied in order, up to the
+    /// first failure. Running it again is harmless, because an unchanged service gets no new version.
     package func applyServices(
         isPlan: Bool,
         allowInfeasible: Bool,
         receive: (WireServiceApplyReply) throws -> Void
     ) async throws {
-        let services = try await serviceDocuments()
+        let file = try await serviceDocuments()
+        let services = file.services
+        let hasStackOptions = conversion.stackName != nil || prunes
+        if let stack = file.stack {
+            var reply: WireServiceApplyReply?
+            do { reply = try await apply(stack: stack, isPlan: isPlan, allowInfeasible: allowInfeasible) } catch {
+                guard Self.refusesStacks(error) else { throw error }
+                guard !services.isEmpty, !hasStackOptions else {
+                    throw RPCFailure(
+                        .conflict,
+                        "a stack needs godwitd \(productVersion) on every node; `godwit node list` shows their versions",
+                        reason: Reason(.upgradeNeeded)
+                    )
+                }
+                let note = "until all nodes are upgraded, the services form no stack, and are applied one by one"
+                report(.remarks([Remark(note: note)]))
+            }
+            if var reply {
+                try reply.parts.forEach(receive)
+                reply.parts = []
+                return try receive(reply)
+            }
+        } else if hasStackOptions {
+            throw SubmissionFailure.usage("--stack and --prune are for a stack, and \(source.name) describes none")
+        }
         if !isPlan { try await requireAvailableNames(of: services.dropFirst()) }
         try await applyEach(of: services, attaching: isPlan ? .digests : .content, receive: receive) {
             agent,
@@ -25,6 +50,30 @@ extension Submission {
             }
             return try await agent.call(isPlan ? .servicePlan : .serviceApply, request)
         }
+    }
+
+    private func apply(stack: WireDocument, isPlan: Bool, allowInfeasible: Bool) async throws -> WireServiceApplyReply {
+        do {
+            return try await perform(with: stack, attaching: isPlan ? .digests : .content) { agent, document in
+                let request = WireServiceApplyRequest.with {
+                    $0.document = document
+                    $0.allowInfeasible = allowInfeasible
+                    $0.stack = conversion.stackName ?? ""
+                    $0.prune = prunes
+                }
+                return try await agent.call(isPlan ? .servicePlan : .serviceApply, request)
+            }
+        } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .infeasible {
+            throw SubmissionFailure.infeasible(failure.rpcFailure)
+        }
+    }
+
+    /// Whether the error says that a node is too old for stacks; such a leader knows neither of their main keys.
+    private static func refusesStacks(_ error: any Error) -> Bool {
+        if case SubmissionFailure.invalidDocument(_, let failure) = error {
+            return Set(failure.problems.map(\.path)).isSuperset(of: ["stack", "services"])
+        }
+        return (error as? any AgentFailure)?.rpcFailure.reason.code == .upgradeNeeded
     }
 
     /// Fails if a service of another project, such as another Compose project, already has one of the names.

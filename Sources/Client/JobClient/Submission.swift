@@ -23,6 +23,8 @@ package struct Submission {
     }
 
     package var conversion = Conversion()
+    /// Whether applying a stack removes its services that are not in the file.
+    package var prunes = false
     /// Receives the events in order.
     package var report: (Event) -> Void = { _ in }
     /// Wraps the hashing of a file or folder, which can be slow, so that a front end can show progress.

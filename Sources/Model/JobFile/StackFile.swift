@@ -35,7 +35,7 @@ package struct StackFile: Sendable, Equatable {
     /// The stack's name.
     package private(set) var name = ""
     /// The members, each after those that it depends on.
-    package private(set) var members: [Member] = []
+    package var members: [Member] = []
     /// The declared volumes, in the order of the file.
     package private(set) var volumes: [Volume] = []
 

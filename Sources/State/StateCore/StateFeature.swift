@@ -141,6 +141,8 @@ package enum StateFeature: Sendable {
     case workerViews
     /// A version of a data set records whether it holds an image.
     case imageFacts
+    /// Services can form stacks.
+    case stacks
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -167,6 +169,7 @@ package enum StateFeature: Sendable {
             11
         case .activeRunCounts, .workEstimates: 11
         case .imageFacts: 11
+        case .stacks: 11
         }
     }
 

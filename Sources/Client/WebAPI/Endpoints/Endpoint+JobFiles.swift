@@ -138,6 +138,7 @@ final class JobFileUpload {
     private static func conversion(_ options: WireJobFileOptions) throws -> Conversion {
         var conversion = Conversion()
         if !options.image.isEmpty { conversion.image = options.image }
+        if !options.stack.isEmpty { conversion.stackName = options.stack }
         conversion.sbatchOptions = options.sbatch
         conversion.qsubOptions = options.qsub
         conversion.arguments = options.argument
@@ -179,6 +180,7 @@ final class JobFileUpload {
     var submission: Submission {
         var submission = Submission(source, by: submitter, through: agent)
         submission.conversion = conversion
+        submission.prunes = options.prune
         submission.builds.mayWait = false
         submission.builds.report = { if case .note(let text) = $0 { self.remarks.append(text) } }
         submission.report = { event in

@@ -64,7 +64,7 @@ struct ServiceWait: ParsableArguments {
                 let waitedSeconds = context.now() - start
                 if let limit = options.timeout, waitedSeconds > limit.inSeconds {
                     let detail = service.message.isEmpty ? "" : " (\(withoutFinalPeriod(service.message)))"
-                    throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(detail)")
+                    throw CommandFailure(.timedOut, "\(first.noun) \(first.name) is still \(service.state)\(detail)")
                 }
                 // Report the reason for a delay only after a few seconds.
                 for message in [service.message] + (service.delivery.isAwaited ? service.delivery.notes : [])
@@ -81,6 +81,7 @@ struct ServiceWait: ParsableArguments {
                     return .with {
                         $0.id = first.id
                         $0.name = first.name
+                        $0.isStack = first.isStack
                         $0.state = "removed"
                     }
                 } catch let failure as CommandFailure
@@ -95,9 +96,9 @@ struct ServiceWait: ParsableArguments {
 
     /// Returns the reason why the rollout of `version` has failed, or nil if it has succeeded or still can.
     static func failure(of service: WireService, version: UInt32) -> CommandFailure? {
-        let subject = "version \(version) of service \(service.name)"
+        let subject = "version \(version) of \(service.noun) \(service.name)"
         let cause = withoutFinalPeriod(service.versions.first { $0.number == version }?.failure ?? "")
-        if service.state == "removing" { return CommandFailure(.failure, "service \(service.name) is being removed") }
+        if service.state == "removing" { return CommandFailure(.failure, "\(service.noun) \(service.name) is being removed") }
         if service.versions.contains(where: { $0.number == version && $0.awaitsImage }),
             service.targetVersion <= version,
             service.hasDelivery
@@ -108,10 +109,14 @@ struct ServiceWait: ParsableArguments {
         if service.targetVersion != version {
             // During an election an agent answers from its own state, which may not have the version yet.
             guard service.versions.contains(where: { $0.number >= version }) else { return nil }
-            let outcomeText = cause.isEmpty ? "was replaced by" : "has failed (\(cause)), and is rolled back to"
+            let outcomeText = cause.isEmpty || service.isStack ? "was replaced by" : "has failed (\(cause)), and is rolled back to"
             return CommandFailure(.failure, "\(subject) \(outcomeText) version \(service.targetVersion)")
         }
         guard service.state == "paused" else { return nil }
+        if service.isStack {
+            let remedy = "see 'godwit service logs \(service.name)', and apply a corrected file or roll back"
+            return CommandFailure(.failure, "\(subject) is paused (\(withoutFinalPeriod(service.message))); \(remedy)")
+        }
         return CommandFailure(
             .failure,
             "\(subject) has failed (\(cause)); see 'godwit service logs \(service.name)', and apply a corrected file"
@@ -125,7 +130,8 @@ struct ServiceScale: GodwitCommand {
         commandName: "scale",
         abstract: "Set the number of instances, or its bounds.",
         discussion: """
-            This creates no version, and applies until a file with different `instances` is applied. JSON: \
+            This creates no version, and applies until a file with different `instances` is applied. For a stack, \
+            the number multiplies the instances that its file gives, so 0 stops it and 1 starts it again. JSON: \
             ServiceReply.
 
               godwit service scale shop 3
@@ -232,8 +238,8 @@ struct ServicePromote: GodwitCommand {
 struct ServiceRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Stop a service and delete its versions.",
-        discussion: "Its instances finish their requests first. JSON: ServiceReply."
+        abstract: "Stop a service or stack, and delete its versions.",
+        discussion: "Its instances finish their requests first. Its volumes are kept. JSON: ServiceReply."
     )
 
     @OptionGroup var name: ServiceArgument

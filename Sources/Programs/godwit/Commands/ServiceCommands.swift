@@ -1,6 +1,7 @@
 import Reports
 import JobClient
 import ArgumentParser
+import ClusterModel
 import ControlMessages
 import Methods
 import SwiftProtobuf
@@ -11,7 +12,10 @@ struct ServiceGroup: ParsableCommand {
         commandName: "service",
         abstract: "Keep programs running, update them without losing requests, and scale them.",
         discussion:
-            "Instances are jobs named NAME[N], so 'godwit job exec' works on them. See using/services.md in the manual.",
+            """
+            Instances are jobs named NAME[N], so 'godwit job exec' works on them. Each command also takes a stack, \
+            which is a group of services from one file. See using/services.md and using/stacks.md in the manual.
+            """,
         subcommands: [
             ServiceApply.self, ServicePlan.self, ServiceList.self, ServiceShow.self, ServiceLogs.self,
             ServiceExplain.self, ServiceScale.self, ServiceRestart.self, ServiceHistory.self, ServiceRollback.self,
@@ -22,8 +26,22 @@ struct ServiceGroup: ParsableCommand {
 
 /// The service that a command is about.
 struct ServiceArgument: ParsableArguments {
-    @Argument(help: ArgumentHelp("The service's name or ID.", valueName: "service"))
+    @Argument(help: ArgumentHelp("The name or ID of a service or stack.", valueName: "service"))
     var service: String
+}
+
+/// The options of `service apply` and `service plan` for a stack.
+struct StackOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The name of the stack, instead of the file's or its project's.", valueName: "name"))
+    var stack: String?
+
+    @Flag(help: "Remove the stack's services that are not in the file.")
+    var prune = false
+
+    func validate() throws {
+        guard let stack, !isDNSLabel(stack) else { return }
+        throw ValidationError("A stack's name has 1 to 63 of a-z, 0-9 and -, with no hyphen first or last")
+    }
 }
 
 extension ClusterOptions {
@@ -37,20 +55,22 @@ extension ClusterOptions {
 struct ServiceApply: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "apply",
-        abstract: "Create a service, or update it to a new version.",
+        abstract: "Create a service or stack, or update it to a new version.",
         discussion: """
             For the file format, see: godwit help job-file. A file that changes nothing creates no version. An image \
             in a registry is pinned to its current digest, and an image file is uploaded, so a new image is a change.
 
-            Files of Marathon, Kubernetes, Nomad and Compose are accepted too. Several services in one file are \
-            applied in order, stopping at the first failure. JSON: one ServiceApplyReply for each.
+            Files of Marathon, Kubernetes, Nomad and Compose are accepted too. A stack is applied as a whole or not at \
+            all. JSON: one ServiceApplyReply for each service, and then one for the stack.
 
               godwit service apply shop.yaml --wait
+              godwit service apply compose.yaml --stack staging
             """
     )
 
     @OptionGroup var document: DocumentArgument
     @OptionGroup var accepted: AcceptedDifferences
+    @OptionGroup var stack: StackOptions
 
     @Flag(help: "Accept the service even if a path is missing or the image's digest cannot be found.")
     var allowInfeasible = false
@@ -63,14 +83,16 @@ struct ServiceApply: GodwitCommand {
         // With `--wait`, JSON is printed only at the end, so that it shows each service's final state.
         let printsAtOnce = !waitOptions.wait || options.outputOptions.output == .table
         var replies: [WireServiceApplyReply] = []
-        try await submission.applyServices(document, isPlan: false, in: context) { reply in
+        try await submission.applyServices(document, as: stack, isPlan: false, in: context) { reply in
             replies.append(reply)
             if printsAtOnce { try options.print(reply, in: context) { $0.serviceApplied(reply, isPlan: false) } }
         }
         guard waitOptions.wait else { return .success }
         var status = ExitStatus.success
         let start = context.now()
-        for var reply in replies {
+        // The services of a stack take turns, so only the stack is waited for.
+        let members = replies.last?.service.isStack == true ? Array(replies.dropLast()) : []
+        for var reply in replies.dropFirst(members.count) {
             reply.service = try await waitOptions.waitForChange(
                 reply.service,
                 to: reply.version,
@@ -78,6 +100,10 @@ struct ServiceApply: GodwitCommand {
                 options: options,
                 in: context
             )
+            for var member in members {
+                member.service = reply.service.services.first { $0.id == member.service.id } ?? member.service
+                try options.print(member, in: context) { [$0.serviceLine(member.service)] }
+            }
             let failure = ServiceWait.failure(of: reply.service, version: reply.version)
             try options.print(reply, in: context) { failure == nil ? [$0.serviceLine(reply.service)] : [] }
             failure?.report(in: context)
@@ -92,16 +118,17 @@ struct ServicePlan: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "plan",
         abstract: "Check a service file and show what applying it would change.",
-        discussion: "Nothing is uploaded or changed. JSON: one ServiceApplyReply for each service."
+        discussion: "Nothing is uploaded or changed. JSON: one ServiceApplyReply for each service, and one for a stack."
     )
 
     @OptionGroup var document: DocumentArgument
     @OptionGroup var accepted: AcceptedDifferences
+    @OptionGroup var stack: StackOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let submission = SubmitOptions(options: options, accepted: accepted.all)
-        try await submission.applyServices(document, isPlan: true, in: context) { reply in
+        try await submission.applyServices(document, as: stack, isPlan: true, in: context) { reply in
             try options.print(reply, in: context) { $0.serviceApplied(reply, isPlan: true) }
         }
         return .success
@@ -112,7 +139,7 @@ struct ServicePlan: GodwitCommand {
 struct ServiceList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the services.",
+        abstract: "List the services and stacks.",
         discussion: "JSON: ServiceListReply."
     )
 
@@ -123,7 +150,7 @@ struct ServiceList: GodwitCommand {
         try await options.printRepeatedly(every: watch.period, in: context) {
             try await $0.call(.serviceList)
         } table: {
-            $1.serviceTable($0.services)
+            $1.serviceTable($0.services) + $1.stackTable($0.stacks)
         }
         return .success
     }
@@ -248,7 +275,7 @@ struct ServiceLogs: GodwitCommand {
             var followedInstances = Set<String>()
             var isRemoved = false
             while !isRemoved {
-                followedInstances.formIntersection(service.instances.map(\.name))
+                followedInstances.formIntersection(Self.allJobs(of: service))
                 for job in Self.startedInstances(service)
                 where followedInstances.count < Self.followLimit && followedInstances.insert(job).inserted {
                     group.addTask { [service] in
@@ -275,7 +302,13 @@ struct ServiceLogs: GodwitCommand {
     }
 
     private static func startedInstances(_ service: WireService) -> [String] {
-        service.instances.filter { $0.state != "queued" || $0.restarts > 0 }.map(\.name)
+        service.steps.filter { !$0.node.isEmpty }.map(\.name) + service.services.flatMap(startedInstances)
+            + service.instances.filter { $0.state != "queued" || $0.restarts > 0 }.map(\.name)
+    }
+
+    /// The names of a service's instances, or of all instances and steps of a stack.
+    private static func allJobs(of service: WireService) -> [String] {
+        service.steps.map(\.name) + (service.services + [service]).flatMap(\.instances).map(\.name)
     }
 
     /// Prints one instance's output.
@@ -288,7 +321,7 @@ struct ServiceLogs: GodwitCommand {
             $0.container = container.name ?? ""
         }
         var reader = LogReader(request: request, options: options, showsTimes: timestamps)
-        reader.nameWidth = service.instances.map { printable($0.name).count }.max()
+        reader.nameWidth = Self.allJobs(of: service).map { printable($0).count }.max()
         do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
             try Task.checkCancellation()
             CommandFailure(failure.status, "\(job): \(failure.message)").report(in: context)

@@ -36,12 +36,15 @@ struct SubmitOptions {
     /// Applies or plans each service of a file.
     func applyServices(
         _ document: DocumentArgument,
+        as stack: StackOptions,
         isPlan: Bool,
         in context: CommandContext,
         receive: (WireServiceApplyReply) throws -> Void
     ) async throws {
         let source = try document.load(in: context)
-        let submission = document.submission(of: source, accepting: accepted, options: options, in: context)
+        var submission = document.submission(of: source, accepting: accepted, options: options, in: context)
+        submission.conversion.stackName = stack.stack
+        submission.prunes = stack.prune
         var outcome = isPlan ? "there is nothing to plan" : "nothing was applied"
         do {
             try await submission.applyServices(isPlan: isPlan, allowInfeasible: allowInfeasible) { reply in

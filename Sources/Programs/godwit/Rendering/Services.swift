@@ -3,6 +3,9 @@ import ClusterModel
 import ControlMessages
 
 extension WireService {
+    /// What messages call it.
+    var noun: String { isStack ? "stack" : "service" }
+
     /// The state to display.
     ///
     /// A paused service with no stable version is shown as "failing", because its instances keep restarting.
@@ -12,20 +15,24 @@ extension WireService {
 extension Presentation {
     /// The result message of `service apply` or `service plan`.
     func serviceApplied(_ reply: WireServiceApplyReply, isPlan: Bool) -> [String] {
-        let name = reply.service.name
-        let keys = reply.changedKeys.joined(separator: ", ")
+        let name = "\(reply.service.noun) \(reply.service.name)"
+        let keys = reply.changedKeys.isEmpty ? "a retry" : reply.changedKeys.joined(separator: ", ")
         let text =
             switch reply.change {
-            case "unchanged": "service \(name) is unchanged, at version \(reply.version)"
-            case "created": "service \(name) \(isPlan ? "would be" : "is") created, as version \(reply.version)"
-            default: "service \(name) \(isPlan ? "would be" : "is being") updated to version \(reply.version): \(keys)"
+            case "unchanged": "\(name) is unchanged, at version \(reply.version)"
+            case "created": "\(name) \(isPlan ? "would be" : "is") created, as version \(reply.version)"
+            default: "\(name) \(isPlan ? "would be" : "is being") updated to version \(reply.version): \(keys)"
             }
-        return [printable(text)]
+        var lines = reply.newVolumes.map { "volume \($0) \(isPlan ? "would be" : "is") provided" }
+        if reply.change != "unchanged" {
+            lines += reply.service.steps.map { "step \($0.name) \(isPlan ? "would run" : "runs") once" }
+        }
+        return (lines + [text]).map { printable($0) }
     }
 
     /// A service in one line.
     func serviceLine(_ service: WireService) -> String {
-        let name = "service \(service.name)"
+        let name = "\(service.noun) \(service.name)"
         let ready = "\(count(service.ready, "instance")) ready, \(service.desired) wanted"
         switch service.state {
         case "removed": return printable("\(name) is removed")
@@ -57,12 +64,48 @@ extension Presentation {
         return table.lines(self)
     }
 
+    /// The second table of `service list`; empty without stacks.
+    func stackTable(_ stacks: [WireService]) -> [String] {
+        guard !stacks.isEmpty else { return [] }
+        var table = Table(columns: [
+            .init(title: "STACK"), .init(title: "STATE"), .init(title: "READY", isRightAligned: true),
+            .init(title: "VERSION"), .init(title: "USER", dropOrder: 1),
+        ])
+        table.rows = stacks.map { stack in
+            [
+                .init(stack.name, .strong), .init(stack.stateText, tone(of: stack)),
+                .init("\(stack.ready)/\(stack.desired)"), .init(version(stack)), .init(stack.user),
+            ]
+        }
+        return [""] + table.lines(self)
+    }
+
+    private func stackDetails(_ stack: WireService) -> [String] {
+        var fields = FieldList()
+        fields.add("state", stack.stateText, tone(of: stack))
+        fields.add("note", stack.message)
+        fields.add("version", version(stack))
+        fields.add("user", stack.user)
+        fields.add("id", stack.id)
+        var steps = Table(columns: [.init(title: "STEP"), .init(title: "STATE"), .init(title: "MESSAGE", minimumWidth: 12)])
+        steps.rows = stack.steps.map { step in
+            [.init(step.name, .strong), .init(step.state, step.state == "failed" ? .bad : .plain), .init(oneLine(step.message))]
+        }
+        var lines = [paint(printable("stack \(stack.name)"), .strong)] + fields.lines(self)
+        if !stack.services.isEmpty { lines += [""] + serviceTable(stack.services) }
+        if !stack.steps.isEmpty { lines += [""] + steps.lines(self) }
+        let notes = stack.services.filter { !$0.message.isEmpty }.map { printable(oneLine("\($0.name): \($0.message)")) }
+        return notes.isEmpty ? lines : lines + [""] + notes
+    }
+
     /// The output of `service show`.
     func serviceDetails(_ service: WireService) -> [String] {
+        guard !service.isStack else { return stackDetails(service) }
         var fields = FieldList()
         fields.add("state", service.stateText, tone(of: service))
         fields.add("note", service.message)
         fields.add("version", version(service))
+        fields.add("stack", service.stack)
         fields.add(service.delivery)
         fields.add("instances", "\(service.ready) ready, \(service.desired) wanted; set to \(bounds(service))")
         if service.guaranteeVcpus > 0 { fields.add("guarantee", "\(vcpus(service.guaranteeVcpus)) vCPUs each") }
@@ -90,8 +133,8 @@ extension Presentation {
 
     /// The table of `service history`.
     func versionTable(_ service: WireService) -> [String] {
-        let titles = ["VERSION", "STATE", "CREATED", "BY", "CAUSE", "IMAGE"]
-        var table = Table(columns: titles.map { .init(title: $0, minimumWidth: $0 == "IMAGE" ? 20 : nil) })
+        let titles = ["VERSION", "STATE", "CREATED", "BY", "CAUSE", service.isStack ? "SERVICES" : "IMAGE"]
+        var table = Table(columns: titles.map { .init(title: $0, minimumWidth: $0 == titles.last ? 20 : nil) })
         table.rows = service.versions.map { version in
             let state =
                 version.number == service.stableVersion
@@ -102,7 +145,7 @@ extension Presentation {
             return [
                 .init("\(version.number)", .strong), .init(state, state == "failed" ? .bad : .plain),
                 .init(timeText(version.createdUnixSeconds)), .init(version.createdBy), .init(cause),
-                .init(version.image),
+                .init(service.isStack ? version.services.joined(separator: " ") : version.image),
             ]
         }
         let failures = service.versions.filter { !$0.failure.isEmpty }

@@ -1,5 +1,5 @@
-import JobModel
-import StateCore
+package import JobModel
+package import StateCore
 
 // Users' commands for stacks. They only plan an update, which `reconcileStack` carries out.
 extension JobTable {
@@ -371,7 +371,7 @@ extension ServiceView {
 
 extension JobRecord {
     /// Refuses to apply a file to a service of a stack, unless the file has it as the same member of that stack.
-    func requireMembership(_ member: StackMember?) throws(Refusal) {
+    package func requireMembership(_ member: StackMember?) throws(Refusal) {
         guard let present = specification.stack, present != member else { return }
         throw Refusal(
             .conflict,

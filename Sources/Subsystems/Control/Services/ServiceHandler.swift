@@ -41,6 +41,7 @@ struct ServiceHandler: Sendable {
     let dependencies: ServiceHandlerDependencies
     let deliveries: DeliveryService
     private var replica: Replica { submitHandler.replica }
+    private var stacks: StackHandler { StackHandler(services: self) }
 
     var routes: [Route] {
         [
@@ -55,6 +56,13 @@ struct ServiceHandler: Sendable {
 
     func apply(_ request: WireServiceApplyRequest, _ call: RPCCall, isPlan: Bool) async throws -> WireServiceApplyReply
     {
+        let name = request.stack.isEmpty ? nil : request.stack
+        if let file = try DocumentReader().stack(request.document, named: name) {
+            return try await retryingIfStale { try await stacks.apply(file, request, call, isPlan: isPlan) }
+        }
+        guard name == nil, !request.prune else {
+            throw RPCFailure(.invalid, "--stack and --prune are for a stack, and the file describes none")
+        }
         let parsedFile = try DocumentReader().service(request.document)
         return try await retryingIfStale {
             try await apply(parsedFile, call, isPlan: isPlan, allowsInfeasible: request.allowInfeasible)
@@ -68,67 +76,19 @@ struct ServiceHandler: Sendable {
         allowsInfeasible: Bool
     ) async throws -> WireServiceApplyReply {
         var state = await replica.state
-        guard state.network.settings != nil else {
-            throw RPCFailure(
-                .conflict,
-                "services need the cluster network; an administrator switches it on with `godwit network enable`"
-            )
-        }
+        let admission = ServiceAdmission(handler: self, call: call, isPlan: isPlan, allowsInfeasible: allowsInfeasible)
+        try admission.requireNetwork(in: state)
         let existing = state.conflictingJob(named: parsedFile.name, for: call.user).flatMap { state.service($0.id) }
-        // Instances use the owner's secrets and uploads, so not even an administrator may apply in the owner's place.
-        let owner = existing?.record.submitter ?? call.user
-        guard owner == call.user else {
-            throw RPCFailure(
-                .forbidden,
-                "service '\(parsedFile.name)' belongs to \(owner), and only its owner can apply a file; an administrator "
-                    + "can scale, roll back or remove it"
-            )
-        }
-        let projectWarning = try existing.flatMap { try Self.checkProject(of: parsedFile, replacing: $0) }
-        try requireAllowedRoutes(parsedFile.service?.routes ?? [], of: owner, call, state)
-        var (specification, account) = try await submitHandler.checks.admit(
-            state.withDeliveredImage(parsedFile, replacing: existing?.record),
-            isPlan ? .plan : .submission,
-            call
-        )
+        let admitted = try await admission.admit(parsedFile, replacing: existing, in: state)
         var reply = WireServiceApplyReply()
-        reply.warnings = try await certificateChecks(in: state).admit(specification.service, of: owner)
-        reply.warnings += try await deliveries.builds.check(
-            specification,
-            replacing: existing?.record,
-            of: owner,
-            allowsInfeasible: allowsInfeasible
-        )
-        if let projectWarning { reply.warnings.append(projectWarning) }
-        do { specification = try await withPinnedImage(specification, owner: owner) } catch {
-            guard allowsInfeasible else { throw error }
-            reply.warnings.append("the image is not pinned by its digest: \(error)")
-        }
-        reply.warnings += await warnings(about: specification, state)
+        reply.warnings = admitted.warnings
         if let existing, !existing.isRemoving,
             let template = state.template(of: existing, version: state.appliedVersion(of: existing))
         {
-            reply.changedKeys = try await changedKeys(from: template, of: existing, to: specification, account: account)
+            reply.changedKeys = try await admission.changedKeys(from: template, of: existing, to: admitted)
             guard !reply.changedKeys.isEmpty else { return await describe(existing, "unchanged", in: reply, state) }
         }
-        var submission = submitHandler.submitter.submission(of: specification, by: owner)
-        submission.account = account
-        do {
-            if existing == nil { submission = try await submitHandler.submitter.resolved(submission, after: []) }
-        } catch let refusal as Refusal
-            where isPlan && refusal.code == .notFound
-        {
-            // The missing dependency may be created by an earlier part of the same file.
-            reply.warnings.append(refusal.message)
-            submission.specification.after = nil
-        }
-        // Check feasibility without the network: if it was just enabled, nodes may not have addresses yet.
-        var trial = submission
-        trial.specification.network = nil
-        if !allowsInfeasible, let (cause, message) = await submitHandler.infeasibility(of: [trial], checksPaths: true) {
-            throw RPCFailure.infeasible(nil, cause: Reason(cause), message)
-        }
-        submission = try await submitHandler.secrets.encrypted(submission)
+        let submission = try await admission.submission(of: admitted, isNew: existing == nil, warnings: &reply.warnings)
         let command = Command.service(.applyService(submission, replacing: existing?.status.target ?? 0))
         if isPlan {
             try await replica.requireFitsInEntry(for: command)
@@ -156,29 +116,7 @@ struct ServiceHandler: Sendable {
         return reply
     }
 
-    /// Refuses a service file whose project differs from that of the existing service.
-    ///
-    /// If only the file names a project, this returns a warning instead.
-    private static func checkProject(of file: JobSpecification, replacing service: ServiceView) throws -> String? {
-        guard !service.isRemoving else { return nil }
-        guard let project = service.record.specification.project else {
-            // Earlier releases did not record the project, so this may well be the same file.
-            return file.project.map {
-                "service '\(file.name)' exists without a project, and this file of \(quoted($0)) replaces it; "
-                    + "`godwit service rollback \(file.name)` undoes that"
-            }
-        }
-        if project == file.project { return nil }
-        throw RPCFailure(
-            .conflict,
-            "service '\(file.name)' belongs to the project \(quoted(project)), and this file to "
-                + "\(file.project.map { quoted($0) } ?? "none"); rename the service in the file, or run "
-                + "`godwit service remove \(file.name)` first",
-            reason: Reason(.nameTaken, job: service.record.id)
-        )
-    }
-
-    private func requireAllowedRoutes(
+    func requireAllowedRoutes(
         _ routes: [ServiceRoute],
         of owner: UserID,
         _ call: RPCCall,
@@ -197,64 +135,6 @@ struct ServiceHandler: Sendable {
         )
     }
 
-    private func withPinnedImage(_ specification: JobSpecification, owner: UserID) async throws -> JobSpecification {
-        guard case .registry(let reference) = specification.image, specification.image != .unbuilt else {
-            return specification
-        }
-        var result = specification
-        do {
-            result.image = .registry(reference: try await dependencies.pinImage(reference, specification, owner))
-        } catch {
-            throw RPCFailure(
-                .conflict,
-                "the leader cannot find the digest of \(reference): \(error) Or write the digest yourself, as "
-                    + "NAME@sha256:..., or add --allow-infeasible"
-            )
-        }
-        return result
-    }
-
-    private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
-        let size = await submitHandler.sizeWarning(JobFileContents(jobs: [specification]))
-        let ingress = state.missingIngressMessage(
-            for: specification.service?.routes ?? [],
-            within: specification.allowedSites
-        )
-        return (size.isEmpty ? [] : [size]) + (ingress.map { [$0] } ?? [])
-    }
-
-    /// The top-level keys in which a file differs from a service version; empty if applying it would change nothing.
-    private func changedKeys(
-        from template: JobRecord,
-        of service: ServiceView,
-        to new: JobSpecification,
-        account: UnixUser?
-    ) async throws -> [String] {
-        var old = try await submitHandler.secrets.decrypted(template)
-        // Ignore dependencies, which apply only when the service is created and are not part of a version.
-        old.name = new.name
-        old.after = new.after
-        old.ifNever = new.ifNever
-        old.allowedSites = new.allowedSites
-        // A rollback does not change which branch the service follows.
-        old.delivery = service.record.delivery?.settings
-        // Ignore `isExclusive`, or an unchanged file would restart a service admitted by an earlier release.
-        for (index, mount) in zip(old.volumes.indices, new.volumes) {
-            old.volumes[index].isExclusive = mount.isExclusive
-        }
-        guard old != new else { return template.account == account ? [] : ["user"] }
-        func entries(_ specification: JobSpecification) -> [String: DocumentNode.Content] {
-            guard case .mapping(let pairs) = specification.document.content else { return [:] }
-            return Dictionary(pairs.map { ($0.key.text, $0.value.content) }) { first, _ in first }
-        }
-        let before = entries(old)
-        let after = entries(new)
-        let keys = Set(before.keys).union(after.keys).filter { before[$0] != after[$0] }.sorted()
-        guard keys.isEmpty else { return keys }
-        guard old.isIsolated == new.isIsolated else { return ["isolation"] }
-        return [old.files.imageDigest == new.files.imageDigest ? "files" : "image"]
-    }
-
     // MARK: Reading
 
     func list(_ request: WireServiceListRequest, _ call: RPCCall) async throws -> WireServiceListReply {
@@ -266,12 +146,29 @@ struct ServiceHandler: Sendable {
             }
             return wire
         }
-        return .with { $0.services = services.sorted { $0.name < $1.name } }
+        let stacks = state.stacks.filter { viewer.includes($0.record) }.map { $0.wireSummary(in: state) }
+        return .with {
+            $0.services = services.sorted { $0.name < $1.name }
+            $0.stacks = stacks.sorted { $0.name < $1.name }
+        }
     }
 
     func show(_ request: WireServiceShowRequest, _ call: RPCCall) async throws -> WireServiceReply {
         let state = await replica.state
-        let service = try Self.service(request.service, in: state)
+        var reply = WireServiceReply()
+        if let stack = try Self.stack(request.service, in: state) {
+            reply.service = stack.wire(in: state)
+            for (index, service) in stack.services.enumerated() {
+                reply.service.services[index] = await details(of: service, in: state)
+            }
+        } else {
+            reply.service = await details(of: try Self.service(request.service, in: state), in: state)
+        }
+        return reply
+    }
+
+    /// A service with its warnings and its load.
+    private func details(of service: ServiceView, in state: ClusterState) async -> WireService {
         var wire = service.wire(in: state)
         var messages = [wire.message] + state.warnings(about: service)
         if await replica.leadingTerm != nil { messages += await certificateChecks(in: state).messages(about: service) }
@@ -280,7 +177,7 @@ struct ServiceHandler: Sendable {
             wire.load = service.wireLoad(load, now: submitHandler.now())
         }
         if let delivery = await deliveries.wire(of: service.record) { wire.delivery = delivery }
-        return .with { $0.service = wire }
+        return wire
     }
 
     func notify(_ request: WireServiceNotifyRequest, _ call: RPCCall) async throws -> WireServiceNotifyReply {
@@ -296,16 +193,46 @@ struct ServiceHandler: Sendable {
         let viewer = state.visibility(for: .present)
         if let found = state.service(JobID(rawValue: reference)), viewer.includes(found.record) { return found }
         if let found = try state.service(named: reference, for: viewer) { return found }
-        let names = state.services.map(\.record).filter(viewer.includes).map(\.specification.name)
+        var names = state.services.map(\.record).filter(viewer.includes).map(\.specification.name)
+        names += state.stacks.filter { viewer.includes($0.record) }.map(\.status.name)
         let closest = closestText(to: reference, among: names)
         let remedy = closest.map { "did you mean '\($0)'?" } ?? "`godwit service list` shows them all"
         throw RPCFailure(.notFound, "there is no service \(quoted(reference)); \(remedy)")
+    }
+
+    /// The stack that a name or ID means; nil if there is none, or if it means a service.
+    ///
+    /// A service of the same name comes first. For a change, the name is then refused, unless that service is part of
+    /// the stack.
+    private static func stack(_ reference: String, in state: ClusterState, isChange: Bool = false) throws -> StackView? {
+        let viewer = state.visibility(for: .present)
+        if let found = state.stack(JobID(rawValue: reference)), viewer.includes(found.record) { return found }
+        guard let service = try? Self.service(reference, in: state).record else {
+            return try state.stack(named: reference, for: viewer)
+        }
+        guard let stack = try? state.stack(named: reference, for: viewer), service.id.rawValue != reference else {
+            return nil
+        }
+        // Each user's own service or stack comes before those of others.
+        guard stack.record.submitter == service.submitter else {
+            return stack.record.submitter == viewer.user ? stack : nil
+        }
+        guard isChange, service.specification.stack?.stack != stack.status.name else { return nil }
+        throw RPCFailure(
+            .conflict,
+            "\(quoted(reference)) is a service and a stack; write \(service.id) for the service, or "
+                + "\(stack.record.specification.name) for the stack",
+            reason: Reason(.ambiguousName)
+        )
     }
 
     // MARK: Changing
 
     func change(_ request: WireServiceChangeRequest, _ call: RPCCall) async throws -> WireServiceReply {
         var state = await replica.state
+        if let stack = try Self.stack(request.service, in: state, isChange: true) {
+            return try await stacks.change(stack, request, call)
+        }
         let service = try Self.service(request.service, in: state)
         try call.request.requireOwner(of: service.record)
         let command = try command(for: request, of: service, by: call.user)

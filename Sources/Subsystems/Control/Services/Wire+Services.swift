@@ -14,6 +14,7 @@ extension ServiceView {
         wire.id = record.id.rawValue
         wire.name = record.specification.name
         wire.user = record.submitter.rawValue
+        wire.stack = record.specification.stack?.stack ?? ""
         wire.state = displayState
         wire.message = displayMessage
         wire.isSettled = isSettled
@@ -126,7 +127,7 @@ extension ServiceView {
         }
         let unreadyInstances = instances.filter { !$0.isServing && !$0.isAsleep && $0.instance?.retirement == nil }
         guard let job = unreadyInstances.last(where: { $0.instance?.lastFailure != nil }) ?? unreadyInstances.last
-        else { return "" }
+        else { return status.pending.map { "Version \($0) waits for its turn in the stack's update." } ?? "" }
         let stage = job.state == .running ? "Its readiness check has not passed yet." : job.message
         return "\(job.specification.name) is not ready: \(job.instance?.lastFailure ?? stage)"
     }

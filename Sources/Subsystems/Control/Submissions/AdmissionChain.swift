@@ -33,6 +33,8 @@ package struct AdmissionChain: Sendable {
         var owner: UserID?
         /// Whether this is a dry run (`job plan`), which submits nothing.
         var isPlan = false
+        /// The state with the volumes that the same request creates; nil if it creates none.
+        var stateWithVolumes: ClusterState?
 
         /// A job from `job submit` or `job edit`; each job of a workflow is checked separately.
         static let submission = Entry(checks: Check.allCases)
@@ -199,7 +201,8 @@ package struct AdmissionChain: Sendable {
                 job.allowedSites = try state.pins(of: job, for: owner, at: now()).sites
             case .volumes:
                 guard !job.volumes.isEmpty else { continue }
-                let state = await replica.state
+                let present = await replica.state
+                let state = entry.stateWithVolumes ?? present
                 job = try state.admitVolumeWriter(state.admitVolumes(of: job, for: owner), of: owner)
             case .network:
                 if let refusal = await replica.state.refusal(ofNetworkOf: job) { throw RPCFailure(.conflict, refusal) }

@@ -34,6 +34,9 @@ struct DocumentReader: Sendable {
         let document = try YAMLDocument.read(bytes)
         let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
         let now = WallClock.now()
+        guard !StackFile.isStack(document) else {
+            throw RPCFailure(.invalid, "the file describes a stack; use `godwit service apply`")
+        }
         if let workflow = try Workflow(document, folder: folder, now: now) {
             return JobFileContents(
                 workflow: workflow.name,
@@ -84,16 +87,38 @@ struct DocumentReader: Sendable {
         )
     }
 
+    /// Reads a stack, with the document's attachments; nil if the document describes something else.
+    func stack(_ document: WireDocument, named name: String?) throws -> StackFile? {
+        try reportingProblems(of: document) {
+            let folder = document.workingDirectory.hasPrefix("/") ? document.workingDirectory : "/"
+            let root = try YAMLDocument.read([UInt8](document.content))
+            guard var stack = try StackFile(root, named: name, folder: folder, now: WallClock.now()) else { return nil }
+            let jobs = try completed(stack.members.map(\.specification), from: document)
+            for (index, job) in jobs.enumerated() { stack.members[index].specification = job }
+            return stack
+        }
+    }
+
     private func read(_ document: WireDocument) throws -> JobFileContents {
-        do {
+        try reportingProblems(of: document) {
             var work = try self.jobFile([UInt8](document.content), baseFolder: document.workingDirectory)
-            if !document.enclosures.isEmpty {
-                let attached = try document.attachments()
-                for index in work.jobs.indices { work.jobs[index].attach { attached[$0]?[$1] } }
-            }
-            try work.jobs.forEach(Self.requireStartable)
+            work.jobs = try completed(work.jobs, from: document)
             return work
-        } catch let error as DocumentProblems {
+        }
+    }
+
+    private func completed(_ parsed: [JobSpecification], from document: WireDocument) throws -> [JobSpecification] {
+        var jobs = parsed
+        if !document.enclosures.isEmpty {
+            let attached = try document.attachments()
+            for index in jobs.indices { jobs[index].attach { attached[$0]?[$1] } }
+        }
+        try jobs.forEach(Self.requireStartable)
+        return jobs
+    }
+
+    private func reportingProblems<Value>(of document: WireDocument, _ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch let error as DocumentProblems {
             let count = error.problems.count
             throw RPCFailure(
                 .invalid,
