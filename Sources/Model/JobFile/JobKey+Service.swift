@@ -16,11 +16,19 @@ extension JobKey {
         JobKey("port", "1 to 65535", default: "none")
             .help("the port that the program listens on, on all addresses; it is passed in `PORT`")
             .optionalSetting(\.port, .integer(Parser.portRange)),
+        JobKey("aliases", "at most 16 names of `a-z`, `0-9`, `-` and `_`", default: "none")
+            .help("further short names of the service in DNS; the name of a job or service takes precedence")
+            .optionalSetting(\.aliases, .aliases).since(11),
+        JobKey("portAliases", "a list of at most 16, with the keys below", default: "none")
+            .help("ports of the stable address that lead to other ports of the instances, for TCP and UDP")
+            .optionalSetting(\.portAliases, .portAliases).since(11),
+        JobKey("portAliases[].port", "1 to 65535").help("the port that clients connect to"),
+        JobKey("portAliases[].to", "1 to 65535").help("the port that the program listens on"),
         JobKey("instances", "0 to 1000, `everyNode`, or the keys below", default: "1")
             .help("how many instances run; `everyNode` runs one on each node that meets the constraints")
             .setting(\.instances, ValueFormat(read: { $0.instances($1, $2) }, write: { $0.document })),
         JobKey("instances.min", "0 to 1000", default: "1")
-            .help("the minimum; with 0 an idle service sleeps, and a request on its route or a call wakes it"),
+            .help("the minimum; with 0 an idle service sleeps, and a connection, a request or a call wakes it"),
         JobKey("instances.max", "1 to 1000", default: "`min`, at least 1").help("the maximum"),
         JobKey("sleep.after", "duration, `1s` to `365d`", default: "`5m`")
             .help("with a minimum of 0, the idle time after which the last instance is checkpointed and stopped")

@@ -27,6 +27,14 @@ package struct ServiceSettings: Sendable, Codable, Equatable {
     package var sleep = SleepPolicy()
     /// The settings of a work space (one user's interactive service), from its template; nil for other services.
     package var workspace: WorkspaceSettings?
+    /// Further short names in DNS.
+    ///
+    /// Stored since state format 11.
+    package var aliases: [String]?
+    /// The ports of the stable address that differ from the instances' ports.
+    ///
+    /// Stored since state format 11.
+    package var portAliases: [PortAlias]?
 
     package init() {}
 }
@@ -47,6 +55,21 @@ extension JobSpecification {
 }
 
 extension ServiceSettings {
+    /// The maximum number of ``aliases``, and of ``portAliases``.
+    package static let aliasLimit = 16
+
+    /// Whether a text is a DNS label, in which underscores are allowed as in Compose.
+    package static func isAlias(_ text: String) -> Bool { isDNSLabel(String(text.map { $0 == "_" ? "a" : $0 })) }
+
+    /// Whether the aliases of both kinds can be written into the nodes' hosts files and packet filters.
+    package var hasValidAliases: Bool {
+        let names = aliases ?? []
+        let ports = portAliases ?? []
+        return max(names.count, ports.count) <= Self.aliasLimit && names.allSatisfy(Self.isAlias)
+            && ports.allSatisfy { (1...65535).contains($0.port) && (1...65535).contains($0.target) }
+            && Set(ports.map(\.port)).count == ports.count
+    }
+
     /// Whether the image's `HEALTHCHECK` is part of the readiness check; work spaces run images in their own way.
     package var usesImageHealthCheck: Bool { readiness == nil && port != nil && workspace == nil }
 
