@@ -16,12 +16,13 @@ struct Session: Sendable {
     func run(
         _ arguments: [String],
         in job: String,
+        container: String? = nil,
         through agent: any AgentConnection,
         until interruptions: AsyncStream<ExitStatus>? = nil,
         in context: CommandContext
     ) async throws -> ExitStatus {
         let size = tty ? RawTerminal.size : nil
-        let command = try await RemoteCommand(arguments, in: job, terminal: size, through: agent)
+        let command = try await RemoteCommand(arguments, in: job, container: container, terminal: size, through: agent)
         let terminal = tty && interactive ? RawTerminal() : nil
         defer { terminal?.restore() }
         let input = interactive ? BlockingStream(OwnedDescriptor(owning: dup(STDIN_FILENO))) : nil
