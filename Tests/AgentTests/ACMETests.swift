@@ -111,7 +111,7 @@ private struct ACMEBench {
 @Suite(.timeLimit(.minutes(5)))
 struct ACMETests {
     private static let day = Duration.seconds(86_400)
-    private static let refusal = OrderFailure("the CA answered dns: no such name", isAnswerOfCA: true)
+    private static let refusal = OrderFailure("the CA answered dns: no such name", errorType: "dns")
 
     @Test func `A certificate is ordered once, and renewed after two thirds of its lifetime`() async throws {
         try await ACMEBench.with { bench in
@@ -248,7 +248,7 @@ struct ACMETests {
             \terror: one or more domains had a problem:
             [a.test] acme: error: 403 :: urn:ietf:params:acme:error:unauthorized :: Non-200 status\u{1B}code
             """
-        let answer = OrderFailure("the CA answered unauthorized: Non-200 status code", isAnswerOfCA: true)
+        let answer = OrderFailure("the CA answered unauthorized: Non-200 status code", errorType: "unauthorized")
         #expect(OrderFailure(log: refused, hiding: []) == answer)
         let credentials = OrderFailure.credentials(in: ["PATH=/bin", "DNS_TOKEN=0123456789abcdef"])
         let local = OrderFailure(log: "2027/01/04 01:16:21 /bin: ?token=0123456789abcdef failed", hiding: credentials)

@@ -5,12 +5,17 @@ import LinuxSystem
 package struct OrderFailure: Error, Sendable, Equatable, CustomStringConvertible {
     /// One short line without credentials.
     package let description: String
-    /// Whether the line is the CA's answer, and not a report about this machine or a DNS provider.
-    package let isAnswerOfCA: Bool
+    /// The CA's error type, such as `rateLimited`; nil if the line is about this machine or a DNS provider.
+    package let errorType: String?
 
-    package init(_ description: String, isAnswerOfCA: Bool = false) {
+    package init(_ description: String, errorType: String? = nil) {
         self.description = description
-        self.isAnswerOfCA = isAnswerOfCA
+        self.errorType = errorType
+    }
+
+    /// Whether the CA did not find the answer to its challenge at the host name.
+    package var isFailedChallenge: Bool {
+        ["connection", "dns", "unauthorized", "incorrectResponse"].contains(errorType ?? "")
     }
 
     /// Takes the cause from lego's log, where it follows the last line about progress.
@@ -22,7 +27,8 @@ package struct OrderFailure: Error, Sendable, Equatable, CustomStringConvertible
         }.joined(separator: " ")
         if let mark = cause.firstRange(of: "urn:ietf:params:acme:error:") {
             let answer = String(cause[mark.upperBound...]).replacing(" :: ", with: ": ")
-            self.init("the CA answered \(printable(answer, hiding: credentials))", isAnswerOfCA: true)
+            let type = String(answer.prefix(while: \.isLetter))
+            self.init("the CA answered \(printable(answer, hiding: credentials))", errorType: type)
         } else {
             self.init(cause.isEmpty ? "lego failed without a message" : printable(cause, hiding: credentials))
         }

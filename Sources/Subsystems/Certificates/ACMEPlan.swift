@@ -87,10 +87,9 @@ package struct ACMEPlan: Sendable {
             if let obstacle { return Notice(code: .acmeProblem, text: "\(subject): \(obstacle).") }
             if let order, let failure = order.failure {
                 let next = nextAttempt(of: order, in: state)
-                let hint = settings.dnsProvider == nil ? " The name must lead to port 80 of the ingress nodes." : ""
                 return Notice(
                     code: issued == nil ? .certificateMissing : .acmeProblem,
-                    text: "\(subject): \(failure).\(hint) The next attempt is at \(next)."
+                    text: "\(subject): \(failure). The next attempt is at \(next)."
                 )
             }
             if order == nil, let limit = limit(of: owner, among: orders, now: now) {

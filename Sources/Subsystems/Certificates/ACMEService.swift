@@ -121,9 +121,7 @@ package actor ACMEService: Service {
         } catch {
             try Task.checkCancellation()
             logger.warning("acme.order.failed", metadata: ["host": "\(order.host)", "error": "\(error)"])
-            // The route's owner reads this, and a DNS provider's errors can describe the administrator's account.
-            let isPrivate = settings.dnsProvider != nil && (error as? OrderFailure)?.isAnswerOfCA != true
-            order.failure = isPrivate ? "lego failed; an administrator finds why in the leader's log" : "\(error)"
+            order.failure = textForOwner(error as? OrderFailure ?? OrderFailure("\(error)"))
             return try await commit(.setCertificateOrder(order, certificate: nil), in: term)
         }
         order.attempts = 0
@@ -139,6 +137,16 @@ package actor ACMEService: Service {
             try await commit(.setCertificateOrder(order, certificate: secret), in: nil)
         }
         logger.notice("acme.issued", metadata: ["host": "\(order.host)", "until": "\(certificate.notAfter)"])
+    }
+
+    private func textForOwner(_ failure: OrderFailure) -> String {
+        guard settings.dnsProvider == nil else {
+            // A DNS provider's errors can describe the administrator's account there.
+            let hidden = "lego failed; an administrator finds why in the leader's log"
+            return failure.errorType == nil ? hidden : failure.description
+        }
+        let remedy = "; the name must lead to port 80 of the ingress nodes"
+        return failure.description + (failure.isFailedChallenge ? remedy : "")
     }
 
     /// Reads or creates the account's key, and makes sure that the state has its thumbprint for the proxies.
