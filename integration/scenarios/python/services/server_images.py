@@ -1,4 +1,7 @@
-"""Images of this machine's PostgreSQL, MariaDB, Redis and nginx; `agents/packaging/prerequisites servers` has those."""
+"""Images of this machine's PostgreSQL, MariaDB, Redis, nginx and Orthanc.
+
+`agents/packaging/prerequisites servers` has those, and its group `triggers` has Orthanc.
+"""
 
 import glob
 import os
@@ -57,6 +60,13 @@ RECIPES = {
         ["etc/nginx", "var/lib/nginx", "var/log/nginx"],
         ["stopsignal=SIGQUIT"],
         {"var/log/nginx/access.log": "/dev/stdout", "var/log/nginx/error.log": "/dev/stderr"},
+    ),
+    "orthanc": Recipe(
+        "orthanc",
+        ["Orthanc", "/etc/orthanc"],
+        ["/usr/sbin/Orthanc", "/usr/share/zoneinfo/UTC", "/usr/lib/locale/C.utf8", *glob.glob("/usr/share/libdcmtk*")],
+        ["etc/orthanc", "var/lib/orthanc/db"],
+        links={"etc/localtime": "/usr/share/zoneinfo/UTC"},
     ),
 }
 
