@@ -196,7 +196,8 @@ struct Rollout {
             policy.surge == 0
             ? limit - service.instances.count
             : min(limit - staying.count { !isOnUnresponsiveNode($0) }, 2 * limit - staying.count - leaving)
-        return matching.emptySlots.prefix(max(0, min(headroom, Self.batchLimit))).enumerated().map { offset, slot in
+        let slots = fillableSlots(of: matching).prefix(max(0, min(headroom, Self.batchLimit)))
+        return slots.enumerated().map { offset, slot in
             .addInstance(
                 service: service.record.id,
                 index: status.lastInstance + 1 + offset,
@@ -208,7 +209,7 @@ struct Rollout {
     }
 
     /// The most instances of one service that a pass adds.
-    private static let batchLimit = 64
+    static let batchLimit = 64
 
     // MARK: Unresponsive, draining and reserved nodes
 

@@ -34,6 +34,20 @@ extension ServiceView {
     }
 }
 
+extension ServiceView {
+    /// Describes why the next instance cannot get its own volumes; nil if it can, or if no instance is missing.
+    package func volumeProblem(in state: ClusterState, now: Timestamp) -> Problem? {
+        guard hasOrdinals, mayAddInstances, case let ordinal = lowestFreeOrdinal, ordinal < status.desired,
+            let refusal = state.volumeRefusal(for: self, version: status.target, ordinal: ordinal, at: now)
+        else { return nil }
+        let numbers = ["ready": Double(instances.count(where: \.isServing)), "desired": Double(status.desired)]
+        return Problem(
+            Reason(.serviceNotReady, job: record.id, numbers: numbers),
+            message: "Service '\(record.specification.name)' lacks an instance. \(refusal.message)"
+        )
+    }
+}
+
 extension Reason.Code {
     /// A service has fewer ready instances than it should, and one of them is stuck.
     package static let serviceNotReady = Self(rawValue: "serviceNotReady")

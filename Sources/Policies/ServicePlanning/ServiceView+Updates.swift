@@ -11,12 +11,19 @@ extension ServiceView {
             !bounds.allowsSeveral && !record.specification.unsharedVolumes.isEmpty
             || instances.contains(where: \.specification.hasExclusiveVolume)
         var policy = settings.update
-        if hasOneWriter {
+        if hasOrdinals {
+            // The successor of an instance needs its volumes, but the other instances keep serving.
+            policy.surge = 0
+            policy.unavailable = max(1, policy.unavailable)
+        } else if hasOneWriter {
             policy.surge = 0
             policy.unavailable = ServiceStatus.instanceLimit
         }
         return policy
     }
+
+    /// Whether each instance has volumes of its own, and so an ordinal.
+    var hasOrdinals: Bool { !record.specification.instanceVolumes.isEmpty }
 
     /// The warnings to show the owner about a newly applied version.
     package func updateWarnings(in state: ClusterState, now: Timestamp) -> [String] {

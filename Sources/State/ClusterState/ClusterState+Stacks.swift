@@ -26,6 +26,7 @@ extension ClusterState {
 
     /// Applies a command for services; a stack gets its volumes in the same step, or nothing changes.
     mutating func accept(_ command: ServiceCommand) throws(Refusal) -> Acceptance {
+        if let acceptance = try addInstanceWithVolumes(command) { return acceptance }
         guard case .applyStack(let file) = command else { return try jobTable.apply(command, in: context) }
         var state = self
         try state.provideVolumes(of: file)

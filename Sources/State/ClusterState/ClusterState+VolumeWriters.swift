@@ -44,9 +44,8 @@ extension ClusterState {
     private func requireUnclaimed(_ id: VolumeID, except ownService: ServiceView?) throws(Refusal) {
         guard id.name != VolumeMount.home else { return }
         for other in jobs(in: .services) where other.submitter == id.owner && other.id != ownService?.record.id {
-            guard other.specification.volumes.contains(where: { $0.name == id.name && $0.isExclusive == true }),
-                !isStopped(other)
-            else { continue }
+            let isClaimed = other.specification.volumes.contains { $0.name == id.name && $0.isExclusive == true }
+            guard isClaimed || other.specification.hasInstanceVolume(named: id.name), !isStopped(other) else { continue }
             let name = other.specification.name
             throw .secondWriter(
                 of: id.name,

@@ -20,6 +20,27 @@ extension JobTable {
         store(change, into: &acceptance)
     }
 
+    /// Gives a new instance its ordinal, and the volumes and sites of `service`, which has the service's name.
+    package mutating func bindInstance(
+        _ id: JobID,
+        to service: JobSpecification,
+        ordinal: Int,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard let job = records[id] else { return }
+        var change = JobChange(job, at: time, in: cluster)
+        change.record.specification.instanceVolumes = []
+        change.record.specification.volumes = service.volumes
+        change.record.specification.allowedSites = service.allowedSites
+        change.record.specification.container.hostname = service.container.hostname ?? "\(service.name)-\(ordinal)"
+        change.record.flow?.instance?.ordinal = ordinal
+        change.record.flow?.variables?.append(.init(name: "GODWIT_ORDINAL", value: "\(ordinal)"))
+        store(change, into: &acceptance)
+        acceptance.changed = Set(acceptance.changed).sorted()
+    }
+
     /// Restricts a job to the given sites, because one of its volumes may now hold data that must stay at those sites.
     package mutating func restrictSites(
         _ job: JobRecord,

@@ -13,7 +13,8 @@ extension NodeController {
             savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; test a restore early" : nil
         let shortReads = ShortReads.warning(for: job)
         // Nobody expects checkpoints of a build.
-        let losesCheckpoints = job.needsHostAccess && job.build == nil
+        let losesCheckpoints =
+            job.needsHostAccess && job.build == nil || job.hasExtraContainers && !job.type.isDeclarative
         let warnings = [cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, shortReads]
             .compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")

@@ -15,7 +15,9 @@ extension Subsystem {
             // Only the leader lists service problems. Other agents include the leader's list in their own.
             guard await loads.replica.leadingTerm != nil else { return [] }
             let state = await loads.replica.state
-            return state.services.compactMap { $0.problem(now: loads.now()) } + state.stacks.compactMap(\.problem)
+            let now = loads.now()
+            let problems = state.services.compactMap { $0.volumeProblem(in: state, now: now) ?? $0.problem(now: now) }
+            return problems + state.stacks.compactMap(\.problem)
         }
     }
 }

@@ -109,6 +109,9 @@ extension JobChange {
             throw Refusal(.conflict, "A work space cannot be scaled. Use `godwit workspace open` or `stop`.")
         }
         try record.specification.service?.check(bounds)
+        guard bounds != .everyNode || record.specification.instanceVolumes.isEmpty else {
+            throw Refusal(.conflict, "A service with `perInstance` volumes needs a number of instances.")
+        }
         if bounds.allowsSeveral, let mount = record.specification.volumes.first(where: { $0.isExclusive == true }) {
             throw Refusal(
                 .conflict,

@@ -114,6 +114,10 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
 
     /// The version of its service that it runs.
     package var version: Int
+    /// The number, from 0, that selects its own volumes; nil if the service has none with `perInstance`.
+    ///
+    /// No two live instances share one. Stored since state format 11.
+    package var ordinal: Int?
     /// When the readiness check began to pass.
     ///
     /// A migration keeps this time, and any other new container resets it.
@@ -151,6 +155,11 @@ package struct ServiceView: Sendable, Equatable {
     package var bounds: ServiceSettings.Instances { status.scaledTo ?? settings.instances }
     /// Whether the service is being removed, and will end when its last instance has stopped.
     package var isRemoving: Bool { record.request != nil }
+    /// The ordinal that the next instance with volumes of its own gets.
+    package var lowestFreeOrdinal: Int {
+        let used = Set(instances.compactMap(\.instance?.ordinal))
+        return (0..<used.count).first { !used.contains($0) } ?? used.count
+    }
     /// Whether new instances may start, because the service is not removed, held or waiting for a dependency.
     package var mayAddInstances: Bool { record.mayQueueChildren }
 }

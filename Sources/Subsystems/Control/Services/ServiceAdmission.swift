@@ -59,7 +59,7 @@ struct ServiceAdmission {
             allowsInfeasible: allowsInfeasible
         )
         if let projectWarning { remarks.append(projectWarning) }
-        do { specification = try await withPinnedImage(specification, owner: owner) } catch {
+        do { specification = try await withPinnedImages(specification, owner: owner) } catch {
             guard allowsInfeasible else { throw error }
             remarks.append("the image is not pinned by its digest: \(error)")
         }
@@ -111,19 +111,23 @@ struct ServiceAdmission {
         )
     }
 
-    private func withPinnedImage(_ specification: JobSpecification, owner: UserID) async throws -> JobSpecification {
-        guard case .registry(let reference) = specification.image, specification.image != .unbuilt else {
-            return specification
+    private func withPinnedImages(_ specification: JobSpecification, owner: UserID) async throws -> JobSpecification {
+        func pinned(_ image: JobSpecification.ImageSource) async throws -> JobSpecification.ImageSource {
+            guard case .registry(let reference) = image, image != .unbuilt else { return image }
+            do {
+                return .registry(reference: try await handler.dependencies.pinImage(reference, specification, owner))
+            } catch {
+                throw RPCFailure(
+                    .conflict,
+                    "the leader cannot find the digest of \(reference): \(error) Or write the digest yourself, as "
+                        + "NAME@sha256:..., or add --allow-infeasible"
+                )
+            }
         }
         var result = specification
-        do {
-            result.image = .registry(reference: try await handler.dependencies.pinImage(reference, specification, owner))
-        } catch {
-            throw RPCFailure(
-                .conflict,
-                "the leader cannot find the digest of \(reference): \(error) Or write the digest yourself, as "
-                    + "NAME@sha256:..., or add --allow-infeasible"
-            )
+        result.image = try await pinned(specification.image)
+        for (index, extra) in specification.extraContainers.enumerated() {
+            if let image = extra.image { result.extraContainers[index].image = try await pinned(image) }
         }
         return result
     }

@@ -200,9 +200,10 @@ package struct AdmissionChain: Sendable {
                 _ = try state.admitDatasets(of: [job], for: owner, at: now())
                 job.allowedSites = try state.pins(of: job, for: owner, at: now()).sites
             case .volumes:
-                guard !job.volumes.isEmpty else { continue }
+                guard !job.volumes.isEmpty || job.service != nil else { continue }
                 let present = await replica.state
                 let state = entry.stateWithVolumes ?? present
+                try state.checkInstanceVolumes(of: job, for: owner, at: now())
                 job = try state.admitVolumeWriter(state.admitVolumes(of: job, for: owner), of: owner)
             case .network:
                 if let refusal = await replica.state.refusal(ofNetworkOf: job) { throw RPCFailure(.conflict, refusal) }

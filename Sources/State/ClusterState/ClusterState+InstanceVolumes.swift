@@ -1,0 +1,94 @@
+package import JobModel
+
+// Gives each instance of a service volumes of its own, like the claim templates of a StatefulSet in Kubernetes.
+extension ClusterState {
+    /// Refuses a service whose instances could not all get their volumes now.
+    package func checkInstanceVolumes(of job: JobSpecification, for user: UserID, at time: Timestamp) throws(Refusal) {
+        guard case .range(_, let maximum) = job.service?.instances else { return }
+        if let existing = conflictingJob(named: job.name, for: user), existing.service != nil,
+            existing.specification.instanceVolumes.isEmpty != job.instanceVolumes.isEmpty
+        {
+            throw Refusal(
+                .conflict,
+                "An update of service '\(job.name)' can neither add the first volume with `perInstance` nor remove the "
+                    + "last. Remove the service, which keeps its volumes, and apply the file again."
+            )
+        }
+        guard !job.instanceVolumes.isEmpty else { return }
+        var trial = self
+        for ordinal in 0..<maximum { _ = try trial.provideVolumes(of: job, for: user, ordinal: ordinal, at: time) }
+    }
+
+    /// Why the instance of a service with this ordinal cannot get its volumes; nil if it can.
+    package func volumeRefusal(for service: ServiceView, version: Int, ordinal: Int, at time: Timestamp) -> Refusal? {
+        guard let job = instanceSpecification(of: service, version: version) else { return nil }
+        var trial = self
+        do { _ = try trial.provideVolumes(of: job, for: service.record.submitter, ordinal: ordinal, at: time) } catch {
+            return error
+        }
+        return nil
+    }
+
+    /// Applies `addInstance` with the lowest free ordinal; returns nil if the instance has no volumes of its own.
+    mutating func addInstanceWithVolumes(_ command: ServiceCommand) throws(Refusal) -> Acceptance? {
+        guard case .addInstance(let id, let index, let version, _, let time) = command,
+            job(id)?.specification.instanceVolumes.isEmpty == false, let service = service(id),
+            let template = instanceSpecification(of: service, version: version)
+        else { return nil }
+        let ordinal = service.lowestFreeOrdinal
+        let owner = service.record.submitter
+        // Both steps can be refused, and neither may leave a change behind.
+        if let refusal = volumeRefusal(for: service, version: version, ordinal: ordinal, at: time) { throw refusal }
+        var acceptance = try jobTable.apply(command, in: context)
+        let bound = try provideVolumes(of: template, for: owner, ordinal: ordinal, at: time)
+        // The service's sites decide which ingress nodes may carry the answers of its instances.
+        if let record = job(id), bound.allowedSites != nil {
+            let sites = SiteRestriction.intersection(of: [record.specification.allowedSites, bound.allowedSites])
+            jobTable.restrictSites(record, to: sites, at: time, in: context, into: &acceptance)
+        }
+        jobTable.bindInstance(id.child(index), to: bound, ordinal: ordinal, at: time, in: context, into: &acceptance)
+        return acceptance
+    }
+
+    /// The specification of a version under the service's name; nil unless it has volumes for each instance.
+    private func instanceSpecification(of service: ServiceView, version: Int) -> JobSpecification? {
+        guard var job = template(of: service, version: version)?.specification, !job.instanceVolumes.isEmpty else {
+            return nil
+        }
+        job.name = service.record.specification.name
+        return job
+    }
+
+    /// Creates the missing volumes of one instance, and returns the service's specification with their mounts.
+    private mutating func provideVolumes(
+        of service: JobSpecification,
+        for user: UserID,
+        ordinal: Int,
+        at time: Timestamp
+    ) throws(Refusal) -> JobSpecification {
+        var instance = service
+        instance.instanceVolumes = []
+        for template in service.instanceVolumes {
+            var mount = template
+            mount.name = service.volumeName(template, ofOrdinal: ordinal)
+            mount.perInstance = nil
+            mount.isExclusive = mount.isReadOnly ? nil : true
+            instance.volumes.append(mount)
+            let id = VolumeID(mount.name, of: user)
+            guard volumes[id] == nil else { continue }
+            // Several containers may mount the volume, and only one need say how it is created.
+            let settings = service.instanceVolumes.filter { $0.name == template.name }.compactMap(\.perInstance)
+            let size = settings.compactMap(\.size).max() ?? InstanceVolume.defaultSize
+            let change = VolumeChange(id, quota: size, by: user, isAdministrator: false, time: time)
+            let storage = settings.compactMap(\.storage).first
+            do throws(Refusal) { _ = try accept(VolumeCommand.createVolume(change: change, storage: storage)) } catch {
+                throw Refusal(
+                    error.code,
+                    "Instance \(ordinal) of '\(service.name)' cannot have the volume '\(mount.name)' with \(size). "
+                        + "\(error.message) The keys `volumes.size` and `volumes.storage` choose its quota and storage."
+                )
+            }
+        }
+        return try admitVolumes(of: instance, for: user)
+    }
+}
