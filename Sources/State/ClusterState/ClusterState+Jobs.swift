@@ -9,7 +9,8 @@ extension ClusterState {
             shares: shares,
             version: version,
             isPrivate: access.isEnforced(.privacy),
-            recoveryTime: recovery?.time
+            recoveryTime: recovery?.time,
+            stableAddressCount: network.stableAddressCount
         )
     }
 

@@ -37,6 +37,9 @@ extension ClusterState {
         let underlays = members.map(\.underlay)
         let addresses = underlays + members.flatMap(\.publicAddresses) + nodes.compactMap(\.numericAddress)
         var plan = NetworkPlan(of: node, network, members: members, containers: containers)
+        let balanced = services.compactMap(balancing).sorted { $0.stable.address < $1.stable.address }
+        plan?.services = balanced.map(\.stable)
+        plan?.serviceOwners = balanced.map(\.owner)
         plan?.vpnClients = networkPolicy.guests
         plan?.isPrivate = access.isEnforced(.privacy)
         plan?.publicUnderlays = Set(underlays.filter { !$0.isPrivate })

@@ -116,6 +116,9 @@ extension ClusterState {
         guard let ipv4 = address.ipv4 else { return refusal("; use an IPv4 address") }
         if access.allowedAddresses.contains(where: { $0.covers(ipv4, port: port, from: node) }) { return nil }
         if viewHasContainer(at: ipv4, of: account) { return nil }
+        if jobs(in: .services).contains(where: { assignedAddress(of: $0) == ipv4 && $0.shareAccount == account }) {
+            return nil
+        }
         if jobs(in: .withOwnAddress).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == account }) {
             return nil
         }

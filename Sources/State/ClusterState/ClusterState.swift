@@ -173,7 +173,7 @@ extension ClusterState: Codable {
         case users, lastJobNumber, datasets, volumes
         case runNumbers, handledObjects, invitations
         // Stored since state format 11.
-        case addressLeases
+        case addressLeases, freedAddresses
         case runHistory
         // Present only after a recovery. An agent that is too old to know this key is then rejected by the other nodes.
         case recovery
@@ -218,6 +218,8 @@ extension ClusterState: Codable {
         jobTable.runNumbers = try container.decodeIfPresent(RunNumbers.self, forKey: .runNumbers) ?? RunNumbers()
         jobTable.runHistory = try container.decodeIfPresent(RunHistory.self, forKey: .runHistory) ?? RunHistory()
         jobTable.addressLeases = try container.decodeIfPresent([AddressLease].self, forKey: .addressLeases) ?? []
+        jobTable.freedAddresses =
+            try container.decodeIfPresent(FreedAddresses.self, forKey: .freedAddresses) ?? FreedAddresses()
         let handled = try container.decodeIfPresent([String: HandledObjects].self, forKey: .handledObjects)
         for (function, objects) in handled ?? [:] { jobTable.handledObjects[JobID(rawValue: function)] = objects }
         machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
@@ -257,6 +259,9 @@ extension ClusterState: Codable {
         if jobTable.runNumbers != RunNumbers() { try container.encode(jobTable.runNumbers, forKey: .runNumbers) }
         if jobTable.runHistory.count > 0 { try container.encode(jobTable.runHistory, forKey: .runHistory) }
         if !addressLeases.isEmpty { try container.encode(addressLeases, forKey: .addressLeases) }
+        if jobTable.freedAddresses != FreedAddresses() {
+            try container.encode(jobTable.freedAddresses, forKey: .freedAddresses)
+        }
         let handled = Dictionary(uniqueKeysWithValues: jobTable.handledObjects.map { ($0.rawValue, $1) })
         if !handled.isEmpty { try container.encode(handled, forKey: .handledObjects) }
         if machines != MachineTable() { try container.encode(machines, forKey: .machines) }

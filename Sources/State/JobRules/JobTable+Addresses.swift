@@ -2,8 +2,8 @@ package import JobModel
 import StateCore
 
 // Allocating IP addresses to jobs. At its first start, a job gets the address that it requests, or else the lowest free
-// address of its node's range. It keeps the address until it ends. No two live jobs have or request the same address.
-// Tasks in reused containers get an `AddressLease` instead.
+// address of its node's range that is not among the `FreedAddresses`. It keeps the address until it ends. No two live
+// jobs have or request the same address. Tasks in reused containers get an `AddressLease` instead.
 extension JobTable {
     /// The addresses that are leased, or that live jobs have or have requested.
     package var usedAddresses: Set<IPv4Address> {
@@ -43,7 +43,9 @@ extension JobTable {
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.begin(on: node) }
         }
         let problem = addressBlocker(to: record, on: network)
-        let address = record.address?.address ?? requested.address ?? network?.lowestFree(except: usedAddresses)
+        let address =
+            record.address?.address ?? requested.address
+            ?? network.flatMap { freedAddresses.nextAddress(in: $0, used: usedAddresses) }
         let lease =
             cluster.has(.addressLeases) ? address.flatMap { addressLease(for: record, on: node, freeAddress: $0) } : nil
         let acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
@@ -60,6 +62,22 @@ extension JobTable {
         }
         if let lease { grant(lease) }
         return acceptance
+    }
+
+    /// Gives a service a stable address, unless it has one.
+    func assignStableAddress(_ change: inout JobChange, in cluster: JobContext) {
+        let count = cluster.stableAddressCount
+        guard cluster.has(.stableAddresses), !change.record.specification.type.isOwnerOnly,
+            change.record.service?.addressIndex ?? count >= count
+        else { return }
+        let used = Set(jobs(in: .services).compactMap(\.service?.addressIndex))
+        guard let index = freedAddresses.nextIndex(below: count, used: used) else {
+            return change.warn(
+                "All \(count) stable addresses were in use, so the service's name leads directly to its instances. "
+                    + "Remove another service, and then run `godwit service restart`."
+            )
+        }
+        change.record.flow?.service?.addressIndex = index
     }
 
     /// Refuses a submission that names the address of another job.

@@ -25,6 +25,8 @@ package struct JobContext: Sendable {
     package let isPrivate: Bool
     /// When the cluster's state was last recovered or restored from a backup; nil before state format 11.
     let recoveryTime: Timestamp?
+    /// How many stable addresses the cluster network has for services.
+    let stableAddressCount: Int
 
     /// The context of a cluster whose nodes all support this state version.
     package init(
@@ -33,8 +35,10 @@ package struct JobContext: Sendable {
         shares: ShareTable,
         version: Int,
         isPrivate: Bool,
-        recoveryTime: Timestamp? = nil
+        recoveryTime: Timestamp? = nil,
+        stableAddressCount: Int
     ) {
+        self.stableAddressCount = stableAddressCount
         self.recoveryTime = StateFeature.checkpointAdoption.exists(in: version) ? recoveryTime : nil
         self.nodes = nodes
         self.machines = machines
@@ -65,6 +69,8 @@ package struct JobTable: Sendable, Equatable {
     package var lastNumber = 0
     /// The addresses of reused containers, oldest first.
     package var addressLeases: [AddressLease] = []
+    /// The addresses that have become free most recently.
+    package var freedAddresses = FreedAddresses()
     var records = RecordTable()
     /// The sequence number of the newest decision, which is an entry in a job's history.
     package private(set) var lastDecision: UInt64
@@ -188,6 +194,7 @@ extension JobTable {
         if change.record.state == .completed, old?.state != .completed, change.has(.workEstimates) {
             runHistory.add(change.record)
         }
+        if let old, change.has(.stableAddresses) { freedAddresses.add(heldBy: old, butNotBy: change.record) }
         if old != change.record {
             acceptance.changed.append(id)
             records[id] = change.record

@@ -30,7 +30,10 @@ package struct Firewall: Sendable, Equatable {
         "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "fc00::/7", "fe80::/10",
     ].compactMap { IPPrefix($0) }
 
-    private static let dnsPorts = [53, NetworkSettings.isolatedDNSPort].map { $0...$0 }
+    /// The ports of the DNS servers at the gateway address.
+    package static let dnsPorts: [ClosedRange<UInt16>] = [
+        53...53, NetworkSettings.isolatedDNSPort...NetworkSettings.isolatedDNSPort, NetworkSettings.scopedDNSPorts,
+    ]
 
     /// The bridges of Docker, Podman, libvirt, LXC, LXD and Incus.
     private static let bridgesOfOtherEngines = [
@@ -40,10 +43,20 @@ package struct Firewall: Sendable, Equatable {
     private let plan: NetworkPlan
     private let rules: [FirewallRule]
     private let incomingAddresses: [IPv4Address]
+    private let nameServers: [IPv4Address: UInt16]
     private let machine: Machine
 
     /// Creates the filter, given the addresses of containers that are about to migrate to this node.
-    package init(_ plan: NetworkPlan, rules: [FirewallRule], incomingAddresses: [IPv4Address], on machine: Machine) {
+    ///
+    /// `nameServers` has the port of the DNS server for each local container that has one of its own scope.
+    package init(
+        _ plan: NetworkPlan,
+        rules: [FirewallRule],
+        incomingAddresses: [IPv4Address],
+        nameServers: [IPv4Address: UInt16] = [:],
+        on machine: Machine
+    ) {
+        self.nameServers = nameServers
         self.plan = plan
         self.rules = rules
         self.incomingAddresses = incomingAddresses
@@ -54,7 +67,7 @@ package struct Firewall: Sendable, Equatable {
     ///
     /// When jobs and nodes come and go, usually only elements change.
     package var table: (body: String, elements: [String: [String]]) {
-        let sets = FirewallSets(plan, rules: rules, incomingAddresses: incomingAddresses)
+        let sets = FirewallSets(plan, rules: rules, incomingAddresses: incomingAddresses, nameServers: nameServers)
         return (sets.declarations + (baseChains + policyChains(accounts: sets.accountNames)).joined(), sets.elements)
     }
 
@@ -86,7 +99,7 @@ package struct Firewall: Sendable, Equatable {
     /// The base chains, which select the packets to filter and drop spoofed source addresses.
     ///
     /// The chain `inner` handles packets from the cluster's interfaces, and `outer` those from other interfaces.
-    /// `names` redirects the DNS queries of isolated containers, and `leaving` masquerades outbound traffic.
+    /// `names` redirects the DNS queries of containers, and `leaving` masquerades outbound traffic.
     private var baseChains: [String] {
         func onClusterInterfaces(_ side: String, _ rest: String) -> [String] {
             machine.interfaces.map { "\(side) \"\($0)\" \(rest)" }
@@ -99,6 +112,11 @@ package struct Firewall: Sendable, Equatable {
             "udp sport \(machine.tunnelPort) ct state untracked accept",
             #"meta iifkind "bridge" meta oifkind "bridge" accept"#,
         ]
+        let toNames = "ip daddr \(plan.settings.gateway) meta l4proto { tcp, udp } th dport"
+        // A scope's DNS server knows private names, so it answers nobody else, not even programs on the node.
+        let scopeRule =
+            "\(toNames) \(NetworkSettings.scopedDNSPorts.text) ct direction original "
+            + "ip saddr . th dport != @name_clients drop"
         // Other container engines rely on forwarding being on, and filter their own bridges.
         let otherEngineRules = Self.bridgesOfOtherEngines.flatMap {
             [
@@ -107,7 +125,7 @@ package struct Firewall: Sendable, Equatable {
             ]
         }
         return [
-            chain(
+            nftChain(
                 "forward",
                 ["type filter hook forward priority filter"],
                 hairpinRules,
@@ -118,32 +136,33 @@ package struct Firewall: Sendable, Equatable {
                 machine.nonForwardingFamilies.isEmpty ? [] : otherEngineRules,
                 machine.nonForwardingFamilies.map { "meta nfproto \($0) drop" }
             ),
-            chain(
+            nftChain(
                 "input",
-                ["type filter hook input priority filter", "iif lo accept", link, probes],
+                ["type filter hook input priority filter", scopeRule, "iif lo accept", link, probes],
                 forEachFamily { "\(sitePort) \($0) saddr != @neighbours_\($0) drop" },
                 onClusterInterfaces("iifname", "goto inner"),
                 forEachFamily { "\($0) daddr @cluster_\($0) goto outer" }
             ),
-            chain(
+            nftChain(
                 "output",
                 ["type filter hook output priority filter", link, probes],
                 onClusterInterfaces("oifname", "goto judge")
             ),
-            chain(
+            nftChain(
                 "names",
                 [
                     "type nat hook prerouting priority dstnat",
-                    "ip saddr @isolated_ip ip daddr \(plan.settings.gateway) meta l4proto { tcp, udp } th dport 53 "
+                    "\(toNames) 53 dnat ip to \(plan.settings.gateway) : ip saddr map @name_servers",
+                    "ip saddr @isolated_ip \(toNames) 53 "
                         + "dnat ip to \(plan.settings.gateway):\(NetworkSettings.isolatedDNSPort)",
                 ]
             ),
-            chain(
+            nftChain(
                 "leaving",
                 ["type nat hook postrouting priority srcnat"],
                 forEachFamily { "\($0) saddr @cluster_\($0) \($0) daddr != @routed_\($0) masquerade" }
             ),
-            chain(
+            nftChain(
                 "inner",
                 forEachFamily { "iifname \"\(RoutedNetwork.bridge)\" \($0) saddr != @here_\($0) counter drop" },
                 // IPV6_FREEBIND lets any process spoof its address, but spoofing the MAC address needs a capability.
@@ -152,7 +171,7 @@ package struct Firewall: Sendable, Equatable {
                 forEachFamily { "\(sitePort) \($0) daddr != @cluster_\($0) drop" },
                 ["goto judge"]
             ),
-            chain(
+            nftChain(
                 "outer",
                 ["ct status snat ct direction reply accept"],
                 forEachFamily { "\($0) saddr @tunnelled_\($0) counter drop" },
@@ -174,7 +193,7 @@ package struct Firewall: Sendable, Equatable {
         let clamp = "tcp flags & syn == syn tcp option maxseg size set"
         let errors = "destination-unreachable, time-exceeded, parameter-problem"
         return [
-            chain(
+            nftChain(
                 "judge",
                 workspaceRules,
                 [
@@ -184,7 +203,7 @@ package struct Firewall: Sendable, Equatable {
                     "counter drop",
                 ]
             ),
-            chain(
+            nftChain(
                 "asks",
                 all(isReply: false),
                 forEachFamily {
@@ -197,7 +216,7 @@ package struct Firewall: Sendable, Equatable {
                         + "meta oif != 0 accept"
                 }
             ),
-            chain("answers", all(isReply: true)),
+            nftChain("answers", all(isReply: true)),
         ]
     }
 
@@ -245,9 +264,9 @@ package struct Firewall: Sendable, Equatable {
         // A party that may not connect may still reply, except on a port that is explicitly denied.
         let verdict = !rule.denies ? "accept" : ports.isEmpty ? "return" : "drop"
         return ["ip", "ip6"].flatMap { family -> [String] in
-            guard let from = addresses(of: rule.from, family), let to = addresses(of: rule.to, family) else {
-                return []
-            }
+            guard let from = addresses(of: rule.from, family),
+                let to = addresses(of: rule.to, family, and: wakeableAddresses(under: rule))
+            else { return [] }
             let addressMatch = "\(family) saddr \(isReply ? to : from) \(family) daddr \(isReply ? from : to)"
             guard isReply || !ports.isEmpty else { return ["\(addressMatch) \(verdict)"] }
             return (ports.isEmpty ? [.tcp(1 ... .max), .udp(1 ... .max), .ping] : ports).map {
@@ -267,11 +286,23 @@ package struct Firewall: Sendable, Equatable {
         }
     }
 
+    /// The stable addresses, if a rule allows connections to a whole site.
+    ///
+    /// A service without instances is at no site. Once it has woken, the rule applies to its instance's address.
+    private func wakeableAddresses(under rule: FirewallRule) -> [IPPrefix] {
+        let block = IPPrefix(plan.settings.stableAddressBlock)
+        let prefixes = plan.fixedPrefixes(of: rule.to)
+        guard !rule.denies, !plan.services.isEmpty, !prefixes.contains(where: block.overlaps),
+            plan.sites.contains(where: { site in prefixes.contains { $0.contains(IPPrefix(site.subnet)) } })
+        else { return [] }
+        return plan.settings.stableAddressPrefixes
+    }
+
     /// The party's addresses as an nft set; nil if it has none in this address family.
-    private func addresses(of party: FirewallRule.Party, _ family: String) -> String? {
+    private func addresses(of party: FirewallRule.Party, _ family: String, and extra: [IPPrefix] = []) -> String? {
         if party == .containers { return "@containers_\(family)" }
         if party.dependsOnJobs { return "@\(FirewallSets.name(of: party, in: rules))_\(family)" }
-        return Self.list(plan.fixedPrefixes(of: party), family)
+        return Self.list(plan.fixedPrefixes(of: party) + extra, family)
     }
 
     private static func list(_ prefixes: [IPPrefix], _ family: String) -> String? {
@@ -284,8 +315,9 @@ package struct Firewall: Sendable, Equatable {
     }
 
     private func forEachFamily(_ line: (String) -> String) -> [String] { ["ip", "ip6"].map(line) }
+}
 
-    private func chain(_ name: String, _ lines: [String]...) -> String {
-        "chain \(name) {\n\(lines.joined().joined(separator: "\n"))\n}\n"
-    }
+/// A chain with these groups of lines, in the language of nft(8).
+func nftChain(_ name: String, _ lines: [String]...) -> String {
+    "chain \(name) {\n\(lines.joined().joined(separator: "\n"))\n}\n"
 }

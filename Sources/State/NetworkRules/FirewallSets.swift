@@ -16,8 +16,16 @@ struct FirewallSets {
     let lost: (workers: [String], gateways: [String])
     /// The names of the sets that each hold the isolated containers of one account.
     private(set) var accountNames: [String] = []
+    /// The local containers that have a DNS server of their own scope, each with its port.
+    private let nameServers: [(key: IPv4Address, value: UInt16)]
 
-    init(_ plan: NetworkPlan, rules: [FirewallRule], incomingAddresses: [IPv4Address]) {
+    init(
+        _ plan: NetworkPlan,
+        rules: [FirewallRule],
+        incomingAddresses: [IPv4Address],
+        nameServers: [IPv4Address: UInt16]
+    ) {
+        self.nameServers = nameServers.sorted { $0.key < $1.key }
         let settings = plan.settings
         let own = plan.localMember
         func prefixes(_ containers: [PlacedAddress]) -> [IPPrefix] {
@@ -39,7 +47,9 @@ struct FirewallSets {
             lostMembers.filter(\.isGateway).map { Firewall.text($0.hardwareAddress) }
         )
 
-        addresses["containers"] = plan.sites.flatMap { settings.dualStack($0.subnet) }
+        addresses["containers"] =
+            plan.sites.flatMap { settings.dualStack($0.subnet) }
+            + (plan.services.isEmpty ? [] : settings.stableAddressPrefixes)
         addresses["here"] = here.sorted().flatMap { settings.dualStack($0) }
         addresses["isolated"] = isolated.sorted().flatMap { settings.dualStack($0) }
         addresses["checked"] = checked.sorted().flatMap { settings.dualStack($0) }
@@ -60,7 +70,8 @@ struct FirewallSets {
         addresses["running"] = prefixes(plan.containers.filter { liveNodes.contains($0.node) })
 
         let accounts = Set(hosted.filter(\.isIsolated).compactMap(\.account)).sorted()
-        let peers = Dictionary(grouping: plan.containers.filter(\.isIsolated), by: \.account)
+        let known = plan.containers + plan.serviceOwners
+        let peers = Dictionary(grouping: known.filter(\.isIsolated), by: \.account)
         for slot in 0..<(accounts.count / Self.accountGroupSize + 1) * Self.accountGroupSize {
             accountNames.append("account\(slot)")
             addresses["account\(slot)"] = slot < accounts.count ? prefixes(peers[accounts[slot]] ?? []) : []
@@ -68,7 +79,7 @@ struct FirewallSets {
         let needed = plan.parties(of: rules, concerning: hosted, isGateway: own.isGateway)
         for party in rules.flatMap({ [$0.from, $0.to] }) where party.dependsOnJobs {
             addresses[Self.name(of: party, in: rules)] =
-                needed.contains(party) ? prefixes(plan.containers.filter(party.includes)) : []
+                needed.contains(party) ? prefixes(known.filter(party.includes)) : []
         }
     }
 
@@ -84,13 +95,18 @@ struct FirewallSets {
             "set \(name)_ip {\ntype ipv4_addr; flags interval; auto-merge\n}\n"
                 + "set \(name)_ip6 {\ntype ipv6_addr; flags interval; auto-merge\n}\n"
         }
-        return "set senders {\ntype ether_addr . ipv6_addr\n}\n"
+        let names =
+            "set name_clients {\ntype ipv4_addr . inet_service\n}\n"
+            + "map name_servers {\ntype ipv4_addr : inet_service\n}\n"
+        return names + "set senders {\ntype ether_addr . ipv6_addr\n}\n"
             + "set lost_workers {\ntype ether_addr\n}\nset lost_gateways {\ntype ether_addr\n}\n" + intervals.joined()
     }
 
     /// The elements of each set.
     var elements: [String: [String]] {
         var elements = ["senders": senders, "lost_workers": lost.workers, "lost_gateways": lost.gateways]
+        elements["name_clients"] = nameServers.map { "\($0.key) . \($0.value)" }
+        elements["name_servers"] = nameServers.map { "\($0.key) : \($0.value)" }
         for (name, prefixes) in addresses {
             elements[name + "_ip"] = prefixes.filter { !$0.address.isIPv6 }.map(\.description)
             elements[name + "_ip6"] = prefixes.filter(\.address.isIPv6).map(\.description)

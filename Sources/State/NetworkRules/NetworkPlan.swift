@@ -71,6 +71,12 @@ package struct NetworkPlan: Sendable, Equatable {
     package var localMember: NetworkMember
     /// At least the containers that concern this node's routes or firewall, sorted by address.
     package var containers: [PlacedAddress]
+    /// The stable addresses of all services, sorted.
+    package var services: [StableAddress] = []
+    /// The owners and accounts of at least the stable addresses that concern this node's firewall, sorted by address.
+    ///
+    /// While a service has no instance, the firewall judges its stable address as it would an instance's.
+    package var serviceOwners: [PlacedAddress] = []
     /// The VPN clients of all gateways, sorted by name.
     package var vpnClients: [VPNClient] = []
     /// The underlay addresses of all nodes that are outside the private ranges.

@@ -4,6 +4,10 @@ package import ClusterModel
 package struct NetworkSettings: Sendable, Codable, Equatable {
     /// The port at ``gateway`` to which the DNS queries of isolated containers are redirected.
     package static let isolatedDNSPort: UInt16 = 7453
+    /// The ports at ``gateway`` of the DNS servers that each answer one user's or one stack's containers.
+    ///
+    /// They lie above Linux's ephemeral ports.
+    package static let scopedDNSPorts: ClosedRange<UInt16> = 61001...62000
 
     /// The IPv4 range, divided into blocks: the first for the cluster itself, and one for each site.
     ///
@@ -21,6 +25,27 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
 
     /// The default gateway of containers, which is the same on every node.
     package var gateway: IPv4Address { IPv4Address(rawValue: range.address.rawValue + 1) }
+
+    /// The lower half of the first block, which holds ``gateway`` and then ``stableAddresses``.
+    package var stableAddressBlock: IPv4Prefix { IPv4Prefix(range.address, length: blockLength + 1) }
+
+    /// The stable addresses of services.
+    package var stableAddresses: IPv4Range {
+        IPv4Range(IPv4Address(rawValue: gateway.rawValue + 1), stableAddressBlock.last)
+    }
+
+    /// ``stableAddresses`` as networks, for sets that must not include ``gateway``.
+    package var stableAddressPrefixes: [IPPrefix] {
+        (stableAddressBlock.length + 1...31).map { length in
+            IPPrefix(IPv4Prefix(IPv4Address(rawValue: range.address.rawValue + (1 << UInt32(32 - length))), length: length))
+        }
+    }
+
+    /// The stable address at a position; nil if the range is too small for it.
+    package func stableAddress(at index: Int) -> IPv4Address? {
+        guard (0..<stableAddresses.count).contains(index) else { return nil }
+        return IPv4Address(rawValue: stableAddresses.first.rawValue + UInt32(index))
+    }
 
     /// The addresses of VPN clients: the upper half of the first block.
     package var vpnClientRange: IPv4Prefix { IPv4Prefix(block(0).last, length: blockLength + 1).network }
@@ -50,6 +75,13 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
         let offset = UInt32(index) << (32 - blockLength)
         return IPv4Prefix(IPv4Address(rawValue: range.address.rawValue + offset), length: blockLength)
     }
+}
+
+extension NetworkTable {
+    private static let defaultStableAddressCount = NetworkSettings().stableAddresses.count
+
+    /// How many stable addresses there are, or would be with the default range while the network is disabled.
+    package var stableAddressCount: Int { settings?.stableAddresses.count ?? Self.defaultStableAddressCount }
 }
 
 /// The addresses of one site.

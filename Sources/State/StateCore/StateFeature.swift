@@ -141,6 +141,10 @@ package enum StateFeature: Sendable {
     case workerViews
     /// A version of a data set records whether it holds an image.
     case imageFacts
+    /// A service has a stable address, and a freed address is not handed out again at once.
+    case stableAddresses
+    /// A request cancels the checkpoint with which an instance is going to sleep.
+    case sleepCancellation
     /// Services can form stacks.
     case stacks
 
@@ -168,6 +172,7 @@ package enum StateFeature: Sendable {
             .sharedDeadlines:
             11
         case .activeRunCounts, .workEstimates: 11
+        case .stableAddresses, .sleepCancellation: 11
         case .imageFacts: 11
         case .stacks: 11
         }

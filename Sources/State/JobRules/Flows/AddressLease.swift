@@ -72,6 +72,8 @@ extension JobTable {
 
     /// Frees an address, unless a task has used it since its node read the lease.
     mutating func release(_ lease: AddressLease) {
-        if isIdle(lease) { addressLeases.removeAll { $0 == lease } }
+        guard isIdle(lease), let index = addressLeases.firstIndex(of: lease) else { return }
+        addressLeases.remove(at: index)
+        freedAddresses.add(lease.address)
     }
 }

@@ -110,9 +110,16 @@ extension JobChange {
     ) throws(Refusal) {
         let instance = try liveInstance()
         guard purpose != instance.retirement?.purpose else { return }
+        if purpose == nil, instance.retirement?.purpose == .sleep, instance.isStopping, record.isReplaceable,
+            hasRunningContainer, has(.sleepCancellation)
+        {
+            record.flow?.instance?.cancelsSleep = true
+            return
+        }
         guard purpose == .stop || !instance.isStopping && !record.isAsleep else {
             throw Refusal(.stale, "Job \(record.id) is being stopped, or has stopped.")
         }
+        record.flow?.instance?.cancelsSleep = nil
         record.flow?.instance?.retirement = purpose.map {
             .init(purpose: $0, since: instance.retirement?.since ?? time)
         }
@@ -231,13 +238,24 @@ extension JobChange {
         emit(.retired(to: nil))
     }
 
+    /// Lets an instance serve again whose checkpoint for a sleep has been aborted, or had not begun.
+    private mutating func finishCancellingSleep() {
+        if case .checkpoint(true, _, _, _) = record.request { record.request = nil }
+        record.flow?.instance?.cancelsSleep = nil
+        record.flow?.instance?.isStopping = false
+        record.flow?.instance?.retirement = nil
+        emit(.retired(to: nil))
+    }
+
     /// Makes an instance's status consistent with its job's state; this runs after every transition.
     mutating func reconcileInstance() {
+        if record.instance?.cancelsSleep == true, record.state == .running { finishCancellingSleep() }
         guard let instance = record.instance else { return }
         if instance.isStopping, record.state == .running, record.request == nil { sleepFailed() }
         if record.isAsleep, instance.retirement?.purpose == .stop { stopSleepingInstance() }
         guard !hasRunningContainer else { return }
         record.flow?.instance?.readySince = nil
         record.flow?.instance?.isNotAlive = false
+        record.flow?.instance?.cancelsSleep = nil
     }
 }

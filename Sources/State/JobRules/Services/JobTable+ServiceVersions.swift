@@ -125,6 +125,7 @@ extension JobTable {
             created: time
         )
         change.record.flow?.service?.versions.append(version)
+        assignStableAddress(&change, in: cluster)
         if !waits, source.specification.service?.instances != service.specification.service?.instances {
             change.record.flow?.service?.scaledTo = nil
         }
@@ -180,6 +181,7 @@ extension ServiceSettings {
     /// them.
     fileprivate func check() throws(Refusal) {
         try check(instances)
+        guard hasValidAliases else { throw Refusal(.invalid, "The service's aliases or portAliases are not valid.") }
         guard routes.allSatisfy(\.isValid), routes.count <= ServiceRoute.countLimit, routes.isEmpty || port != nil else {
             throw Refusal(
                 .invalid,

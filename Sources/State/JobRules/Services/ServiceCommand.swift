@@ -65,6 +65,7 @@ package enum ServiceCommand: SubsystemCommand {
     case addInstance(service: JobID, index: Int, version: Int, node: NodeID?, time: Timestamp)
     /// Stops routing requests to an instance or, with a nil `purpose`, routes them to it again.
     ///
+    /// If the instance is being checkpointed for a sleep, a nil `purpose` takes effect once its node has aborted that.
     /// `cause` is a message for the instance's history.
     case retireInstance(job: JobID, purpose: InstanceStatus.Retirement.Purpose?, time: Timestamp, cause: String? = nil)
     /// Stops an instance that no longer gets requests, with a checkpoint if it is to sleep.

@@ -76,6 +76,10 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     ///
     /// Dependencies with `on: ready` wait for this.
     package var isReady = false
+    /// The position of the service's stable address in the cluster network, which stays valid if the range changes.
+    ///
+    /// Stored since state format 11.
+    package var addressIndex: Int?
 
     package init() {}
 }
@@ -135,6 +139,10 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     package var lastFailure: String?
     /// When a work space last failed to take its sleep checkpoint, and therefore kept running.
     package var sleepFailed: Timestamp?
+    /// True if a request has arrived during the checkpoint for a sleep, which the node then aborts.
+    ///
+    /// Stored since state format 11.
+    package var cancelsSleep: Bool?
 
     /// Whether it has ever been ready.
     package var wasReady: Bool { firstReady != nil }
@@ -153,6 +161,8 @@ package struct ServiceView: Sendable, Equatable {
 
     /// The effective minimum and maximum number of instances.
     package var bounds: ServiceSettings.Instances { status.scaledTo ?? settings.instances }
+    /// Whether the service scales to zero while it is idle.
+    package var maySleep: Bool { record.maySleep }
     /// Whether the service is being removed, and will end when its last instance has stopped.
     package var isRemoving: Bool { record.request != nil }
     /// The ordinal that the next instance with volumes of its own gets.
@@ -173,6 +183,13 @@ extension JobRecord {
     ///
     /// A work space is not replaceable, because its memory is preserved like a job's.
     package var isReplaceable: Bool { instance != nil && !specification.isWorkspace }
+    /// Whether this is a service that scales to zero while it is idle.
+    package var maySleep: Bool {
+        guard let service, case .range(0, 1...)? = service.scaledTo ?? specification.service?.instances else {
+            return false
+        }
+        return true
+    }
     /// Whether it is an instance that should get requests.
     package var isServing: Bool { instance?.readySince != nil && instance?.retirement == nil && lock == nil }
     /// Whether it is an instance that waits with a checkpoint for the next request.

@@ -14,7 +14,10 @@ extension ClusterState {
         }
         var hosted = leases.map(\.placedAddress)
         var accounts = Set(leases.map(\.account))
+        var owners = Set(leases.map(\.owner))
         for job in jobs(in: .on(node)) {
+            // The names are sent at the assignment, so that they resolve from the container's first moment.
+            if job.specification.network != nil { owners.insert(job.submitter) }
             if let placed = job.placedAddress { hosted.append(placed) }
             if job.specification.isIsolated { accounts.insert(job.shareAccount) }
             if job.instance != nil { topics.insert(.proxies) }
@@ -27,11 +30,12 @@ extension ClusterState {
         guard let member = network.member(node),
             let plan = NetworkPlan(of: node, network, members: [member], containers: hosted)
         else { return topics }
-        topics.formUnion([.members(member.site), .routes(member.site), .publicUnderlays])
-        topics.formUnion(hosted.compactMap(\.owner).map(NetworkTopic.names))
+        topics.formUnion([.members(member.site), .routes(member.site), .publicUnderlays, .stableAddresses])
+        topics.formUnion(owners.map { NetworkTopic.names($0) })
         if isGateway { topics.insert(.migrated) }
         if hosted.contains(where: { $0.isIsolated || access.isEnforced(.privacy) }) { topics.insert(.unisolated) }
         let parties = plan.parties(of: networkPolicy.rules, concerning: hosted, isGateway: isGateway)
+        if !hosted.isEmpty { topics.formUnion(parties.map { NetworkTopic.names(of: $0) }) }
         return topics.union(parties.map(NetworkTopic.party))
     }
 
@@ -93,8 +97,17 @@ extension ClusterState {
             // An address on a manually configured bridge is not routed, but the account's jobs may fetch from it.
             return [NetworkKey(.bridged(job.shareAccount), address): .present]
         }
-        var facts = containerFacts(placed)
-        facts[NetworkKey(.names(job.submitter), address)] = NetworkName(job, at: address).map(NetworkFact.name)
+        let names = job.instance == nil ? [NetworkName(job, at: address)].compactMap(\.self) : []
+        return containerFacts(placed).merging(nameFacts(names)) { $1 }
+    }
+
+    private func nameFacts(_ names: [NetworkName]) -> [NetworkKey: NetworkFact] {
+        var facts: [NetworkKey: NetworkFact] = [:]
+        for name in names {
+            facts[NetworkKey(.names(name.owner), name.address)] = .name(name)
+            guard networkPolicy.rules.contains(where: name.isOpened) else { continue }
+            facts[NetworkKey(.names(of: .job(name.name, of: name.owner)), name.address)] = .name(name)
+        }
         return facts
     }
 
@@ -135,7 +148,11 @@ extension ClusterState {
         if !record.specification.type.isOwnerOnly {
             topics.append(.service(record.specification.name, of: record.submitter))
         }
-        return Dictionary(topics.map { (NetworkKey($0, record.id), .service(endpoints)) }) { $1 }
+        var facts = nameFacts(networkNames(of: service).filter { $0.isRouted || $0.kind == .stableAddress })
+        for topic in topics { facts[NetworkKey(topic, record.id)] = .service(endpoints) }
+        guard let (stable, owner) = balancing(of: service) else { return facts }
+        facts[NetworkKey(.stableAddresses, stable.address)] = .stableAddress(stable)
+        return facts.merging(containerFacts(owner)) { $1 }
     }
 }
 

@@ -43,7 +43,11 @@ extension ClusterState {
             container.site = containers[container.address]?.site
             containers[container.address] = container
         }
-        var plan = NetworkPlan(of: node, network, members: view.members, containers: Array(containers.values))
+        var placed = Array(containers.values)
+        let firstService = placed.partition { network.settings?.stableAddresses.contains($0.address) == true }
+        var plan = NetworkPlan(of: node, network, members: view.members, containers: Array(placed[..<firstService]))
+        plan?.serviceOwners = placed[firstService...].sorted { $0.address < $1.address }
+        plan?.services = view.facts(.stableAddresses).compactMap(\.stableAddress).sorted { $0.address < $1.address }
         plan?.vpnClients = networkPolicy.guests
         plan?.isPrivate = access.isEnforced(.privacy)
         plan?.publicUnderlays = Set(view.addressBlocks(.publicUnderlays).flatMap(\.addresses))

@@ -20,9 +20,10 @@ package struct ConnectionQuery: StateQuery {
     package func answer(in state: ClusterState, for node: NodeID) -> Answer {
         let reported = state.network.attachments.flatMap { [$0.report.underlay] + ($0.report.publicAddresses ?? []) }
         let containers = state.jobs(in: .withOwnAddress).compactMap { $0.shareAccount == account ? $0.address : nil }
+        let services = state.jobs(in: .services).filter { $0.shareAccount == account }.compactMap(state.assignedAddress)
         return Answer(
             nodes: AddressBlock.blocks(of: reported + state.nodes.compactMap(\.numericAddress)),
-            containers: AddressBlock.blocks(of: containers.map { IPAddress($0.address) })
+            containers: AddressBlock.blocks(of: (containers.map(\.address) + services).map { IPAddress($0) })
         )
     }
 

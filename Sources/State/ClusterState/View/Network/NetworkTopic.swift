@@ -26,6 +26,8 @@ struct NetworkTopic: RawRepresentable, Sendable, Hashable, Codable {
     static let unisolated = Self(rawValue: "unisolated")
     /// The containers that have left the site from whose subnet they have their address.
     static let migrated = Self(rawValue: "migrated")
+    /// The stable addresses of all services, with the addresses of their ready instances.
+    static let stableAddresses = Self(rawValue: "stableAddresses")
 
     private static let routesPrefix = "routes/"
 
@@ -45,6 +47,8 @@ struct NetworkTopic: RawRepresentable, Sendable, Hashable, Codable {
     static func bridged(_ account: AccountID) -> Self { Self(rawValue: "bridged/\(account)") }
     /// The DNS names of a user's jobs that have their own addresses.
     static func names(_ owner: UserID) -> Self { Self(rawValue: "names/\(owner)") }
+    /// The DNS names of a job that a firewall rule opens to others.
+    static func names(of job: FirewallRule.Party) -> Self { Self(rawValue: "opened/\(job)") }
     /// The services with routes that are restricted to a site or, with nil, unrestricted.
     static func ingress(_ site: SiteID?) -> Self { Self(rawValue: "ingress/\(site?.rawValue ?? "")") }
     /// A service that its owner's warm functions may call.
@@ -53,7 +57,7 @@ struct NetworkTopic: RawRepresentable, Sendable, Hashable, Codable {
     /// Whether the topic lists other nodes' containers for routes or isolation, which the kernel keeps over a restart.
     var isRouting: Bool {
         if case .account = FirewallRule.Party(rawValue) { return true }
-        return self == .unisolated || rawValue.hasPrefix(Self.routesPrefix)
+        return self == .unisolated || self == .stableAddresses || rawValue.hasPrefix(Self.routesPrefix)
     }
 }
 
@@ -72,6 +76,7 @@ indirect enum NetworkFact: Sendable, Codable, Equatable {
     case container(PlacedAddress)
     case name(NetworkName)
     case service(ServiceEndpoints)
+    case stableAddress(StableAddress)
 }
 
 /// The place of a fact.

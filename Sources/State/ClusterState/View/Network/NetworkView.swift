@@ -100,5 +100,6 @@ package struct NetworkViewChanges: Sendable, Codable, Equatable {
 
 extension NetworkFact {
     var container: PlacedAddress? { if case .container(let container) = self { container } else { nil } }
+    var stableAddress: StableAddress? { if case .stableAddress(let address) = self { address } else { nil } }
     var service: ServiceEndpoints? { if case .service(let service) = self { service } else { nil } }
 }
