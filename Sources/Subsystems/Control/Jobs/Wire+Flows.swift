@@ -8,7 +8,7 @@ extension JobRecord {
     /// Adds the job's parent and the progress of its children to a summary.
     func addFlow(to summary: inout WireJobSummary) {
         summary.parentID = parent?.rawValue ?? ""
-        if specification.service != nil {
+        if specification.service != nil || stack != nil {
             summary.kind = "service"
             summary.state = displayState.rawValue
             // Clients recognize a record without a container by the presence of `counts`.
