@@ -149,6 +149,35 @@ package nonisolated struct WireService: @unchecked Sendable {
   /// Clears the value of `delivery`. Subsequent reads from it will return its default value.
   package mutating func clearDelivery() {_uniqueStorage()._delivery = nil}
 
+  /// that the service belongs to
+  package var stack: String {
+    get {_storage._stack}
+    set {_uniqueStorage()._stack = newValue}
+  }
+
+  /// it describes a whole stack, with the sums of its services' counts
+  package var isStack: Bool {
+    get {_storage._isStack}
+    set {_uniqueStorage()._isStack = newValue}
+  }
+
+  /// of a stack, dependencies first; these two are left out of lists
+  package var services: [WireService] {
+    get {_storage._services}
+    set {_uniqueStorage()._services = newValue}
+  }
+
+  package var steps: [WireService.Step] {
+    get {_storage._steps}
+    set {_uniqueStorage()._steps = newValue}
+  }
+
+  /// that serve its routes and keep its access log; left out of lists
+  package var ingressNodes: [String] {
+    get {_storage._ingressNodes}
+    set {_uniqueStorage()._ingressNodes = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated struct Instance: Sendable {
@@ -211,6 +240,32 @@ package nonisolated struct WireService: @unchecked Sendable {
     /// the first build of the branch that the service follows has not succeeded
     package var awaitsImage: Bool = false
 
+    /// of a stack: the version of each service, as "web@3"
+    package var services: [String] = []
+
+    package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    package init() {}
+  }
+
+  /// A job that runs once in each update of a stack.
+  package nonisolated struct Step: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    package var id: String = String()
+
+    /// "shop-migrate"
+    package var name: String = String()
+
+    /// of its job, as are the other fields
+    package var state: String = String()
+
+    package var message: String = String()
+
+    package var node: String = String()
+
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
     package init() {}
@@ -265,6 +320,12 @@ package nonisolated struct WireServiceApplyRequest: Sendable {
   /// also with a missing path, or an image whose digest cannot be found
   package var allowInfeasible: Bool = false
 
+  /// replaces the name in a stack file
+  package var stack: String = String()
+
+  /// removes the stack's services that are not in the file
+  package var prune: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -292,10 +353,16 @@ package nonisolated struct WireServiceApplyReply: Sendable {
   /// created, updated, unchanged
   package var change: String = String()
 
-  /// top-level keys of the file
+  /// top-level keys of the file; for a stack, its members and "volumes"
   package var changedKeys: [String] = []
 
   package var warnings: [String] = []
+
+  /// for a stack, one for each service of the file
+  package var parts: [WireServiceApplyReply] = []
+
+  /// that a stack creates or enlarges, as "shop-pg (1 GiB)"
+  package var newVolumes: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -322,6 +389,9 @@ package nonisolated struct WireServiceListReply: Sendable {
   /// by name
   package var services: [WireService] = []
 
+  /// by name
+  package var stacks: [WireService] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -332,7 +402,7 @@ package nonisolated struct WireServiceShowRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// name or ID
+  /// name or ID, also of a stack
   package var service: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -371,6 +441,7 @@ package nonisolated struct WireServiceChangeRequest: Sendable {
 
   package var change: WireServiceChangeRequest.OneOf_Change? = nil
 
+  /// for a stack, equal bounds that multiply the counts of its file
   package var scale: WireServiceChangeRequest.Bounds {
     get {
       if case .scale(let v)? = change {return v}
@@ -415,6 +486,7 @@ package nonisolated struct WireServiceChangeRequest: Sendable {
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated enum OneOf_Change: Equatable, Sendable {
+    /// for a stack, equal bounds that multiply the counts of its file
     case scale(WireServiceChangeRequest.Bounds)
     case restart(Bool)
     /// 0: the stable version, or the one before it
@@ -472,13 +544,155 @@ package nonisolated struct WireRouteCertificateReply: Sendable {
   package init() {}
 }
 
+package nonisolated struct WireRouteLoginRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// of the route
+  package var host: String = String()
+
+  /// of a session or token
+  package var keyHash: String = String()
+
+  /// between agents
+  package var lineage: UInt64 = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireRouteLoginReply: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// who holds the key; empty if it is not valid
+  package var user: String = String()
+
+  /// of the services at that host name; empty if none admits the user
+  package var owner: String = String()
+
+  /// of the routes that admit the user
+  package var paths: [String] = []
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireRouteSession: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// NAME=VALUE for the header Cookie; valid for at most 12 hours
+  package var cookie: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireAccessLogRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// ID
+  package var service: String = String()
+
+  /// one of the service's ingress_nodes
+  package var node: String = String()
+
+  /// 0: all that is kept
+  package var tailLines: UInt32 = 0
+
+  /// from the previous reply, in place of tail_lines
+  package var position: UInt64 {
+    get {_position ?? 0}
+    set {_position = newValue}
+  }
+  /// Returns true if `position` has been explicitly set.
+  package var hasPosition: Bool {self._position != nil}
+  /// Clears the value of `position`. Subsequent reads from it will return its default value.
+  package mutating func clearPosition() {self._position = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _position: UInt64? = nil
+}
+
+package nonisolated struct WireAccessLogReply: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// oldest first
+  package var entries: [WireAccessLogEntry] = []
+
+  /// where the next request continues
+  package var position: UInt64 = 0
+
+  /// more entries are stored already
+  package var isPartial: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// One request, or one connection to a TCP route.
+package nonisolated struct WireAccessLogEntry: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// when it ended
+  package var timeUnixSeconds: Double = 0
+
+  package var node: String = String()
+
+  /// IP address
+  package var client: String = String()
+
+  /// who has signed in
+  package var user: String = String()
+
+  /// or TCP
+  package var method: String = String()
+
+  package var host: String = String()
+
+  /// without the query, at most 400 bytes; the port for TCP
+  package var path: String = String()
+
+  /// for TCP, 403 if the address is refused, and otherwise 0
+  package var status: UInt32 = 0
+
+  /// sent to the client
+  package var bytes: UInt64 = 0
+
+  package var seconds: Double = 0
+
+  /// ID of the job; empty if the proxy answered
+  package var instance: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Service"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}message\0\u{1}desired\0\u{1}ready\0\u{1}minimum\0\u{1}maximum\0\u{3}every_node\0\u{3}target_version\0\u{3}stable_version\0\u{3}guarantee_vcpus\0\u{1}routes\0\u{3}is_settled\0\u{3}scaling_limit\0\u{1}instances\0\u{1}versions\0\u{1}load\0\u{1}delivery\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}message\0\u{1}desired\0\u{1}ready\0\u{1}minimum\0\u{1}maximum\0\u{3}every_node\0\u{3}target_version\0\u{3}stable_version\0\u{3}guarantee_vcpus\0\u{1}routes\0\u{3}is_settled\0\u{3}scaling_limit\0\u{1}instances\0\u{1}versions\0\u{1}load\0\u{1}delivery\0\u{1}stack\0\u{3}is_stack\0\u{1}services\0\u{1}steps\0\u{4}\u{10}ingress_nodes\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -501,6 +715,11 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
     var _versions: [WireService.Version] = []
     var _load: WireService.Load? = nil
     var _delivery: WireDelivery? = nil
+    var _stack: String = String()
+    var _isStack: Bool = false
+    var _services: [WireService] = []
+    var _steps: [WireService.Step] = []
+    var _ingressNodes: [String] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -531,6 +750,11 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
       _versions = source._versions
       _load = source._load
       _delivery = source._delivery
+      _stack = source._stack
+      _isStack = source._isStack
+      _services = source._services
+      _steps = source._steps
+      _ingressNodes = source._ingressNodes
     }
   }
 
@@ -569,6 +793,11 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
         case 18: try { try decoder.decodeRepeatedMessageField(value: &_storage._versions) }()
         case 19: try { try decoder.decodeSingularMessageField(value: &_storage._load) }()
         case 20: try { try decoder.decodeSingularMessageField(value: &_storage._delivery) }()
+        case 21: try { try decoder.decodeSingularStringField(value: &_storage._stack) }()
+        case 22: try { try decoder.decodeSingularBoolField(value: &_storage._isStack) }()
+        case 23: try { try decoder.decodeRepeatedMessageField(value: &_storage._services) }()
+        case 24: try { try decoder.decodeRepeatedMessageField(value: &_storage._steps) }()
+        case 40: try { try decoder.decodeRepeatedStringField(value: &_storage._ingressNodes) }()
         default: break
         }
       }
@@ -641,6 +870,21 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
       try { if let v = _storage._delivery {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
       } }()
+      if !_storage._stack.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._stack, fieldNumber: 21)
+      }
+      if _storage._isStack != false {
+        try visitor.visitSingularBoolField(value: _storage._isStack, fieldNumber: 22)
+      }
+      if !_storage._services.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._services, fieldNumber: 23)
+      }
+      if !_storage._steps.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._steps, fieldNumber: 24)
+      }
+      if !_storage._ingressNodes.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._ingressNodes, fieldNumber: 40)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -670,6 +914,11 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
         if _storage._versions != rhs_storage._versions {return false}
         if _storage._load != rhs_storage._load {return false}
         if _storage._delivery != rhs_storage._delivery {return false}
+        if _storage._stack != rhs_storage._stack {return false}
+        if _storage._isStack != rhs_storage._isStack {return false}
+        if _storage._services != rhs_storage._services {return false}
+        if _storage._steps != rhs_storage._steps {return false}
+        if _storage._ingressNodes != rhs_storage._ingressNodes {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -751,7 +1000,7 @@ nonisolated extension WireService.Instance: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireService.Version: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireService.protoMessageName + ".Version"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{1}image\0\u{3}created_by\0\u{3}created_unix_seconds\0\u{1}cause\0\u{1}secret\0\u{1}failure\0\u{1}commit\0\u{3}awaits_image\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{1}image\0\u{3}created_by\0\u{3}created_unix_seconds\0\u{1}cause\0\u{1}secret\0\u{1}failure\0\u{1}commit\0\u{3}awaits_image\0\u{1}services\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -768,6 +1017,7 @@ nonisolated extension WireService.Version: SwiftProtobuf.Message, SwiftProtobuf.
       case 7: try { try decoder.decodeSingularStringField(value: &self.failure) }()
       case 8: try { try decoder.decodeSingularStringField(value: &self.commit) }()
       case 9: try { try decoder.decodeSingularBoolField(value: &self.awaitsImage) }()
+      case 10: try { try decoder.decodeRepeatedStringField(value: &self.services) }()
       default: break
       }
     }
@@ -801,6 +1051,9 @@ nonisolated extension WireService.Version: SwiftProtobuf.Message, SwiftProtobuf.
     if self.awaitsImage != false {
       try visitor.visitSingularBoolField(value: self.awaitsImage, fieldNumber: 9)
     }
+    if !self.services.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.services, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -814,6 +1067,57 @@ nonisolated extension WireService.Version: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.failure != rhs.failure {return false}
     if lhs.commit != rhs.commit {return false}
     if lhs.awaitsImage != rhs.awaitsImage {return false}
+    if lhs.services != rhs.services {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireService.Step: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = WireService.protoMessageName + ".Step"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}state\0\u{1}message\0\u{1}node\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.id) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.state) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.message) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.node) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.id.isEmpty {
+      try visitor.visitSingularStringField(value: self.id, fieldNumber: 1)
+    }
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
+    }
+    if !self.state.isEmpty {
+      try visitor.visitSingularStringField(value: self.state, fieldNumber: 3)
+    }
+    if !self.message.isEmpty {
+      try visitor.visitSingularStringField(value: self.message, fieldNumber: 4)
+    }
+    if !self.node.isEmpty {
+      try visitor.visitSingularStringField(value: self.node, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireService.Step, rhs: WireService.Step) -> Bool {
+    if lhs.id != rhs.id {return false}
+    if lhs.name != rhs.name {return false}
+    if lhs.state != rhs.state {return false}
+    if lhs.message != rhs.message {return false}
+    if lhs.node != rhs.node {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -881,7 +1185,7 @@ nonisolated extension WireService.Load: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireServiceApplyRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ServiceApplyRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}document\0\u{3}allow_infeasible\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}document\0\u{3}allow_infeasible\0\u{1}stack\0\u{1}prune\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -891,6 +1195,8 @@ nonisolated extension WireServiceApplyRequest: SwiftProtobuf.Message, SwiftProto
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._document) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self.allowInfeasible) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.stack) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.prune) }()
       default: break
       }
     }
@@ -907,12 +1213,20 @@ nonisolated extension WireServiceApplyRequest: SwiftProtobuf.Message, SwiftProto
     if self.allowInfeasible != false {
       try visitor.visitSingularBoolField(value: self.allowInfeasible, fieldNumber: 2)
     }
+    if !self.stack.isEmpty {
+      try visitor.visitSingularStringField(value: self.stack, fieldNumber: 3)
+    }
+    if self.prune != false {
+      try visitor.visitSingularBoolField(value: self.prune, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireServiceApplyRequest, rhs: WireServiceApplyRequest) -> Bool {
     if lhs._document != rhs._document {return false}
     if lhs.allowInfeasible != rhs.allowInfeasible {return false}
+    if lhs.stack != rhs.stack {return false}
+    if lhs.prune != rhs.prune {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -920,7 +1234,7 @@ nonisolated extension WireServiceApplyRequest: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension WireServiceApplyReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ServiceApplyReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}service\0\u{1}version\0\u{1}change\0\u{3}changed_keys\0\u{1}warnings\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}service\0\u{1}version\0\u{1}change\0\u{3}changed_keys\0\u{1}warnings\0\u{1}parts\0\u{3}new_volumes\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -933,6 +1247,8 @@ nonisolated extension WireServiceApplyReply: SwiftProtobuf.Message, SwiftProtobu
       case 3: try { try decoder.decodeSingularStringField(value: &self.change) }()
       case 4: try { try decoder.decodeRepeatedStringField(value: &self.changedKeys) }()
       case 5: try { try decoder.decodeRepeatedStringField(value: &self.warnings) }()
+      case 6: try { try decoder.decodeRepeatedMessageField(value: &self.parts) }()
+      case 7: try { try decoder.decodeRepeatedStringField(value: &self.newVolumes) }()
       default: break
       }
     }
@@ -958,6 +1274,12 @@ nonisolated extension WireServiceApplyReply: SwiftProtobuf.Message, SwiftProtobu
     if !self.warnings.isEmpty {
       try visitor.visitRepeatedStringField(value: self.warnings, fieldNumber: 5)
     }
+    if !self.parts.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.parts, fieldNumber: 6)
+    }
+    if !self.newVolumes.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.newVolumes, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -967,6 +1289,8 @@ nonisolated extension WireServiceApplyReply: SwiftProtobuf.Message, SwiftProtobu
     if lhs.change != rhs.change {return false}
     if lhs.changedKeys != rhs.changedKeys {return false}
     if lhs.warnings != rhs.warnings {return false}
+    if lhs.parts != rhs.parts {return false}
+    if lhs.newVolumes != rhs.newVolumes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -993,7 +1317,7 @@ nonisolated extension WireServiceListRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireServiceListReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ServiceListReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}services\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}services\0\u{1}stacks\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1002,6 +1326,7 @@ nonisolated extension WireServiceListReply: SwiftProtobuf.Message, SwiftProtobuf
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.services) }()
+      case 2: try { try decoder.decodeRepeatedMessageField(value: &self.stacks) }()
       default: break
       }
     }
@@ -1011,11 +1336,15 @@ nonisolated extension WireServiceListReply: SwiftProtobuf.Message, SwiftProtobuf
     if !self.services.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.services, fieldNumber: 1)
     }
+    if !self.stacks.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.stacks, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireServiceListReply, rhs: WireServiceListReply) -> Bool {
     if lhs.services != rhs.services {return false}
+    if lhs.stacks != rhs.stacks {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1288,6 +1617,285 @@ nonisolated extension WireRouteCertificateReply: SwiftProtobuf.Message, SwiftPro
 
   package static func ==(lhs: WireRouteCertificateReply, rhs: WireRouteCertificateReply) -> Bool {
     if lhs.pem != rhs.pem {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireRouteLoginRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".RouteLoginRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}host\0\u{3}key_hash\0\u{1}lineage\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.host) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.keyHash) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.lineage) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.host.isEmpty {
+      try visitor.visitSingularStringField(value: self.host, fieldNumber: 1)
+    }
+    if !self.keyHash.isEmpty {
+      try visitor.visitSingularStringField(value: self.keyHash, fieldNumber: 2)
+    }
+    if self.lineage != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lineage, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireRouteLoginRequest, rhs: WireRouteLoginRequest) -> Bool {
+    if lhs.host != rhs.host {return false}
+    if lhs.keyHash != rhs.keyHash {return false}
+    if lhs.lineage != rhs.lineage {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireRouteLoginReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".RouteLoginReply"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}owner\0\u{1}paths\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.user) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.owner) }()
+      case 3: try { try decoder.decodeRepeatedStringField(value: &self.paths) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.user.isEmpty {
+      try visitor.visitSingularStringField(value: self.user, fieldNumber: 1)
+    }
+    if !self.owner.isEmpty {
+      try visitor.visitSingularStringField(value: self.owner, fieldNumber: 2)
+    }
+    if !self.paths.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.paths, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireRouteLoginReply, rhs: WireRouteLoginReply) -> Bool {
+    if lhs.user != rhs.user {return false}
+    if lhs.owner != rhs.owner {return false}
+    if lhs.paths != rhs.paths {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireRouteSession: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".RouteSession"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}cookie\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.cookie) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.cookie.isEmpty {
+      try visitor.visitSingularStringField(value: self.cookie, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireRouteSession, rhs: WireRouteSession) -> Bool {
+    if lhs.cookie != rhs.cookie {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessLogRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessLogRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}service\0\u{1}node\0\u{3}tail_lines\0\u{1}position\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.service) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.node) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.tailLines) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self._position) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.service.isEmpty {
+      try visitor.visitSingularStringField(value: self.service, fieldNumber: 1)
+    }
+    if !self.node.isEmpty {
+      try visitor.visitSingularStringField(value: self.node, fieldNumber: 2)
+    }
+    if self.tailLines != 0 {
+      try visitor.visitSingularUInt32Field(value: self.tailLines, fieldNumber: 3)
+    }
+    try { if let v = self._position {
+      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 4)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessLogRequest, rhs: WireAccessLogRequest) -> Bool {
+    if lhs.service != rhs.service {return false}
+    if lhs.node != rhs.node {return false}
+    if lhs.tailLines != rhs.tailLines {return false}
+    if lhs._position != rhs._position {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessLogReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessLogReply"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}entries\0\u{1}position\0\u{3}is_partial\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.entries) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.position) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isPartial) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.entries.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.entries, fieldNumber: 1)
+    }
+    if self.position != 0 {
+      try visitor.visitSingularUInt64Field(value: self.position, fieldNumber: 2)
+    }
+    if self.isPartial != false {
+      try visitor.visitSingularBoolField(value: self.isPartial, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessLogReply, rhs: WireAccessLogReply) -> Bool {
+    if lhs.entries != rhs.entries {return false}
+    if lhs.position != rhs.position {return false}
+    if lhs.isPartial != rhs.isPartial {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireAccessLogEntry: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".AccessLogEntry"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{1}node\0\u{1}client\0\u{1}user\0\u{1}method\0\u{1}host\0\u{1}path\0\u{1}status\0\u{1}bytes\0\u{1}seconds\0\u{1}instance\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularDoubleField(value: &self.timeUnixSeconds) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.node) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.client) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.user) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.method) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.host) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self.path) }()
+      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.status) }()
+      case 9: try { try decoder.decodeSingularUInt64Field(value: &self.bytes) }()
+      case 10: try { try decoder.decodeSingularDoubleField(value: &self.seconds) }()
+      case 11: try { try decoder.decodeSingularStringField(value: &self.instance) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.timeUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.timeUnixSeconds, fieldNumber: 1)
+    }
+    if !self.node.isEmpty {
+      try visitor.visitSingularStringField(value: self.node, fieldNumber: 2)
+    }
+    if !self.client.isEmpty {
+      try visitor.visitSingularStringField(value: self.client, fieldNumber: 3)
+    }
+    if !self.user.isEmpty {
+      try visitor.visitSingularStringField(value: self.user, fieldNumber: 4)
+    }
+    if !self.method.isEmpty {
+      try visitor.visitSingularStringField(value: self.method, fieldNumber: 5)
+    }
+    if !self.host.isEmpty {
+      try visitor.visitSingularStringField(value: self.host, fieldNumber: 6)
+    }
+    if !self.path.isEmpty {
+      try visitor.visitSingularStringField(value: self.path, fieldNumber: 7)
+    }
+    if self.status != 0 {
+      try visitor.visitSingularUInt32Field(value: self.status, fieldNumber: 8)
+    }
+    if self.bytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.bytes, fieldNumber: 9)
+    }
+    if self.seconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.seconds, fieldNumber: 10)
+    }
+    if !self.instance.isEmpty {
+      try visitor.visitSingularStringField(value: self.instance, fieldNumber: 11)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireAccessLogEntry, rhs: WireAccessLogEntry) -> Bool {
+    if lhs.timeUnixSeconds != rhs.timeUnixSeconds {return false}
+    if lhs.node != rhs.node {return false}
+    if lhs.client != rhs.client {return false}
+    if lhs.user != rhs.user {return false}
+    if lhs.method != rhs.method {return false}
+    if lhs.host != rhs.host {return false}
+    if lhs.path != rhs.path {return false}
+    if lhs.status != rhs.status {return false}
+    if lhs.bytes != rhs.bytes {return false}
+    if lhs.seconds != rhs.seconds {return false}
+    if lhs.instance != rhs.instance {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -145,6 +145,11 @@ package nonisolated struct WireJobFileOptions: Sendable {
   /// only for a conversion
   package var asServices: Bool = false
 
+  /// these two as the options of `godwit service apply`
+  package var stack: String = String()
+
+  package var prune: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -168,7 +173,7 @@ package nonisolated struct WireServiceResults: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// one for each service of the file
+  /// one for each service of the file, and then one for its stack
   package var results: [WireServiceApplyReply] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -459,7 +464,7 @@ nonisolated extension WireSession: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension WireJobFileOptions: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobFileOptions"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}file_name\0\u{1}folder\0\u{3}allow_infeasible\0\u{3}utc_offset_minutes\0\u{1}image\0\u{1}accept\0\u{1}volume\0\u{1}sbatch\0\u{1}qsub\0\u{1}argument\0\u{3}unix_user\0\u{3}as_services\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}file_name\0\u{1}folder\0\u{3}allow_infeasible\0\u{3}utc_offset_minutes\0\u{1}image\0\u{1}accept\0\u{1}volume\0\u{1}sbatch\0\u{1}qsub\0\u{1}argument\0\u{3}unix_user\0\u{3}as_services\0\u{1}stack\0\u{1}prune\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -479,6 +484,8 @@ nonisolated extension WireJobFileOptions: SwiftProtobuf.Message, SwiftProtobuf._
       case 10: try { try decoder.decodeRepeatedStringField(value: &self.argument) }()
       case 11: try { try decoder.decodeSingularStringField(value: &self.unixUser) }()
       case 12: try { try decoder.decodeSingularBoolField(value: &self.asServices) }()
+      case 13: try { try decoder.decodeSingularStringField(value: &self.stack) }()
+      case 14: try { try decoder.decodeSingularBoolField(value: &self.prune) }()
       default: break
       }
     }
@@ -521,6 +528,12 @@ nonisolated extension WireJobFileOptions: SwiftProtobuf.Message, SwiftProtobuf._
     if self.asServices != false {
       try visitor.visitSingularBoolField(value: self.asServices, fieldNumber: 12)
     }
+    if !self.stack.isEmpty {
+      try visitor.visitSingularStringField(value: self.stack, fieldNumber: 13)
+    }
+    if self.prune != false {
+      try visitor.visitSingularBoolField(value: self.prune, fieldNumber: 14)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -537,6 +550,8 @@ nonisolated extension WireJobFileOptions: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.argument != rhs.argument {return false}
     if lhs.unixUser != rhs.unixUser {return false}
     if lhs.asServices != rhs.asServices {return false}
+    if lhs.stack != rhs.stack {return false}
+    if lhs.prune != rhs.prune {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

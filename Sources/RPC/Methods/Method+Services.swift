@@ -61,6 +61,31 @@ extension Method<WireServiceChangeRequest, WireServiceReply> {
     )
 }
 
+extension Method<WireAccessLogRequest, WireAccessLogReply> {
+    /// Reads a part of a service's access log on one ingress node.
+    package static let serviceAccessLog = Self(
+        .serviceAccessLog,
+        routing: .namedNode(elseHere: false),
+        permission: .user(.submit),
+        on: .ownJob,
+        minimumFormat: 11,
+        subject: { MethodSubject($0.node) },
+        idempotentForm: { $0 }
+    )
+}
+
+extension Method<WireRouteLoginRequest, WireRouteLoginReply> {
+    /// Checks that a route of a host name admits one of the caller's sessions or tokens.
+    package static let routeLogin = Self(
+        .routeLogin,
+        routing: .leaderOrLocal,
+        permission: .user(.read),
+        on: .ownResource,
+        minimumFormat: 11,
+        idempotentForm: { $0 }
+    )
+}
+
 extension Method<WireAccessClaimRequest, WireAccessReply> {
     /// Grants or revokes the use of a host name or ports in users' service routes.
     package static let accessClaim = Self(.accessClaim, routing: .leader, permission: .user(.admin), minimumFormat: 10)
