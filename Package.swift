@@ -169,7 +169,7 @@ let layers: [[Target]] = [
         "Runtime",
         shared: ["ClusterModel", "Waiting"],
         [
-            module("ACME", ["LinuxSystem", "HTTPClient", "TLS"]),
+            module("ACME", ["LinuxSystem", "TLS"]),
             module("HTTPServer", ["TLS", http, lifecycle, nio]),
             module("Telemetry", [logging, metrics]),
             module(

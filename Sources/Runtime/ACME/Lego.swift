@@ -1,5 +1,5 @@
 package import ClusterModel
-package import LinuxSystem
+import LinuxSystem
 package import TLS
 
 /// Gets certificates from an ACME server.

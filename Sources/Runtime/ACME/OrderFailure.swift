@@ -1,4 +1,4 @@
-import HTTPClient
+import ClusterModel
 import LinuxSystem
 
 /// Why no certificate was issued.
@@ -20,7 +20,8 @@ package struct OrderFailure: Error, Sendable, Equatable, CustomStringConvertible
 
     /// Takes the cause from lego's log, where it follows the last line about progress.
     init(log: String, hiding credentials: [String]) {
-        let lines = log.split(whereSeparator: \.isNewline)
+        let hidden = credentials.filter { $0.count >= 6 }.reduce(log) { $0.replacing($1, with: "[hidden]") }
+        let lines = hidden.split(whereSeparator: \.isNewline)
         let progress = lines.lastIndex { $0.dropFirst(Self.timeWidth).hasPrefix("[INFO] ") }
         let cause = lines[(progress.map { $0 + 1 } ?? 0)...].map { line in
             line.prefix(4).allSatisfy(\.isNumber) ? line.dropFirst(Self.timeWidth) : line
@@ -28,10 +29,17 @@ package struct OrderFailure: Error, Sendable, Equatable, CustomStringConvertible
         if let mark = cause.firstRange(of: "urn:ietf:params:acme:error:") {
             let answer = String(cause[mark.upperBound...]).replacing(" :: ", with: ": ")
             let type = String(answer.prefix(while: \.isLetter))
-            self.init("the CA answered \(printable(answer, hiding: credentials))", errorType: type)
+            self.init("the CA answered \(Self.shortLine(answer))", errorType: type)
         } else {
-            self.init(cause.isEmpty ? "lego failed without a message" : printable(cause, hiding: credentials))
+            self.init(cause.isEmpty ? "lego failed without a message" : Self.shortLine(cause))
         }
+    }
+
+    /// The CA quotes what the host has answered, so the text is not trusted.
+    private static func shortLine(_ text: String) -> String {
+        let words = text.unicodeScalars.split { $0.isControl || $0 == " " }
+        let line = words.map { String(String.UnicodeScalarView($0)) }.joined(separator: " ").unicodeScalars
+        return String(String.UnicodeScalarView(line.prefix(300))) + (line.count > 300 ? "..." : "")
     }
 
     /// The length of `2027/01/04 01:16:15 `, with which lego begins a line.
@@ -43,7 +51,7 @@ package struct OrderFailure: Error, Sendable, Equatable, CustomStringConvertible
             let name = String(variable.prefix { $0 != "=" })
             guard ["KEY", "SECRET", "TOKEN", "PASS", "HMAC"].contains(where: { name.contains($0) }) else { return nil }
             let value = String(variable.dropFirst(name.count + 1))
-            return name.hasSuffix("_FILE") ? (try? FileSystem.readText(value, limit: 1 << 16)).map(trimmed) : value
+            return name.hasSuffix("_FILE") ? (try? FileSystem.readLine(value)) : value
         }
     }
 }
