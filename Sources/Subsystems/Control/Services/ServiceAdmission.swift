@@ -43,6 +43,7 @@ struct ServiceAdmission {
         }
         try existing?.record.requireMembership(file.stack)
         let projectWarning = try existing.flatMap { try Self.checkProject(of: file, replacing: $0) }
+        if let existing, !existing.isRemoving { try Self.requireSameStorage(in: file, as: existing.record.specification) }
         try handler.requireAllowedRoutes(file.service?.routes ?? [], of: owner, call, state)
         var entry: AdmissionChain.Entry = isPlan ? .plan : .submission
         if file.stack != nil { entry.stateWithVolumes = state }
@@ -130,6 +131,18 @@ struct ServiceAdmission {
             if let image = extra.image { result.extraContainers[index].image = try await pinned(image) }
         }
         return result
+    }
+
+    /// Refuses a converted file that has a volume where its service has a folder of the node, which holds its data.
+    private static func requireSameStorage(in file: JobSpecification, as running: JobSpecification) throws {
+        let targets = (file.volumes + file.instanceVolumes).map(\.target)
+        guard file.project != nil, let mount = running.mounts.first(where: { targets.contains($0.target) }) else { return }
+        throw RPCFailure(
+            .conflict,
+            "service '\(file.name)' has the node's folder \(mount.source) at \(mount.target), and this file would put a "
+                + "volume there; to keep the folder, write its absolute path in the file or name it with --volume, "
+                + "and otherwise run `godwit service remove \(file.name)` first"
+        )
     }
 
     private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
