@@ -42,19 +42,16 @@ extension ComposeService {
             if path.hasPrefix("~/"), let home = draft.submitter.environment("HOME") { path = home + path.dropFirst() }
             guard !path.isEmpty else { return file.reportInvalid("a path") }
             path = absolute(path, from: draft.submitter.fileFolder)
-            // An untrusted compose file could name the user's private keys, so uploads from outside its folder need
-            // consent.
-            let isInProjectFolder = path.hasPrefix(draft.submitter.fileFolder + "/")
             let encryptionNote = isSecret ? ", not encrypted (unlike an external secret)" : ""
-            file.remark(isInProjectFolder ? nil : .files, "\(path) is sent to the cluster\(encryptionNote)")
+            file.remark(draft.isBesideFile(path) ? nil : .files, "\(path) is sent to the cluster\(encryptionNote)")
             return .from(path)
         }
         if !isSecret, let content = definition["content"].flatMap(segments)?.text { return .text(content) }
         var name: String?
-        if let field = definition["environment"], let variable = text(field) {
-            if !isSecret, let value = draft.submitter.environment(variable) { return .text(value) }
+        if let field = definition["environment"], let written = text(field) {
+            if !isSecret, let value = variable(written) { return .text(value) }
             // The value of a secret stays out of the job.
-            name = variable
+            name = written
         } else if let external = definition["external"], external.node.scalar == nil || external.flag == true {
             name = (external.node.scalar == nil ? external : definition)["name"].flatMap(text) ?? definition.key
         }

@@ -1,56 +1,153 @@
 import JobModel
 
-// Converts ports, health checks and dependencies when a Compose service is deployed as a Godwit service.
+// Converts names, ports, health checks and dependencies when a Compose service is deployed as part of a stack.
 extension ComposeService {
     static let unsupportedServiceKeys = [
         UnsupportedKeys("networks links", nil, "all services share the cluster's network, and find each other by name"),
-        UnsupportedKeys("network_mode aliases ipv4_address ipv6_address", .network, RemarkText.ownAddress),
-        UnsupportedKeys("container_name", nil, "other services find it by the name of the service"),
+        UnsupportedKeys("network_mode ipv4_address ipv6_address", .network, RemarkText.ownAddress),
+        UnsupportedKeys("domainname extra_hosts dns dns_search external_links", .network, RemarkText.ownNames),
         UnsupportedKeys("restart_policy", nil, RemarkText.restarts),
         UnsupportedKeys("update_config rollback_config", nil, RemarkText.updates),
-        UnsupportedKeys(
-            "start_interval app_protocol ports.name ports.mode depends_on.required",
-            nil,
-            RemarkText.bookkeeping
-        ),
-        UnsupportedKeys("profiles", .start, "the service runs regardless of its profiles"),
+        UnsupportedKeys("start_interval app_protocol ports.name ports.mode", nil, RemarkText.bookkeeping),
     ]
+
+    /// Words in the names of services that usually do one task and end.
+    private static let oneTimeWords = """
+        migrate migration migrations migrator seed seeder init initdb setup bootstrap fixtures createbuckets collectstatic
+        """.fields
 
     /// The name that Compose gives the project.
     func projectName(of root: Field) -> String {
         let names = [
-            draft.submitter.environment("COMPOSE_PROJECT_NAME"), root["name"].flatMap(segments)?.text,
+            draft.submitter.stackName, variable("COMPOSE_PROJECT_NAME"),
+            root.node["name"]?.scalar == nil ? nil : root["name"].flatMap(segments)?.text,
             absolute(draft.submitter.fileFolder, from: "/").parts(between: "/").last,
         ]
         return names.compactMap(\.self).first { !$0.isEmpty }?.lowercased() ?? "default"
     }
 
-    func read(service: Field) {
-        if label(from: service.key) != service.key.lowercased() {
-            draft.remark(
-                service.line,
-                service.path,
-                .network,
-                "other services must call it \(label(from: service.key))"
-            )
+    /// Whether a service has no profile, or one that `COMPOSE_PROFILES` names.
+    func isEnabled(_ service: Field) -> Bool {
+        guard service.node["profiles"] != nil, let field = service["profiles"], case let profiles = field.texts,
+            !profiles.isEmpty
+        else { return true }
+        let active = (variable("COMPOSE_PROFILES") ?? "").replacing(",", with: " ").fields
+        if active.contains("*") || profiles.contains(where: active.contains) { return true }
+        field.remark(nil, "the service is left out, because COMPOSE_PROFILES names none of these")
+        return false
+    }
+
+    // MARK: Services that end
+
+    /// Whether the file shows that a service runs to completion.
+    func runsOnce(_ service: Field, among services: [Field]) -> Bool {
+        let conditions = services.compactMap { $0.node["depends_on"]?[service.key]?["condition"]?.scalar }
+        return conditions.contains("service_completed_successfully")
+            || ["no", "false", "none"].contains(restartPolicy(of: service)) && mayEnd(service, among: services)
+    }
+
+    private func restartPolicy(of service: Field) -> String? {
+        service["restart"].flatMap(segments)?.text ?? service.node["deploy"]?["restart_policy"]?["condition"]?.scalar
+    }
+
+    /// Whether a service looks like a task: it serves nothing, and has a command that nobody uses, or a task's name.
+    private func mayEnd(_ service: Field, among services: [Field]) -> Bool {
+        func words(_ text: String, joinedBy extra: String) -> [String] {
+            text.split { !$0.isLetter && !$0.isNumber && !extra.contains($0) }.map(String.init)
         }
+        guard ["ports", "expose", "healthcheck"].allSatisfy({ service.node[$0] == nil }),
+            service.node["labels"]?.jsonText.contains("traefik.") != true
+        else { return false }
+        if words(service.key.lowercased(), joinedBy: "").contains(where: Self.oneTimeWords.contains) { return true }
+        let isUsed = services.contains { other in
+            let texts = ["depends_on", "links", "environment"].compactMap { other.node[$0]?.jsonText }
+            return other !== service && texts.contains { words($0, joinedBy: "_-").contains(service.key) }
+        }
+        return !isUsed && (service.node["command"] ?? service.node["entrypoint"]) != nil
+    }
+
+    func read(step: Field) {
+        draft.remark(step.line, step.path, nil, "it is a step, which runs once in each apply that changes the stack")
+        if let restart = step["restart"], let (policy, count) = text(restart)?.cut(at: ":") {
+            if policy == "on-failure" {
+                if count == nil { restart.remark(nil, "it is retried ten times, and then the update fails") }
+                draft.setRetries(count.flatMap(nonNegativeInteger) ?? 10, at: restart.line)
+            } else if !["no", "false"].contains(policy) {
+                restart.remark(.service, "a step is not started again after it has succeeded")
+            }
+        }
+        if let replicas = step["deploy"]?["replicas"] ?? step["scale"], replicas.count != 1 {
+            replicas.remark(.tasks, "a step has one container")
+        }
+        step["ports"]?.remark(.ports, "a step has no routes")
+        readLinks(of: step)
+    }
+
+    private func readRestart(of service: Field, among services: [Field]) {
+        let restart = service["restart"]
+        guard !["always", "unless-stopped", "any"].contains(restartPolicy(of: service)) else { return }
+        let reason = "an instance is restarted whenever it ends, also with exit code 0"
+        guard mayEnd(service, among: services) else {
+            return draft.remark(0, "restart", nil, reason + "; a service that is to run once needs restart: \"no\"")
+        }
+        let remedy = "write restart: \"no\" if it is to run once before each update, and restart: always otherwise"
+        draft.remark((restart ?? service).line, (restart ?? service).path, .service, "\(reason); \(remedy)")
+    }
+
+    // MARK: Names and ports
+
+    func read(service: Field, among services: [Field], root: Field) {
         draft.setInstances(service["deploy"]?["replicas"] ?? service["scale"])
         if service["deploy"]?["mode"]?.text == "global" { draft.set("instances", .unquoted("everyNode")) }
-        if let restart = service["restart"], !["always", "unless-stopped"].contains(text(restart)) {
-            restart.remark(.service, RemarkText.restarts)
-        }
+        readRestart(of: service, among: services)
+        readNames(of: service)
+        readNetworks(of: service, root: root)
         for port in service["ports"]?.elements ?? [] { read(port: port) }
         for field in service["expose"]?.elements ?? [] {
-            if let port = text(field).flatMap(nonNegativeInteger) { draft.claimPort(port, at: field.position) }
+            if let port = text(field).flatMap({ nonNegativeInteger($0.replacing("/tcp", with: "")) }) {
+                draft.claimPort(port, at: field.position)
+            }
         }
+        readProxyLabels(of: service)
         if let check = service["healthcheck"] { read(check: check) }
-        if let others = service["depends_on"] { read(dependencies: others) }
-        for link in service["links"]?.elements ?? [] where link.text?.contains(":") == true {
-            link.remark(.network, "a service has no alias; use its own name")
+    }
+
+    private func readNames(of service: Field) {
+        draft.addAlias(service.key, for: service)
+        if let field = service["container_name"], let name = text(field) { draft.addAlias(name, for: field) }
+        // Docker's DNS also knows a container's host name.
+        if let field = service["hostname"], let name = segments(field)?.text, ServiceSettings.isAlias(name.lowercased()) {
+            draft.addAlias(name, for: field)
         }
-        if let networks = service["networks"], networks.node.pairs.contains(where: { !$0.value.pairs.isEmpty }) {
-            networks.remark(.network, RemarkText.ownAddress + ", and no alias")
+        readLinks(of: service)
+    }
+
+    private func readLinks(of service: Field) {
+        for link in service["links"]?.elements ?? [] {
+            guard let (name, alias) = text(link)?.cut(at: ":") else { continue }
+            draft.waitForService(name)
+            if let alias { draft.aliasesOfOthers.append((name, alias, link.line, link.path)) }
         }
+    }
+
+    private func readNetworks(of service: Field, root: Field) {
+        if let mode = service["network_mode"], ["bridge", "default"].contains(mode.node.scalar) { mode.markHandled() }
+        guard let networks = service["networks"] else { return }
+        var names: [String] = []
+        for network in networks.isList ? networks.elements : networks.entries {
+            names.append(networks.isList ? network.text ?? "" : network.key)
+            guard !networks.isList, !network.node.isNull else { continue }
+            for field in network["aliases"]?.elements ?? [] {
+                if let alias = text(field) { draft.addAlias(alias, for: field) }
+            }
+        }
+        root["networks"]?.markHandled()
+        let isInternal = names.allSatisfy { root.node["networks"]?[$0]?["internal"]?.scalar?.lowercased() == "true" }
+        if isInternal, !names.isEmpty {
+            let reason = "the service can reach the internet, although its networks are internal"
+            draft.remark(networks.line, networks.path, .network, reason)
+        }
+        draft.remark(0, "networks", nil, "all your services share the cluster's network, and can reach each other")
     }
 
     private func read(port field: Field) {
@@ -63,19 +160,47 @@ extension ComposeService {
             parts = written.head.parts(between: ":")
             kind = written.tail
         }
-        guard kind ?? "tcp" == "tcp", let target = parts.popLast().flatMap(nonNegativeInteger) else {
-            return field.remark(.ports, "only single TCP ports have routes; this one is left out")
+        func range(_ text: String?) -> ClosedRange<Int>? {
+            guard let (start, end) = text?.cut(at: "-"), let first = nonNegativeInteger(start),
+                let last = nonNegativeInteger(end ?? start), first > 0, first <= last
+            else { return nil }
+            return first...last
         }
-        let isServicePort = draft.claimPort(target, at: field.position)
-        guard let published = parts.popLast().flatMap(nonNegativeInteger), published > 0 else {
+        guard kind ?? "tcp" == "tcp" else { return field.remark(.ports, RemarkText.udp) }
+        guard let targets = range(parts.popLast()) else { return field.remark(.ports, "it names no port of the container") }
+        draft.claimPort(targets.lowerBound, at: field.position)
+        guard let published = range(parts.popLast()) else {
             return field.remark(nil, "no port is published; convert the file and add a route")
         }
         // A port that was published on one address, usually the loopback, must not become public.
         guard parts.isEmpty || parts == ["0.0.0.0"] else {
             return field.remark(.ports, "a route would listen on all addresses, so none is added; use 'godwit forward'")
         }
-        if isServicePort { draft.route(tcp: published, for: field) } else { field.remark(.ports, RemarkText.onePort) }
+        guard targets.count <= ServiceRoute.countLimit, published.count == targets.count || targets.count == 1 else {
+            return field.remark(.ports, "it is not published: a service has at most \(ServiceRoute.countLimit) routes")
+        }
+        for (port, target) in zip(published, targets) { draft.route(tcp: port, to: target, for: field) }
     }
+
+    private func readProxyLabels(of service: Field) {
+        var settings: [TraefikSettings.Entry] = []
+        // Swarm's files have them under `deploy`.
+        for case let labels? in [service["labels"], service["deploy"]?["labels"]] {
+            for field in labels.isList ? labels.elements : labels.entries {
+                guard (labels.isList ? field.text : field.key)?.hasPrefix("traefik.") == true else {
+                    field.markHandled()
+                    continue
+                }
+                // Only a rule's values become visible; a password list is never copied.
+                guard let text = segments(field)?.text else { continue }
+                let (key, value) = labels.isList ? text.cut(at: "=") : (field.key, text)
+                settings.append(.init(key: key, value: value ?? "", field: field))
+            }
+        }
+        TraefikSettings.read(settings, port: nil, into: draft)
+    }
+
+    // MARK: Checks and dependencies
 
     private func read(check: Field) {
         let isDisabled = check["disable"]?.flag == true
@@ -107,18 +232,14 @@ extension ComposeService {
         )
     }
 
-    private func read(dependencies: Field) {
+    func read(dependencies: Field, disabled: Set<String>) {
         for other in dependencies.isList ? dependencies.elements : dependencies.entries {
-            if dependencies.isList {
-                if let name = other.text { draft.waitForService(name) }
-            } else if other.node.isNull || other["condition"]?.text != "service_completed_successfully" {
-                draft.waitForService(other.key)
-                other.markHandled()
-            } else {
-                other.remark(
-                    .dependency,
-                    "a service never completes, so it is not awaited; run it as a job, and add after"
-                )
+            guard let name = dependencies.isList ? other.text : other.key else { continue }
+            other.markHandled()
+            if !disabled.contains(name) {
+                draft.waitForService(name)
+            } else if other.node["required"]?.scalar != "false" {
+                other.remark(.dependency, "that service does not run; name its profile in COMPOSE_PROFILES")
             }
         }
     }

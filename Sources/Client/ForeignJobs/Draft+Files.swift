@@ -11,6 +11,9 @@ struct DraftFile {
         case secret(String)
     }
 
+    /// How an upload gets into the container; the raw value is its key.
+    enum Placement: String { case readOnly, intoVolume }
+
     var source: Source
     /// An absolute path in the container.
     var target: String
@@ -18,6 +21,9 @@ struct DraftFile {
     var login: String?
     var unpacks = false
     var isExecutable = false
+    /// Nil puts it among the container's own files.
+    var placement: Placement?
+    var exclusions: [String] = []
     /// Whether every user in the container can read a secret.
     var isReadableByAll = false
     /// The line and key that requested the file, for the remark if it cannot be placed.
@@ -43,6 +49,8 @@ struct DraftFile {
         for case (let key, let text?) in [("sha256", digest), ("login", login)] { pairs.append((key, .text(text))) }
         if isReadableByAll, secret != nil { pairs.append(("mode", .text("0444"))) }
         if unpacks || isExecutable { pairs.append((unpacks ? "unpack" : "executable", .unquoted("true"))) }
+        if let placement { pairs.append((placement.rawValue, .unquoted("true"))) }
+        if !exclusions.isEmpty { pairs.append(("exclude", .list(exclusions.map { .text($0) }))) }
         return .mapping(pairs, at: SourcePosition(line: origin.line, column: 1))
     }
 }
@@ -71,24 +79,6 @@ extension Draft {
         addFile(DraftFile(.folder, at: target, for: field))
         let reason = "it is a plain folder on disk, new for each attempt, and the image's files there stay visible"
         remark(field.line, field.path, nil, reason)
-    }
-
-    /// Mounts the folder given with `--volume`, or its subpath `part`.
-    ///
-    /// If no folder was given for this volume, adds a remark that tells the user to pass `--volume`.
-    func mount(volume name: String, part: String = "", at target: String, isReadOnly: Bool, for field: Field) {
-        guard let folder = submitter.volumes[name].map({ absolute($0, from: "/") }) else {
-            let remedy = "name the folder to use for it, as in --volume \(name.prefix(253))=/FOLDER"
-            return field.remark(.volumes, "what is written there is lost with the container; " + remedy)
-        }
-        usedVolumes.insert(name)
-        mount(absolute("." + absolute(part, from: "/"), from: folder), at: target, isReadOnly: isReadOnly)
-        remark(
-            field.line,
-            field.path,
-            nil,
-            "\(folder) is used for it, and must exist on each node that may run the job"
-        )
     }
 
     /// The file for an http, https or `s3://BUCKET/KEY` URL; nil, with a remark, for any other.
@@ -185,17 +175,22 @@ extension Draft {
 
     // MARK: The document
 
-    /// Writes `files` and `secrets`.
+    /// Writes `files`, `secrets` and the volumes.
     ///
     /// Call this after all mounts are added, because no file can be placed under a mount.
     func finishFiles() {
         var mountPoints = mounts.map(\.target) + "/proc /sys /dev /etc/hosts /etc/hostname /etc/resolv.conf".fields
         mountPoints = mountPoints.map { absolute($0, from: "/") }
         if runsOnNodeFiles { mountPoints += Self.programFolders + automaticMounts }
+        finishVolumes(outside: mountPoints)
+        mountPoints += sharedFolders.map(\.target)
+        // Other mounts can lie in these, but the container's own files cannot.
+        let outerPoints = volumes.map(\.target) + containerFiles.filter { $0.placement == .readOnly }.map(\.target)
         var files = [DocumentNode]()
         var secrets = [DocumentNode]()
         for file in containerFiles {
-            let mountPoint = file.target == "/" ? "/" : mountPoints.first { file.target.isContained(in: $0) }
+            let hiding = mountPoints + (file.placement == nil ? outerPoints : [])
+            let mountPoint = file.target == "/" ? "/" : hiding.first { file.target.isContained(in: $0) }
             if file.source == .folder, file.origin.line == 0, mountPoint == file.target { continue }
             if let mountPoint {
                 let difference: Difference = file.source == .folder ? .volumes : file.secret == nil ? .files : .secrets

@@ -1,4 +1,4 @@
-// Handles the settings of other systems' proxies and load balancers, which Godwit's routes do not support.
+// Handles the settings of other systems' proxies and load balancers that are not converted.
 extension Draft {
     /// Name suffixes of settings that do not restrict access, written without `-` and `_`.
     private static let harmlessSuffixes = """
@@ -41,8 +41,8 @@ extension Draft {
         if appliesToService { hasAccessRule = true }
         field.remark(
             .access,
-            "this may restrict access, which a route cannot, so the service gets no route; use 'godwit forward', or "
-                + "delete this to open the service to everybody"
+            "this may restrict access and is not converted, so the service gets no route; convert the file and add a "
+                + "route with `login` or `allow`, or delete this to open the service to everybody"
         )
     }
 }

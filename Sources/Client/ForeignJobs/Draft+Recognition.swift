@@ -8,7 +8,7 @@ extension Draft {
             lines.contains { line in starts.contains { line.hasPrefix($0) } }
         }
         let namesInterpreter = lines[0].hasPrefix("#!") && !lines[0].contains("godwit")
-        let looksLikeGodwitFile = hasLineStarting("image:", "workflow:", "function:")
+        let looksLikeGodwitFile = hasLineStarting("image:", "workflow:", "function:", "stack:")
         if !namesInterpreter, looksLikeGodwitFile { return nil }
         if hasLineStarting("#SBATCH") { return .slurm }
         return hasLineStarting("#PBS") ? .pbs : namesInterpreter && !looksLikeGodwitFile ? .slurm : nil
@@ -36,7 +36,7 @@ extension Draft {
             if kind == .pbs { PBSScript(script).read() } else { SlurmScript(script).read() }
             return kind
         }
-        if hasLineStarting("image:", "workflow:", "function:") { return nil }
+        if hasLineStarting("image:", "workflow:", "function:", "stack:") { return nil }
         let isManifest = hasLineStarting("apiVersion:", "services:", "functions:")
         let kind: ForeignJob.Kind?
         if !isManifest, lines.contains(where: { $0.fields.first == "job" && $0.contains("{") }) {
@@ -66,7 +66,7 @@ extension Draft {
     private func translate(_ documents: [DocumentNode], isJSON: Bool) -> ForeignJob.Kind? {
         guard let root = documents.first else { return nil }
         func has(_ keys: String) -> Bool { root.pairs.contains { keys.fields.contains($0.key.text) } }
-        if has("image workflow function") { return nil }
+        if has("image workflow function stack") { return nil }
         if has("apiVersion") {
             let fields = documents.map { Field($0, draft: self) }
             if isService {
@@ -81,7 +81,10 @@ extension Draft {
             OSCARFunction(draft: self).read(Field(root, draft: self))
             return .oscar
         }
-        if has("services") {
+        // Version 1 of the format has the services at the top.
+        let isFirstVersion =
+            !root.pairs.isEmpty && root.pairs.allSatisfy { $0.value["image"] != nil || $0.value["build"] != nil }
+        if has("services") || isFirstVersion {
             ComposeService(draft: self).read(Field(root, draft: self))
             return .compose
         }
@@ -91,6 +94,10 @@ extension Draft {
         }
         if has("id"), has("cmd args container") {
             MesosJob(draft: self).readMarathon(Field(root, draft: self))
+            return .marathon
+        }
+        if has("id"), has("apps groups") {
+            MarathonGroup(draft: self).read(Field(root, draft: self))
             return .marathon
         }
         let hasShellCommand = root.pairs.contains { $0.key.text == "command" && $0.value.scalar != nil }

@@ -25,64 +25,40 @@ extension Draft {
         }
     }
 
-    /// Sets the service's port if it has none yet, and returns whether `port` is that port.
-    ///
-    /// Routes can reach no other port.
-    @discardableResult
-    func claimPort(_ port: Int, at place: SourcePosition = .wholeFile) -> Bool {
+    /// Sets the service's port if it has none yet; an instance is ready when that port accepts connections.
+    func claimPort(_ port: Int, at place: SourcePosition = .wholeFile) {
         if !has("port") { set("port", .unquoted("\(port)", at: place)) }
-        return text(of: "port") == "\(port)"
     }
 
     func waitForService(_ name: String) {
         if !serviceDependencies.contains(label(from: name)) { serviceDependencies.append(label(from: name)) }
     }
 
-    // MARK: Routes
+    // MARK: Names
 
-    func route(host: String, path: String = "/", certificate secret: String? = nil, for field: Field) {
-        let host = host.lowercased()
-        let path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
-        guard ServiceRoute.isHost(host), ServiceRoute.isPath(path) else {
-            return reportDifference(
-                field,
-                .ports,
-                "there is no route: it needs a plain host name and path, without patterns"
-            )
+    /// Adds a name under which other services find this one.
+    func addAlias(_ written: String, line: Int, subject: String) {
+        let alias = written.lowercased()
+        guard alias != label(from: name), !aliases.contains(alias) else { return }
+        guard ServiceSettings.isAlias(alias), aliases.count < ServiceSettings.aliasLimit else {
+            let rule = "a service has at most \(ServiceSettings.aliasLimit) further names, without dots"
+            return remark(line, subject, .network, "other services must call it \(label(from: name)): \(rule)")
         }
-        var pairs: [(String, DocumentNode)] = [("host", .text(host))]
-        if path != "/" { pairs.append(("path", .text(path))) }
-        if let secret { pairs.append(("tls", .mapping([("secret", .text(secret))]))) }
-        addRoute(host + path, .mapping(pairs, at: field.position), for: field)
+        aliases.append(alias)
     }
 
-    func route(tcp port: Int, for field: Field) {
-        remark(field.line, field.path, nil, "port \(port) is opened on the ingress nodes, not on the instance's node")
-        addRoute(
-            "\(port)",
-            .mapping([("tcp", .unquoted("\(port)", at: field.position))], at: field.position),
-            for: field
-        )
-    }
+    func addAlias(_ written: String, for field: Field) { addAlias(written, line: field.line, subject: field.path) }
 
-    private func addRoute(_ claim: String, _ node: DocumentNode, for field: Field) {
-        guard !routes.contains(where: { $0.claim == claim }) else { return }
-        guard has("port") else {
-            return reportDifference(field, .ports, "there is no route, because the file names no port")
+    /// Has a port of the service's address lead to `target` on its instances.
+    func forward(port: Int, to target: Int, for field: Field) {
+        if let earlier = portTargets[port], earlier != target {
+            let reason = "all names of a service have one address, whose port \(port) leads to \(earlier)"
+            return remark(field.line, field.path, .ports, reason)
         }
-        guard routes.count < ServiceRoute.countLimit else {
-            return reportDifference(
-                field,
-                .ports,
-                "a service has at most \(ServiceRoute.countLimit) routes; this one is left out"
-            )
+        guard port == target || portTargets.count(where: { $0.key != $0.value }) < ServiceSettings.aliasLimit else {
+            return remark(field.line, field.path, .ports, "inside the cluster, connect to port \(target) instead")
         }
-        routes.append((claim, node))
-    }
-
-    /// Adds a remark without marking the field as handled, so that its children can still get remarks.
-    private func reportDifference(_ field: Field, _ difference: Difference, _ reason: String) {
-        remark(field.line, field.path, difference, reason)
+        portTargets[port] = target
     }
 
     // MARK: Checks
@@ -129,28 +105,35 @@ extension Draft {
     }
 
     func finishService() {
-        // An access rule drops every route, because the route for `/` would also serve a restricted path below it.
-        if !routes.isEmpty, !hasAccessRule { set("route", .list(routes.map(\.node))) }
+        finishRoutes()
+        if !aliases.isEmpty { set("aliases", .list(aliases.map { .text($0) })) }
+        let forwarded: [DocumentNode] = portTargets.filter { $0.key != $0.value }.sorted { $0.key < $1.key }.map {
+            .mapping([("port", .unquoted("\($0.key)")), ("to", .unquoted("\($0.value)"))])
+        }
+        if !forwarded.isEmpty { set("portAliases", .list(forwarded)) }
         if let project {
             let others = (remove("labels")?.pairs ?? []).map { ($0.key.text, $0.value) }
             let projectLabelPair = (JobSpecification.projectLabel, DocumentNode.text(String(project.prefix(200))))
             set("labels", .mapping(others.filter { $0.0 != projectLabelPair.0 } + [projectLabelPair]))
         }
-        if !serviceDependencies.isEmpty {
-            set("after", .list(serviceDependencies.map { .mapping([("job", .text($0)), ("on", .unquoted("ready"))]) }))
+        // Godwit keeps the instances apart by itself only on a volume that has no other writer.
+        let mayOverlap = containers.contains { container in
+            container.mounts.contains { !$0.isReadOnly }
+                || container.volumes.contains { !$0.isReadOnly && $0.hasOtherWriters && !$0.allowsOverlap }
         }
-        if !has("update.surge"), mounts.contains(where: { !$0.isReadOnly }) {
+        if !has("update.surge"), mayOverlap {
             setUpdatePolicy(
                 surge: 0,
                 unavailable: 1,
-                because: "the old instance stops first, since both would write to a mount"
+                because: "the old instance stops first, since both would write the same files"
             )
         }
     }
 }
 
 extension RemarkText {
-    static let onePort = "only the service's first port has routes; inside the cluster all its ports are reachable"
+    static let udp = "routes carry only TCP, so this port is not published; other services can still reach it"
+    static let ownNames = "names are resolved by the cluster's DNS, without this setting"
     static let restarts = "an instance is always restarted, with Godwit's backoff"
     static let updates = "updates follow Godwit's rules; convert the file and edit its `update` section"
     static let oneCheck = "a service has one check of each kind; this one is left out"

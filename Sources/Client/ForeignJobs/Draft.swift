@@ -26,6 +26,14 @@ final class Draft {
     var needsSecretNames = false
     /// Whether the conversion depends on ``Submitter/allowedFolders``.
     var needsAllowedFolders = false
+    /// Whether the conversion depends on ``Submitter/volumeNames``.
+    var needsVolumeNames = false
+    var volumes: [DraftVolume] = []
+    /// The mounts of the submitter's own files, which become files or volumes once all services have been read.
+    var localMounts: [LocalMount] = []
+    /// The folders that this container shares with the job's other containers.
+    var sharedFolders: [(name: String, target: String, isReadOnly: Bool)] = []
+    var extraContainers: [DraftContainer] = []
     /// The names in ``Submitter/volumes`` that the file uses.
     var usedVolumes: Set<String> = []
     /// The secret's name for each environment variable that is set from a secret.
@@ -45,12 +53,25 @@ final class Draft {
     var serviceCount = 1
     /// Whether that service becomes a function.
     var isFunction = false
-    var routes: [(claim: String, node: DocumentNode)] = []
+    /// Whether that service becomes a step of its stack, which runs once before an update.
+    var isStep = false
+    /// The stack that the file's services and volumes belong to.
+    var stack: String?
+    var routes: [(route: ServiceRoute, position: SourcePosition)] = []
+    var aliases: [String] = []
+    /// The aliases that this service gives to other services of the file.
+    var aliasesOfOthers: [(service: String, alias: String, line: Int, subject: String)] = []
+    /// The instances' port for each port of the service's address that the file names.
+    var portTargets: [Int: Int] = [:]
     /// Whether the file restricts who may use the service's routes.
     var hasAccessRule = false
     /// The project name, which distinguishes this file's services from same-named ones in other files.
     var project: String?
     var serviceDependencies: [String] = []
+    /// The names of the file's steps.
+    var stepNames: Set<String> = []
+    /// The variables of the file `.env` beside a Compose file.
+    var fileVariables: [String: String] = [:]
     private var values: [(path: String, node: DocumentNode)] = []
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
@@ -58,14 +79,17 @@ final class Draft {
     /// The order of the top-level keys: the most important first, and the long script last.
     private static let keyOrder = JobKey.topLevelNames(
         startingWith: """
-            name function service image trigger output port instances health liveness route objective update after \
-            pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
-            ulimits timeLimit stop failOnOOM logFile retries checkpoint array schedule notify constraints labels env \
-            expandCommand command arguments
+            name function service image trigger output port portAliases aliases instances health liveness route \
+            objective update after pull registryLogin user workingDirectory hostname capabilities mounts volumes \
+            sharedFolders files secrets resources ulimits timeLimit stop failOnOOM logFile retries checkpoint array \
+            schedule notify constraints labels env expandCommand command arguments
             """
     )
 
-    init(_ submitter: Submitter) { self.submitter = submitter }
+    init(_ submitter: Submitter) {
+        self.submitter = submitter
+        stack = submitter.stackName
+    }
 
     // MARK: Settings, remarks and errors
 
@@ -156,18 +180,39 @@ final class Draft {
         let originalName = name
         name = label(from: originalName)
         set(
-            isFunction ? "function" : isService ? "service" : "name",
+            isFunction ? "function" : isService && !isStep ? "service" : "name",
             .text(name),
             because: name == originalName ? nil : "a name has 1 to 63 of a-z, 0-9 and -"
         )
+        finishExtraContainers()
         finishFiles()
-        if isService, !isFunction { finishService() }
+        if isService, !isFunction, !isStep { finishService() }
         for unused in Set(submitter.volumes.keys).subtracting(usedVolumes).sorted() where serviceCount == 1 {
             remark(0, "--volume " + unused, nil, "the job mounts no volume of this name")
         }
         let isOnNode = runsOnNodeFiles
         chooseImage()
         if !isService { chooseRecovery() }
+        finishProgram(isOnNode: isOnNode)
+        let document = scriptKeys?.adding(to: settings, of: self) ?? settings
+        guard problems.isEmpty else { throw DocumentProblems(problems) }
+        // Validation needs the current time only for an absolute deadline. The agent validates all other times.
+        let now = document["objective"] == nil ? .epoch : submitter.now
+        _ = try JobSpecificationParser.parse(document, folder: submitter.fileFolder, now: now)
+        guard !serviceDependencies.isEmpty else { return document }
+        // Only a stack's file can name a step, so these are added after the validation.
+        let dependencies: [DocumentNode] = serviceDependencies.map {
+            stepNames.contains($0) ? .text($0) : .mapping([("job", .text($0)), ("on", .unquoted("ready"))])
+        }
+        set("after", .list(dependencies))
+        return settings
+    }
+
+    /// The keys that have been set.
+    var settings: DocumentNode { .mapping(Self.keyOrder.compactMap { key in node(of: key).map { (key, $0) } }) }
+
+    /// Writes the command, the environment and the mounts.
+    func finishProgram(isOnNode: Bool) {
         hideValues()
         substituteTaskIndex(isOnNode: isOnNode)
         variables.removeAll { secretVariables[$0.name] != nil }
@@ -181,13 +226,15 @@ final class Draft {
             return .mapping($0.isReadOnly ? paths + [("readOnly", .unquoted("true"))] : paths)
         }
         if !folders.isEmpty { set("mounts", .list(folders), because: keyComments["mounts"]) }
-        let converted = DocumentNode.mapping(Self.keyOrder.compactMap { key in node(of: key).map { (key, $0) } })
-        let document = scriptKeys?.adding(to: converted, of: self) ?? converted
-        guard problems.isEmpty else { throw DocumentProblems(problems) }
-        // Validation needs the current time only for an absolute deadline. The agent validates all other times.
-        let now = document["objective"] == nil ? .epoch : submitter.now
-        _ = try JobSpecificationParser.parse(document, folder: submitter.fileFolder, now: now)
-        return document
+    }
+
+    /// Takes over the remarks and errors about another container of the same job.
+    func adoptReports(of other: Draft) {
+        remarks += other.remarks.filter { !remarks.contains($0) }
+        problems += other.problems
+        usedVolumes.formUnion(other.usedVolumes)
+        needsSecretNames = needsSecretNames || other.needsSecretNames
+        needsVolumeNames = needsVolumeNames || other.needsVolumeNames
     }
 
     private func chooseRecovery() {

@@ -23,13 +23,19 @@ final class Field {
         self.normalizesKeys = normalizesKeys
     }
 
-    private init(_ node: DocumentNode, key: String, path: String, line: Int, in parent: Field) {
+    private init(_ node: DocumentNode, key: String, path: String, line: Int, in parent: Field, for other: Draft? = nil) {
         self.key = key
         self.path = path
         self.line = line
         self.node = node
-        draft = parent.draft
+        draft = other ?? parent.draft
         normalizesKeys = parent.normalizesKeys
+    }
+
+    /// Hands this field over to another draft, whose reader must remark on the unread fields of the result.
+    func transferred(to other: Draft) -> Field {
+        markHandled()
+        return Field(node, key: key, path: path, line: line, in: self, for: other)
     }
 
     private func makeChildren() -> [Field] {
@@ -118,11 +124,12 @@ final class Field {
     }
 
     /// Copies the entries to the job's labels, skipping those that are too long.
-    func copyAsLabels() {
+    func copyAsLabels(except isLeftOut: (_ key: String) -> Bool = { _ in false }) {
         var labels: [(String, DocumentNode)] = []
         for entry in isList ? elements : entries {
             guard let text = entry.text else { continue }
             let (key, value) = isList ? text.cut(at: "=") : (entry.key, text)
+            if isLeftOut(key) { continue }
             if (1...63).contains(key.utf8.count), text.utf8.count <= 1024 {
                 labels.append((key, .text(value ?? "", at: entry.position)))
             } else {

@@ -18,23 +18,32 @@ extension ForeignJob {
         func problem(_ message: String) -> DocumentProblems {
             DocumentProblems([DocumentProblem(position: .wholeFile, path: "", message: message)])
         }
-        var unsortedServices = [(service: ForeignJob, dependencies: [String])]()
-        var count = 1
-        while unsortedServices.count < count {
+        var drafts: [Draft] = []
+        var kind = Kind.compose
+        while drafts.count < drafts.first?.serviceCount ?? 1 {
             let draft = Draft(submitter)
-            draft.serviceIndex = unsortedServices.count
-            guard let service = try ForeignJob(text: text, into: draft, reader: reader) else { return nil }
-            count = draft.serviceCount
-            guard count <= serviceLimit else {
+            draft.serviceIndex = drafts.count
+            guard let found = try draft.translate(text, reader: reader) else { return nil }
+            kind = found
+            guard draft.serviceCount <= serviceLimit else {
                 throw problem("the file has more than \(serviceLimit) services; split it")
             }
-            guard count == 1 || submitter.image == nil else {
+            guard draft.serviceCount <= 1 || submitter.image == nil else {
                 throw problem("--image is for a file with one service; write each image into the file")
             }
+            drafts.append(draft)
+        }
+        drafts.connect()
+        var unsortedServices = [(service: ForeignJob, dependencies: [String])]()
+        for draft in drafts {
+            let service = try ForeignJob(finishing: draft, kind: kind)
             guard !unsortedServices.contains(where: { $0.service.name == service.name }) else {
                 throw problem("two services would be named '\(service.name)'; rename one")
             }
             unsortedServices.append((service, draft.serviceDependencies))
+        }
+        guard drafts.contains(where: { !$0.isStep }) else {
+            throw problem("all its services run to completion; use 'godwit job submit', or give one `restart: always`")
         }
         var ordered: [ForeignJob] = []
         while !unsortedServices.isEmpty {
@@ -51,7 +60,25 @@ extension ForeignJob {
     }
 }
 
+extension [Draft] {
+    /// Settles what depends on several services of a file.
+    fileprivate func connect() {
+        let stepNames = Set(filter(\.isStep).map { label(from: $0.name) })
+        for draft in self {
+            draft.stepNames = stepNames
+            for link in draft.aliasesOfOthers {
+                first { $0.name == link.service }?.addAlias(link.alias, line: link.line, subject: link.subject)
+            }
+        }
+        placeLocalMounts()
+        connectVolumes()
+    }
+}
+
 extension [ForeignJob] {
+    /// Whether these services can also be applied one by one, which is all that agents of version 0.5.0 can do.
+    package var workWithoutStack: Bool { allSatisfy { !$0.isStep && $0.createdVolumes.isEmpty } }
+
     /// The remarks on all services of a file, each once, in the order of the file.
     package var remarks: [Remark] {
         var found: [Remark] = []

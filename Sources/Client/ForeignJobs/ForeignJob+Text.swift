@@ -8,13 +8,22 @@ extension ForeignJob {
     /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit. With
     /// `usesCompatibleKeys`, keys get the names that agents of earlier releases know.
     package func text(named name: String, without keys: Set<String> = [], usesCompatibleKeys: Bool = false) -> String {
-        var lines = ["# Converted from a \(kind.rawValue)."]
-        lines += remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + Self.escaped($0.text) }
+        let lines = Self.header(kind, remarks) + body(named: name, without: keys, usesCompatibleKeys: usesCompatibleKeys)
+        return lines.joined(separator: "\n") + "\n"
+    }
+
+    fileprivate static func header(_ kind: Kind, _ remarks: [Remark]) -> [String] {
+        ["# Converted from a \(kind.rawValue)."]
+            + remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + escaped($0.text) }
+    }
+
+    fileprivate func body(named name: String, without keys: Set<String>, usesCompatibleKeys: Bool) -> [String] {
+        var lines: [String] = []
         for (key, value) in Self.removing(keys, of: document).pairs {
             let written = usesCompatibleKeys ? JobKey.compatibleName(of: key.text) : key.text
             write(written, key.text == "name" ? .text(name) : value, path: key.text, indent: "", into: &lines)
         }
-        return lines.joined(separator: "\n") + "\n"
+        return lines
     }
 
     /// Removes the given key paths.
@@ -65,7 +74,7 @@ extension ForeignJob {
         }
     }
 
-    private static func quoted(_ text: String) -> String { escaped(yamlScalar(text, isQuoted: true)) }
+    fileprivate static func quoted(_ text: String) -> String { escaped(yamlScalar(text, isQuoted: true)) }
 
     /// Escapes, in YAML syntax, control characters and those that reading a saved file would normalize.
     private static func escaped(_ text: String) -> String {
@@ -83,4 +92,31 @@ extension ForeignJob {
         default: !scalar.isControl
         }
     }
+}
+
+extension [ForeignJob] {
+    /// The services, steps and volumes of a file as the YAML of one stack; nil if they are not part of one.
+    package var stackText: String? {
+        guard let first, let stack = first.stack else { return nil }
+        var lines = ForeignJob.header(first.kind, remarks) + ["stack: \(ForeignJob.quoted(stack))"]
+        var names: Set<String> = []
+        for (name, bytes) in flatMap(\.createdVolumes) where names.insert(name).inserted {
+            if names.count == 1 { lines.append("volumes:") }
+            let size = bytes.flatMap { DocumentNode.memory($0, at: .wholeFile).scalar }.map { ", size: " + $0 } ?? ""
+            lines.append("  - {name: \(ForeignJob.quoted(name))\(size)}")
+        }
+        for (key, members) in [("services", filter { !$0.isStep }), ("steps", filter(\.isStep))] where !members.isEmpty {
+            lines.append(key + ":")
+            for member in members {
+                let body = member.body(named: member.name, without: [], usesCompatibleKeys: false)
+                for (index, line) in body.enumerated() {
+                    lines.append(line.isEmpty ? "" : (index == 0 ? "  - " : "    ") + line)
+                }
+            }
+        }
+        return lines.joined(separator: "\n") + "\n"
+    }
+
+    /// The whole converted file: a stack, or documents that are separated by `---`.
+    package var text: String { stackText ?? map { $0.text(named: $0.name) }.joined(separator: "---\n") }
 }

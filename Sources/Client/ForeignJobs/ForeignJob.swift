@@ -28,6 +28,14 @@ package struct ForeignJob: Sendable {
     package let needsSecretNames: Bool
     /// Whether a symbolic link's target must be mounted, so that the conversion needs ``Submitter/allowedFolders``.
     package let needsAllowedFolders: Bool
+    /// Whether the job mounts a named volume, so that the conversion needs ``Submitter/volumeNames``.
+    package let needsVolumeNames: Bool
+    /// The stack of a service or step; nil for a job, a function and a service that stands alone.
+    package let stack: String?
+    /// Whether it is a step of its stack.
+    let isStep: Bool
+    /// The volumes that its stack must create.
+    let createdVolumes: [(name: String, size: Double?)]
     /// A valid job document, whose source positions refer to the original file.
     private(set) var document: DocumentNode
     /// The explanatory comments of the converted file, by key path.
@@ -48,17 +56,23 @@ package struct ForeignJob: Sendable {
     /// - Throws: `DocumentProblems` if the file is invalid or cannot be converted. If it lacks only an
     ///   image, there is a single problem with the path `image` and line 0.
     package init?(text: String, by submitter: Submitter, reader: Reader) throws(DocumentProblems) {
-        try self.init(text: text, into: Draft(submitter), reader: reader)
+        let draft = Draft(submitter)
+        guard let kind = try draft.translate(text, reader: reader) else { return nil }
+        [draft].connectVolumes()
+        try self.init(finishing: draft, kind: kind)
     }
 
-    init?(text: String, into draft: Draft, reader: Reader) throws(DocumentProblems) {
-        guard let kind = try draft.translate(text, reader: reader) else { return nil }
+    init(finishing draft: Draft, kind: Kind) throws(DocumentProblems) {
         self.kind = kind
         document = try draft.finish()
         name = draft.name
         keyComments = draft.keyComments
         needsSecretNames = draft.needsSecretNames
         needsAllowedFolders = draft.needsAllowedFolders
+        needsVolumeNames = draft.needsVolumeNames
+        stack = draft.isService && !draft.isFunction ? draft.stack : nil
+        isStep = draft.isStep
+        createdVolumes = draft.createdVolumes
         remarks = draft.remarks.sorted { $0.sortKey < $1.sortKey }
     }
 
@@ -157,6 +171,10 @@ package struct Submitter {
     package var volumes: [String: String] = [:]
     /// The names of the user's stored secrets, as far as they are known.
     package var secretNames: [String] = []
+    /// The names of the user's volumes, as far as they are known.
+    package var volumeNames: [String] = []
+    /// The stack for the file's services, in place of the project or group that the file names.
+    package var stackName: String?
     /// The folders that the user may mount, or nil if there is no restriction.
     package var allowedFolders: [(path: String, isWritable: Bool)]?
     /// The raw content of the file, so that a script can be passed on byte for byte.
@@ -181,8 +199,6 @@ package struct Submitter {
     package var host = ""
     /// A unique substitute job number, for PBS jobs and for Slurm jobs that the cluster does not number.
     package var fallbackJobNumber = 1
-    /// Whether the folder of the job file contains a `.env` file.
-    package var hasEnvironmentFile = false
     /// Looks up one of the user's environment variables.
     package var environment: (String) -> String? = { _ in nil }
     /// The names of the user's environment variables.

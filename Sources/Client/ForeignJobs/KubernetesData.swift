@@ -1,6 +1,6 @@
 import JobModel
 
-/// Converts a pod's volumes and its references to ConfigMaps and Secrets.
+/// Converts a container's volumes and its references to ConfigMaps and Secrets.
 ///
 /// The values of a ConfigMap in the same file are copied into the job. Every other key becomes a reference to a Godwit
 /// secret, so that the job never contains a Secret's value.
@@ -24,7 +24,7 @@ final class KubernetesData {
 
     private let draft: Draft
     private let documents: [Field]
-    /// The documents of the manifest that the pod refers to.
+    /// The documents of the manifest that the container refers to.
     private(set) var referencedDocuments: Set<ObjectIdentifier> = []
 
     init(draft: Draft, documents: [Field]) {
@@ -96,12 +96,22 @@ final class KubernetesData {
 
     // MARK: Volumes
 
-    /// Reads all `volumeMounts`.
-    func read(mounts: [Field], volumes: [Field]) {
-        let named = Dictionary(volumes.map { ($0["name"]?.text ?? "", $0) }) { first, _ in first }
+    /// The volumes of a pod.
+    struct PodVolumes {
+        /// The entries of `volumes`, by name.
+        var named: [String: Field] = [:]
+        /// The `volumeClaimTemplates` of a StatefulSet, by name.
+        var templates: [String: Field] = [:]
+        /// For each volume that several containers mount, the `subPath` of each mount, made absolute.
+        var sharedParts: [String: Set<String>] = [:]
+    }
+
+    /// Reads all `volumeMounts` of a container.
+    func read(mounts: [Field], of volumes: PodVolumes) {
         var parts: [String: [String]] = [:]
         for mount in mounts {
-            guard let name = mount["name"]?.text, let volume = named[name], let target = mount["mountPath"]?.text
+            guard let name = mount["name"]?.text, let volume = volumes.templates[name] ?? volumes.named[name],
+                let target = mount["mountPath"]?.text
             else {
                 mount.remark(.volumes, "it names no volume of the pod or no path, and is left out")
                 continue
@@ -109,15 +119,22 @@ final class KubernetesData {
             let part = mount["subPath"]?.text ?? ""
             let isReadOnly = mount["readOnly"]?.flag ?? false
             let path = absolute(part, from: "/")
-            if let folder = volume["hostPath"]?["path"]?.text {
+            if volumes.templates[name] != nil {
+                let size = Self.size(of: volume) ?? DraftVolume.defaultSize
+                var own = DraftVolume(name, .perInstance(size: size), at: target, for: mount)
+                own.part = path
+                own.isReadOnly = isReadOnly
+                draft.add(own)
+            } else if let folder = volume["hostPath"]?["path"]?.text {
                 if let type = volume["hostPath"]?["type"], type.text?.hasSuffix("OrCreate") == true {
                     type.remark(nil, "\(folder) is not created; make it first on each node that may run the job")
                 }
                 draft.mount(absolute(part, from: folder), at: target, isReadOnly: isReadOnly)
             } else if let claim = volume["persistentVolumeClaim"], let claimName = claim["claimName"]?.text {
-                _ = useDocument("PersistentVolumeClaim", named: claimName)
-                let isReadOnly = claim["readOnly"]?.flag == true || isReadOnly
-                draft.mount(volume: claimName, part: part, at: target, isReadOnly: isReadOnly, for: mount)
+                var claimed = self.volume(forClaim: claimName, at: target, for: mount)
+                claimed.part = path
+                claimed.isReadOnly = claim["readOnly"]?.flag == true || isReadOnly
+                draft.mount(claimed, for: mount)
             } else if let reference = volume["secret", "configMap"] {
                 addFiles(reference, part: path, at: target, for: mount)
             } else if volume.node.pairs.allSatisfy({ ["name", "emptyDir"].contains($0.key.text) }) {
@@ -127,6 +144,11 @@ final class KubernetesData {
                 if absolute(target, from: "/") == "/dev/shm", empty?["medium"]?.text == "Memory" {
                     if let field = empty?["sizeLimit"], let bytes = field.quantity {
                         draft.set("resources.sharedMemory", .memory(bytes, at: field.position))
+                    }
+                } else if let shared = volumes.sharedParts[name] {
+                    draft.sharedFolders.append((label(from: name + path), absolute(target, from: "/"), isReadOnly))
+                    if shared.contains(where: { $0 != path && path.isContained(in: $0) }) {
+                        mount.remark(.volumes, "a mount of the folder above does not show these files")
                     }
                 } else if parts[name]?.contains(where: { $0.isContained(in: path) || path.isContained(in: $0) }) == true
                 {
@@ -140,9 +162,25 @@ final class KubernetesData {
             }
             parts[name, default: []].append(path)
         }
-        for volume in volumes where parts[volume["name"]?.text ?? ""] == nil {
-            volume.remark(nil, "the container does not mount it, and it is left out")
+    }
+
+    /// The bytes that a claim or its template requests.
+    private static func size(of claim: Field) -> Double? { claim["spec"]?["resources"]?["requests"]?["storage"]?.quantity }
+
+    /// Whether a claim starts with existing files, which a new volume would lack.
+    static func hasContent(_ claim: Field) -> Bool {
+        ["volumeName", "selector", "dataSource", "dataSourceRef"].contains { claim.node["spec"]?[$0]?.isNull == false }
+    }
+
+    private func volume(forClaim name: String, at target: String, for mount: Field) -> DraftVolume {
+        // A claim that the file does not make has its files already, so an empty volume must not take its place.
+        guard let claim = useDocument("PersistentVolumeClaim", named: name) else {
+            return DraftVolume(name, .ofStack, at: target, for: mount)
         }
+        let kind: DraftVolume.Kind = Self.hasContent(claim) ? .ofStack : .created(size: Self.size(of: claim))
+        var volume = DraftVolume(name, kind, at: target, for: mount)
+        volume.allowsOverlap = claim["spec"]?["accessModes"]?.texts.contains("ReadWriteMany") == true
+        return volume
     }
 
     /// Creates a file for each key of a ConfigMap or Secret volume; `part` is the mount's `subPath`, made absolute.

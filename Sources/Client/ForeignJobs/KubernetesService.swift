@@ -1,8 +1,8 @@
 import JobModel
 
-/// Reads a `Deployment` or `DaemonSet` of Kubernetes with its `Service`, `Ingress` and `HorizontalPodAutoscaler`.
+/// Reads a `Deployment`, `StatefulSet` or `DaemonSet` with its `Service`, `Ingress` and `HorizontalPodAutoscaler`.
 struct KubernetesService {
-    private let draft: Draft
+    let draft: Draft
     private let documents: [Field]
 
     private static let unsupportedKeys =
@@ -23,6 +23,10 @@ struct KubernetesService {
                 .network,
                 RemarkText.ownAddress
             ),
+            UnsupportedKeys("hostAliases dnsConfig subdomain", .network, RemarkText.ownNames),
+            UnsupportedKeys("podManagementPolicy", nil, "new instances start at the same time"),
+            UnsupportedKeys("persistentVolumeClaimRetentionPolicy", nil, "only 'godwit volume remove' deletes a volume"),
+            UnsupportedKeys("publishNotReadyAddresses", .network, "a name leads only to ready instances"),
             UnsupportedKeys("paused", .start, "the update is not paused"),
             UnsupportedKeys(
                 "preStop",
@@ -31,55 +35,70 @@ struct KubernetesService {
             ),
         ]
 
-    /// Prefixes of annotations that tools use for their own bookkeeping.
-    private static let toolAnnotations = """
-        kubectl.kubernetes.io/ meta.helm.sh/ helm.sh/ argocd.argoproj.io/ kustomize.toolkit.fluxcd.io/ kompose. \
-        field.cattle.io/ cert-manager.io/ external-dns.alpha.kubernetes.io/ prometheus.io/ description \
-        kubernetes.io/description kubernetes.io/change-cause kubernetes.io/ingress.class kubernetes.io/tls-acme
-        """.fields
-
     init(draft: Draft, documents: [Field]) {
         self.draft = draft
         self.documents = documents
     }
 
-    private func all(_ kinds: String...) -> [Field] { documents.filter { kinds.contains($0["kind"]?.text ?? "") } }
-    private func name(of document: Field) -> String { document["metadata"]?["name"]?.text ?? "" }
+    func all(_ kinds: String...) -> [Field] { documents.filter { kinds.contains($0["kind"]?.text ?? "") } }
+    func name(of document: Field) -> String { document["metadata"]?["name"]?.text ?? "" }
 
     func read() {
-        let workloads = all("Deployment", "DaemonSet")
+        let workloads = all("Deployment", "StatefulSet", "DaemonSet")
         guard let root = draft.chooseService(among: workloads) else {
             if let job = all("Job", "CronJob").first { return draft.refuseAsJob("a Job or CronJob", at: job.position) }
-            return draft.refuse(documents[0].position, "kind", "the file has no Deployment or DaemonSet; add one")
+            let message = "the file has no Deployment, StatefulSet or DaemonSet; add one"
+            return draft.refuse(documents[0].position, "kind", message)
         }
         guard let spec = root["spec"], let pod = spec["template"]?["spec"],
-            let containers = pod["containers"]?.elements,
-            let container = containers.first
+            let containers = pod["containers"]?.elements, let first = containers.first
         else { return draft.refuse(root.position, "spec", "there is no container; add template.spec.containers") }
-        for other in containers.dropFirst() { other.remark(.containers, RemarkText.containers) }
+        let preferred = spec.node["template"]?["metadata"]?["annotations"]?["kubectl.kubernetes.io/default-container"]
+        let container = containers.first { $0.node["name"]?.scalar == preferred?.scalar } ?? first
         root["apiVersion"]?.markHandled()
-        draft.name = name(of: root)
-        draft.project = "kubernetes/" + (root["metadata"]?["namespace"]?.text ?? "default")
+        readNamespace(of: root)
+        let services = all("Service").filter { service in workloads.first { selects(service, $0) } === root }
+        // Other programs know the instances by the name of the Service. A StatefulSet's name is part of its volumes'.
+        let isStateful = root["kind"]?.text == "StatefulSet"
+        let ownName = name(of: root)
+        draft.name = isStateful ? ownName : services.first.map(name) ?? ownName
         root["metadata"]?["labels"]?.copyAsLabels()
         draft.setInstances(spec["replicas"])
         if root["kind"]?.text == "DaemonSet" { draft.set("instances", .unquoted("everyNode")) }
-        _ = KubernetesJob(draft: draft).read(pod: pod, container: container, of: root, job: spec, among: documents)
-
-        let services = all("Service").filter { service in workloads.first { selects(service, $0) } === root }
-        if let service = services.first { read(service: service, container: container) }
-        for other in services.dropFirst() {
-            other.remark(.network, "the instances have one name; this Service is left out")
+        let others = containers.filter { $0 !== container }
+        let reader = KubernetesPod(draft: draft, root: root, spec: spec, pod: pod, documents: documents)
+        reader.read(main: container, beside: others)
+        if draft.extraContainers.isEmpty, draft.mounts.isEmpty {
+            pod["securityContext"]?["fsGroup"]?.remark(nil, "a new volume belongs to the container's user")
         }
-        for port in container["ports"]?.elements ?? [] { read(containerPort: port) }
-        readProbes(of: container)
-        readUpdates(spec)
+
+        let ports = ([container] + others + reader.nativeSidecars).flatMap { $0["ports"]?.elements ?? [] }
+        readRoutes(of: root, services: services, ports: ports, among: workloads)
+        readProbes(of: container, ports: ports)
+        if isStateful { readStatefulSet(spec, named: ownName) } else { readUpdates(spec) }
+        readUpdateTimes(spec)
         let matchedServices = all("Service").filter { service in workloads.contains { selects(service, $0) } }
-        for ingress in all("Ingress") { read(ingress: ingress, ownService: services.first, among: matchedServices) }
         let scalers = all("HorizontalPodAutoscaler").filter { scaler in workloads.contains { scales(scaler, $0) } }
         if let scaler = scalers.first(where: { scales($0, root) }) { read(scaler: scaler) }
         remarkOnDocuments(except: workloads + matchedServices + all("Ingress") + scalers)
-        draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
+        let links = all("Service").map { name(of: $0).uppercased().replacing("-", with: "_") + "_SERVICE_" }
+        draft.remarkOnVariables(beginningWith: ["KUBERNETES_"] + links)
         root.remarkOnUnreadFields(Self.unsupportedKeys)
+    }
+
+    /// Makes the namespace the stack, which is what lets `NAME.NAMESPACE.svc.cluster.local` resolve.
+    private func readNamespace(of root: Field) {
+        let written = documents.compactMap { $0.node["metadata"]?["namespace"] }.filter { !$0.isNull }
+        let namespace = draft.submitter.stackName ?? written.first?.scalar ?? "default"
+        if let other = written.first(where: { $0.scalar != namespace }) {
+            let remedy = draft.submitter.stackName == nil ? "give each a file of its own" : "remove it, or --stack"
+            let message = "a file is one stack, and this is not its namespace '\(namespace.prefix(63))'; \(remedy)"
+            draft.refuse(other.position, "metadata.namespace", message)
+        }
+        root["metadata"]?["namespace"]?.markHandled()
+        draft.stack = label(from: namespace)
+        // A workload without a namespace has had this project since before stacks.
+        draft.project = "kubernetes/" + (root.node["metadata"]?["namespace"]?.scalar ?? draft.submitter.stackName ?? "default")
     }
 
     private func remarkOnDocuments(except read: [Field]) {
@@ -99,173 +118,16 @@ struct KubernetesService {
         }
     }
 
-    private func finish(_ document: Field) {
+    func finish(_ document: Field) {
         document["apiVersion"]?.markHandled()
         _ = name(of: document)
+        document["metadata"]?["namespace"]?.markHandled()
         document.remarkOnUnreadFields(Self.unsupportedKeys)
-    }
-
-    // MARK: Ports
-
-    private func selects(_ service: Field, _ workload: Field) -> Bool {
-        let labels = workload.node["spec"]?["template"]?["metadata"]?["labels"]
-        let wanted = service.node["spec"]?["selector"]?.pairs ?? []
-        return !wanted.isEmpty && wanted.allSatisfy { labels?[$0.key.text]?.scalar == $0.value.scalar }
-    }
-
-    /// Resolves a port that is given as a number or as the name of a container port.
-    private func port(_ field: Field?, of container: Field) -> Int? {
-        guard let text = field?.text else { return nil }
-        let named = container["ports"]?.elements.first { $0.node["name"]?.scalar == text }
-        return nonNegativeInteger(text) ?? named?.node["containerPort"]?.scalar.flatMap(nonNegativeInteger)
-    }
-
-    private func backends(of ingress: Field) -> [Field] {
-        (ingress["spec"]?["rules"]?.elements ?? []).flatMap { $0["http"]?["paths"]?.elements ?? [] }
-            .compactMap { $0["backend"]?["service"] }
-    }
-
-    private func isTarget(_ entry: Field, of backend: Field) -> Bool {
-        let wanted = backend.node["port"]
-        return wanted?["number"].map { $0.scalar == entry.node["port"]?.scalar }
-            ?? (wanted?["name"]?.scalar == entry.node["name"]?.scalar)
-    }
-
-    private func read(service: Field, container: Field) {
-        // Other programs know the instances by the name of the Service.
-        draft.name = name(of: service)
-        let type = service["spec"]?["type"]?.text ?? "ClusterIP"
-        let ingressBackends = all("Ingress").flatMap(backends).filter { $0.node["name"]?.scalar == draft.name }
-        let entries = service["spec"]?["ports"]?.elements ?? []
-        let routedPorts = entries.filter { entry in ingressBackends.contains { isTarget(entry, of: $0) } }
-        for entry in routedPorts + entries.filter({ entry in !routedPorts.contains { $0 === entry } }) {
-            guard entry["protocol"]?.text ?? "TCP" == "TCP", let servicePort = entry["port"]?.count,
-                let targetPort = port(entry["targetPort"] ?? entry["port"], of: container)
-            else {
-                entry.remark(.ports, "only TCP ports that the container has are routed; this one is left out")
-                continue
-            }
-            let isServicePort = draft.claimPort(targetPort, at: entry.position)
-            let isRouted = routedPorts.contains { $0 === entry }
-            let publishedPort = type == "LoadBalancer" ? servicePort : entry["nodePort"]?.count
-            if !isServicePort, isRouted || publishedPort != nil {
-                entry.remark(.ports, RemarkText.onePort)
-            } else if let publishedPort {
-                draft.route(tcp: publishedPort, for: entry)
-            } else if type == "NodePort" {
-                entry.remark(.ports, "no port is chosen; add nodePort")
-            }
-            if targetPort != servicePort {
-                let isInternal = !isRouted && publishedPort == nil
-                entry.remark(
-                    isInternal ? .ports : nil,
-                    "inside the cluster, connect to port \(targetPort) instead of \(servicePort)"
-                )
-            }
-            entry.markHandled()
-        }
-        if type == "LoadBalancer" {
-            readAnnotations(of: service)
-            if let ranges = service["spec"]?["loadBalancerSourceRanges"], case let all = ranges.texts, !all.isEmpty,
-                !all.contains("0.0.0.0/0")
-            {
-                draft.omit(accessRule: ranges)
-            }
-        } else if !routedPorts.isEmpty {
-            // Some ingress controllers also take their settings from the Service.
-            readAnnotations(of: service)
-        }
-        if let affinity = service["spec"]?["sessionAffinity"], affinity.text != "None" {
-            affinity.remark(.network, "a client's connections may reach different instances")
-        }
-        finish(service)
-    }
-
-    private func read(containerPort entry: Field) {
-        defer { entry.markHandled() }
-        let isServicePort =
-            entry["protocol"]?.text ?? "TCP" == "TCP"
-            && entry["containerPort"]?.count.map { draft.claimPort($0) } == true
-        guard let publishedPort = entry["hostPort"]?.count else { return }
-        if let address = entry["hostIP"], !["", "0.0.0.0"].contains(address.text) {
-            draft.omit(accessRule: address)
-        }
-        if isServicePort {
-            draft.route(tcp: publishedPort, for: entry)
-        } else {
-            entry.remark(.ports, RemarkText.onePort)
-        }
-    }
-
-    /// Treats every annotation outside `toolAnnotations` as a proxy setting.
-    private func readAnnotations(of document: Field, appliesToService: Bool = true) {
-        for entry in document["metadata"]?["annotations"]?.entries ?? [] {
-            if entry.key == "kubernetes.io/ingress.class", Draft.namesPrivateNetwork(entry.node.scalar) {
-                draft.omit(accessRule: entry, appliesToService: appliesToService)
-            } else if Self.toolAnnotations.contains(where: entry.key.hasPrefix) {
-                entry.remark(nil, RemarkText.bookkeeping)
-            } else {
-                draft.omit(proxySetting: entry, named: entry.key, appliesToService: appliesToService)
-            }
-        }
-    }
-
-    /// Adds the routes of an Ingress that lead to this service.
-    ///
-    /// The whole Ingress is read, so that all services of the file produce the same remarks on it.
-    private func read(ingress: Field, ownService: Field?, among matchedServices: [Field]) {
-        let appliesToService =
-            ownService != nil && backends(of: ingress).contains { $0.node["name"]?.scalar == draft.name }
-        readAnnotations(of: ingress, appliesToService: appliesToService)
-        if let kind = ingress["spec"]?["ingressClassName"], Draft.namesPrivateNetwork(kind.node.scalar) {
-            draft.omit(accessRule: kind, appliesToService: appliesToService)
-        }
-        var secrets: [String: String] = [:]
-        for tls in ingress["spec"]?["tls"]?.elements ?? [] {
-            guard let name = tls["secretName"]?.text else {
-                tls.remark(.ports, "there is no HTTPS without secretName; convert the file and add tls: cluster")
-                continue
-            }
-            let secret = draft.secret(name, holding: "tls.crt and tls.key in one file", for: tls)
-            let hosts = tls["hosts"]?.texts ?? []
-            for host in hosts.isEmpty ? ["*"] : hosts { secrets[host.lowercased()] = secret }
-            draft.remark(tls.line, tls.path, nil, "plain HTTP is served too, without a redirect")
-        }
-        for rule in ingress["spec"]?["rules"]?.elements ?? [] {
-            let host = rule["host"]?.text?.lowercased() ?? ""
-            let certificate = secrets[host] ?? secrets["*" + host.drop { $0 != "." }] ?? secrets["*"]
-            for entry in rule["http"]?["paths"]?.elements ?? [] {
-                let backend = entry["backend"]?["service"]
-                let target = backend?["name"]?.text
-                let path = entry["path"]?.text ?? "/"
-                backend?.markHandled()
-                if let type = entry["pathType"], type.text == "Exact" {
-                    type.remark(.ports, "paths below it are routed too")
-                }
-                guard let backend, let service = matchedServices.first(where: { name(of: $0) == target }) else {
-                    entry.remark(.ports, "its Service is not in this file, so it has no route")
-                    continue
-                }
-                guard service === ownService else { continue }
-                let entries = service["spec"]?["ports"]?.elements ?? []
-                let routedPorts = entries.filter { entry in
-                    all("Ingress").flatMap(backends).contains {
-                        $0.node["name"]?.scalar == target && isTarget(entry, of: $0)
-                    }
-                }
-                guard let first = routedPorts.first, isTarget(first, of: backend) else {
-                    entry.remark(.ports, RemarkText.onePort)
-                    continue
-                }
-                draft.route(host: host, path: path, certificate: certificate, for: entry)
-            }
-        }
-        finish(ingress)
     }
 
     // MARK: Checks, updates and scaling
 
-    private func readProbes(of container: Field) {
+    private func readProbes(of container: Field, ports: [Field]) {
         var startPeriod = 0
         if let startup = container["startupProbe"] {
             startPeriod =
@@ -290,7 +152,7 @@ struct KubernetesService {
                 field.remark(.health, RemarkText.probes)
                 continue
             }
-            guard draft.setProbe(key, probe, port: port(target, of: container), for: field) else { continue }
+            guard draft.setProbe(key, probe, port: port(target, among: ports), for: field) else { continue }
             read(headers: field["httpGet"]?["httpHeaders"]?.elements ?? [], of: key)
             draft.setProbeTiming(
                 key,
@@ -315,11 +177,33 @@ struct KubernetesService {
         if !pairs.isEmpty { draft.set("\(check).headers", .mapping(pairs)) }
     }
 
-    private func readUpdates(_ spec: Field) {
+    private func readUpdateTimes(_ spec: Field) {
         for (key, path) in [("minReadySeconds", "readyFor"), ("progressDeadlineSeconds", "progressTimeout")] {
             guard let field = spec[key], let count = field.count, count > 0 else { continue }
             draft.set("update.\(path)", .seconds(min(count, 86400), at: field.position))
         }
+    }
+
+    private func readStatefulSet(_ spec: Field, named name: String) {
+        let replicas = spec["replicas"]?.count ?? 1
+        let governing = spec["serviceName"]?.text ?? ""
+        // The members of a replicated database find each other by these names, which scripts often put together.
+        if replicas > 1 || documents.contains(where: { $0.node.jsonText.contains("\(name)-0.\(governing)") }) {
+            let reason = "an instance has no DNS name of its own, such as \(name.prefix(63))-0.\(governing.prefix(63))"
+            draft.remark(spec.line, spec.path, .network, reason)
+        }
+        if !draft.containers.flatMap(\.volumes).contains(where: \.isPerInstance) {
+            draft.setUpdatePolicy(surge: 0, unavailable: 1, because: "as in a StatefulSet")
+        }
+        guard let strategy = spec["updateStrategy"] else { return }
+        let isPartitioned = strategy["rollingUpdate"]?["partition"]?.count ?? 0 > 0
+        strategy.markHandled()
+        if strategy["type"]?.text == "OnDelete" || isPartitioned {
+            strategy.remark(.service, "an update replaces all instances, one at a time")
+        }
+    }
+
+    private func readUpdates(_ spec: Field) {
         guard let strategy = spec["strategy", "updateStrategy"] else { return }
         let replicas = spec["replicas"]?.count ?? 1
         switch strategy["type"]?.text ?? "RollingUpdate" {

@@ -33,8 +33,10 @@ struct MesosJob {
         UnsupportedKeys("executor executorFlags async", .scheduler, "there is no executor; the command runs by itself"),
     ]
 
-    func readMarathon(_ root: Field) {
-        draft.name = root["id"]?.text ?? ""
+    /// Reads an app; `id` is its absolute ID if it is part of a group.
+    func readMarathon(_ root: Field, id: String? = nil) {
+        let written = root["id"]?.text ?? ""
+        draft.name = id ?? written
         draft.setVariable("MARATHON_APP_ID", absolute(draft.name, from: "/"))
         if !draft.isService { draft.remark(0, "", .service, RemarkText.service) }
         if let line = root["cmd"]?.text, !line.isEmpty { draft.command = ["/bin/sh", "-c", line] }

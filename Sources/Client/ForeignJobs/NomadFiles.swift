@@ -66,7 +66,9 @@ struct NomadFiles {
                 mode.remark(.volumes, "mount propagation is not supported")
             }
             let isReadOnly = [volume, mount].map { $0["read_only"]?.flag }.contains(true)
-            draft.mount(volume: source, at: absolute("./" + target, from: root), isReadOnly: isReadOnly, for: mount)
+            var named = DraftVolume(source, .external, at: absolute("./" + target, from: root), for: mount)
+            named.isReadOnly = isReadOnly
+            draft.mount(named, for: mount)
         }
         for (name, volume) in all where unused.contains(name) {
             volume.remark(nil, "the task does not mount it, and it is left out")

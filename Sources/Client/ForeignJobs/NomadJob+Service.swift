@@ -10,6 +10,8 @@ extension NomadJob {
             nil,
             RemarkText.ownAddress
         ),
+        UnsupportedKeys("network_mode", nil, RemarkText.ownAddress),
+        UnsupportedKeys("dns_servers extra_hosts", .network, RemarkText.ownNames),
         UnsupportedKeys("stagger health_check healthy_deadline", nil, RemarkText.updates),
         UnsupportedKeys(
             "provider mbits on_update check.name checks.name canary_tags service.meta services.meta",
@@ -26,10 +28,7 @@ extension NomadJob {
         if isSystem { draft.set("instances", .unquoted("everyNode")) }
         let services = [group, task].flatMap { $0["service", "services"]?.elements ?? [] }
         let ports = readPorts(of: group, preferring: services.first?["port", "port_label"]?.text)
-        for other in services.dropFirst() {
-            other.remark(.network, "the instances have one name; this one is left out")
-        }
-        if let service = services.first { read(service: service, ports: ports) }
+        for (index, service) in services.enumerated() { read(service: service, isFirst: index == 0, ports: ports) }
         for case let update? in [job["update"], group["update"]] { read(update: update) }
     }
 
@@ -55,23 +54,23 @@ extension NomadJob {
             draft.claimPort(port)
         }
         for case let (_, port, staticPort?, field) in found {
-            if draft.claimPort(port) {
-                draft.route(tcp: staticPort, for: field)
-                if let network = field["host_network"], !["", "default", "public"].contains(network.text) {
-                    draft.omit(accessRule: network)
-                }
-            } else {
-                field.remark(.ports, RemarkText.onePort)
+            draft.route(tcp: staticPort, to: port, for: field)
+            if let network = field["host_network"], !["", "default", "public"].contains(network.text) {
+                draft.omit(accessRule: network)
             }
         }
         return Dictionary(found.map { ($0.label, $0.port) }) { first, _ in first }
     }
 
-    private func read(service: Field, ports: [String: Int]) {
-        if let name = service["name"]?.text, !name.isEmpty, !name.contains("$") { draft.name = name }
-        for tag in service["tags"]?.elements ?? [] { read(tag: tag) }
+    private func read(service: Field, isFirst: Bool, ports: [String: Int]) {
+        if let name = service["name"]?.text, !name.isEmpty, !name.contains("$") {
+            if isFirst { draft.name = name }
+            draft.addAlias(name, for: service)
+        }
+        let servicePort = service["port", "port_label"]?.text.flatMap { ports[$0] ?? nonNegativeInteger($0) }
+        read(tags: service["tags"]?.elements ?? [], port: servicePort)
         for (index, check) in (service["check", "checks"]?.elements ?? []).enumerated() {
-            guard index == 0 else {
+            guard isFirst, index == 0 else {
                 check.remark(.health, RemarkText.oneCheck)
                 continue
             }
@@ -81,26 +80,33 @@ extension NomadJob {
     }
 
     /// Reads the routes that Traefik and Fabio take from tags.
-    private func read(tag: Field) {
-        guard let text = tag.text, text != "traefik.enable=true" else { return }
-        let (key, rule) = text.cut(at: "=")
-        let words = rule?.filter { $0 != " " }.parts(between: "`") ?? []
-        let isRule = key.hasPrefix("traefik.http.routers.") && key.hasSuffix(".rule") && words.first == "Host("
-        if isRule, words.last == ")", words.count == 3 || words.count == 5 && words[2] == ")&&PathPrefix(" {
-            draft.route(host: words[1], path: words.count == 5 ? words[3] : "/", for: tag)
-        } else if text.hasPrefix("urlprefix-"), text.fields.count == 1 {
-            let (host, path) = String(text.dropFirst("urlprefix-".count)).cut(at: "/")
-            draft.route(host: host, path: "/" + (path ?? ""), for: tag)
-        } else if text.hasPrefix("urlprefix-") {
-            for option in text.fields.dropFirst() { draft.omit(proxySetting: tag, named: option.cut(at: "=").head) }
-        } else if text.hasPrefix("traefik.") {
-            // Drop the user-chosen NAME from a key such as `traefik.http.routers.NAME.rule`.
-            let parts = key.parts(between: ".")
-            let name = (parts.prefix(3) + parts.dropFirst(4)).joined(separator: ".")
-            draft.omit(proxySetting: tag, named: name, value: rule)
-        } else {
-            tag.remark(nil, RemarkText.bookkeeping)
+    private func read(tags: [Field], port: Int?) {
+        var settings: [TraefikSettings.Entry] = []
+        for tag in tags {
+            guard let text = tag.text else { continue }
+            if text.hasPrefix("traefik.") {
+                let (key, value) = text.cut(at: "=")
+                settings.append(.init(key: key, value: value ?? "", field: tag))
+            } else if text.hasPrefix("urlprefix-") {
+                read(fabio: text.fields, port: port, for: tag)
+            } else {
+                tag.remark(nil, RemarkText.bookkeeping)
+            }
         }
+        TraefikSettings.read(settings, port: port, into: draft)
+    }
+
+    private func read(fabio words: [String], port: Int?, for tag: Field) {
+        let (host, rest) = String(words[0].dropFirst("urlprefix-".count)).cut(at: "/")
+        let path = "/" + (rest ?? "")
+        var options = ServiceRoute.Options()
+        options.port = port
+        options.stripsPrefix = words.count == 2 && words[1] == "strip=" + path
+        guard words.count == 1 || options.stripsPrefix else {
+            for option in words.dropFirst() { draft.omit(proxySetting: tag, named: option.cut(at: "=").head) }
+            return
+        }
+        draft.route(host: host, path: path, options: options, for: tag)
     }
 
     private func read(check: Field, port: Int?, restart: Field?) {

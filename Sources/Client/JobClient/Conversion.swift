@@ -119,6 +119,7 @@ package struct Conversion: Sendable {
                 }
                 submitter.automaticMounts = defaults.automaticMounts
                 submitter.secretNames = defaults.secretNames
+                submitter.volumeNames = defaults.volumeNames
                 submitter.allowedFolders = defaults.allowedFolders
                 submitter.restoresScripts = defaults.restoresScripts
                 submitter.bytes = bytes
@@ -158,7 +159,7 @@ package struct Conversion: Sendable {
         submitter.now = Timestamp(seconds: Date.now.timeIntervalSince1970)
         // Scripts do arithmetic with the job number, some of them in 32 bits.
         submitter.fallbackJobNumber = .random(in: 100_000_000..<1_000_000_000)
-        submitter.hasEnvironmentFile = files.exists(source.workingDirectory + "/.env")
+        submitter.stackName = stackName
         submitter.readFile = { try? files.read($0) }
         submitter.files.names = { files.names(in: $0) }
         submitter.files.isFolder = { files.isFolder($0 + "/") }
@@ -184,6 +185,8 @@ struct ClusterDefaults {
     var allowedFolders: [(path: String, isWritable: Bool)]?
     /// The names of the user's stored secrets.
     var secretNames: [String] = []
+    /// The names of the user's volumes.
+    var volumeNames: [String] = []
     /// Whether scripts recover from their checkpoints by default.
     var restoresScripts = false
 }

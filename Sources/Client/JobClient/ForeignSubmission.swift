@@ -44,9 +44,13 @@ extension Submission {
                 try await unlessRefused { ClusterDefaults(try await $0.call(.accessShow), user: $0.user) } ?? defaults
             jobs = try translate(defaults)
         }
-        guard jobs.contains(where: \.needsSecretNames) else { return jobs }
-        defaults.secretNames = try await unlessRefused { try await $0.call(.secretList).secrets.map(\.name) } ?? []
-        return try translate(defaults)
+        if jobs.contains(where: \.needsSecretNames) {
+            defaults.secretNames = try await unlessRefused { try await $0.call(.secretList).secrets.map(\.name) } ?? []
+        }
+        if jobs.contains(where: \.needsVolumeNames) {
+            defaults.volumeNames = try await unlessRefused { try await $0.call(.volumeList).volumes.map(\.name) } ?? []
+        }
+        return defaults.secretNames.isEmpty && defaults.volumeNames.isEmpty ? jobs : try translate(defaults)
     }
 
     /// Reports the remarks and, if all differences are accepted, passes the job to `sendRequest` under the first free

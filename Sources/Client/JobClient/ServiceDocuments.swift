@@ -60,7 +60,11 @@ extension Submission {
                 forOlderAgents: compatibleDocument == document ? nil : compatibleDocument
             )
         }
-        return ServiceFile(services: documents)
+        guard let stackText = services.stackText else { return ServiceFile(services: documents) }
+        var stack = source
+        stack.name += " (converted)"
+        stack.content = Data(stackText.utf8)
+        return ServiceFile(stack: stack, services: services.workWithoutStack ? documents : [])
     }
 
     /// Whether the source is a stack file; throws if it is an invalid one.

@@ -217,7 +217,7 @@ final class JobFileUpload {
                 "this is not a file of another system; Godwit's own need no conversion"
             )
         }
-        return jobs.map { $0.text(named: $0.name) }.joined(separator: "---\n")
+        return jobs.text
     }
 }
 

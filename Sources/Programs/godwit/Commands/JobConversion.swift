@@ -20,7 +20,7 @@ struct JobConvert: GodwitCommand {
 
     @OptionGroup var document: DocumentArgument
 
-    @Flag(help: "Print the file's services or OSCAR functions as 'apply' reads them, separated by ---.")
+    @Flag(help: "Print the file's stack, services or OSCAR functions as 'apply' reads them.")
     var service = false
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -30,7 +30,7 @@ struct JobConvert: GodwitCommand {
             let help = "'godwit job convert --help' lists the formats, and a Godwit job file needs no conversion"
             throw CommandFailure(.failure, "\(source.name) is not in a known format of another system; \(help)")
         }
-        try context.output.send(jobs.map { $0.text(named: $0.name) }.joined(separator: "---\n"))
+        try context.output.send(jobs.text)
         let names = jobs.differences(beyond: []).map(\.rawValue).joined(separator: ", ")
         if !names.isEmpty {
             context.diagnostics.write(

@@ -1,0 +1,168 @@
+import JobModel
+
+// Converts `volumes` and `tmpfs`.
+extension ComposeService {
+    /// The `VOLUME` of Docker's official database images, for which Docker makes a volume that the file does not show.
+    private static let databaseFolders = [
+        "postgres": "/var/lib/postgresql", "mysql": "/var/lib/mysql", "mariadb": "/var/lib/mysql", "mongo": "/data/db",
+        "redis": "/data",
+    ]
+
+    /// One entry of `volumes`.
+    private struct Mount {
+        /// Nil for an anonymous volume.
+        var source: String?
+        var target: String
+        var options: Set<String> = []
+
+        var isReadOnly: Bool { options.contains("ro") }
+        var isFilledFromImage: Bool { !options.contains("nocopy") }
+    }
+
+    func readMounts(of service: Field, root: Field) {
+        for field in service["volumes"]?.elements ?? [] {
+            guard let mount = parse(mount: field) else { continue }
+            if let source = mount.source {
+                if source.first.map("/.~".contains) == true {
+                    bind(source, mount, for: field)
+                } else {
+                    mountVolume(source, mount, root: root, for: field)
+                }
+            } else {
+                mountAnonymous(mount, for: field)
+            }
+        }
+        for field in service["tmpfs"]?.elements ?? [] {
+            if let path = text(field)?.cut(at: ":").head { draft.addScratchFolder(at: path, for: field) }
+        }
+        if root.node["services"] != nil { root["volumes"]?.markHandled() }
+        guard draft.isService, !draft.isStep else { return }
+        keepDatabase(of: service)
+        let reason = "unlike in Docker, files outside of volumes are lost when a container restarts, also in a VOLUME"
+        draft.remark(0, "", nil, reason)
+    }
+
+    private func parse(mount field: Field) -> Mount? {
+        guard field.node.scalar == nil else {
+            let parts = text(field)?.parts(between: ":") ?? []
+            if parts.count == 1, parts[0].hasPrefix("/") { return Mount(target: parts[0]) }
+            guard (2...3).contains(parts.count), !parts[0].isEmpty else {
+                field.remark(.volumes, RemarkText.volumes)
+                return nil
+            }
+            let options = Set(parts.dropFirst(2).flatMap { $0.parts(between: ",") })
+            if !options.isSubset(of: ["ro", "rw", "z", "Z", "cached", "delegated", "consistent", "nocopy"]) {
+                field.remark(.volumes, "all options except ro and nocopy are ignored")
+            }
+            return Mount(source: parts[0], target: parts[1], options: options)
+        }
+        let type = field["type"]?.text
+        let source = field["source"].flatMap(text)
+        guard let target = field["target"].flatMap(text), type == "volume" || type == "tmpfs" || type == "bind" && source != nil
+        else {
+            field.remark(.volumes, RemarkText.volumes)
+            return nil
+        }
+        guard type != "tmpfs" else {
+            field["tmpfs"]?.markHandled()
+            draft.addScratchFolder(at: target, for: field)
+            return nil
+        }
+        var mount = Mount(source: source, target: target)
+        if type == "bind", let source, source.first.map("/~".contains) != true { mount.source = "./" + source }
+        if field["read_only"]?.flag == true { mount.options.insert("ro") }
+        if field["volume"]?["nocopy"]?.flag == true { mount.options.insert("nocopy") }
+        for key in ["create_host_path", "selinux"] { field["bind"]?[key]?.markHandled() }
+        field["consistency"]?.markHandled()
+        return mount
+    }
+
+    private func bind(_ written: String, _ mount: Mount, for field: Field) {
+        var path = written
+        if written.hasPrefix("~") {
+            guard written.parts(between: "/")[0] == "~", let home = draft.submitter.environment("HOME") else {
+                return field.remark(.volumes, "this home folder is not known, so nothing is mounted")
+            }
+            path = home + written.dropFirst()
+        }
+        let source = absolute(path, from: draft.submitter.fileFolder)
+        guard !source.hasSuffix("/docker.sock") else {
+            let advice = draft.isService ? "; Traefik's labels become routes without Traefik itself" : ""
+            return field.remark(.privileges, "no Docker daemon runs the containers, so its socket is not mounted" + advice)
+        }
+        let isTimeZone = LocalMount.timeZoneFiles.contains(source)
+        guard draft.isService, !written.hasPrefix("/") || isTimeZone else {
+            draft.mount(source, at: mount.target, isReadOnly: mount.isReadOnly)
+            draft.keyComments["mounts"] = "these must exist on the node; they are not created"
+            let reason = "this is a path on the node, so the container runs as your Unix user, without capabilities"
+            if draft.isService { field.remark(nil, reason + "; use a volume or a relative path if it needs root") }
+            return
+        }
+        if isTimeZone, draft.submitter.files.modificationStamp(source) == nil {
+            return field.remark(nil, "your machine lacks this file, so the image's time zone applies")
+        }
+        draft.localMounts.append(
+            LocalMount(
+                source: source,
+                target: absolute(mount.target, from: "/"),
+                isReadOnly: mount.isReadOnly || isTimeZone,
+                line: field.line,
+                subject: field.path
+            )
+        )
+    }
+
+    private func mountVolume(_ name: String, _ mount: Mount, root: Field, for field: Field) {
+        let definition = root.node["services"] == nil ? nil : root["volumes"]?[name]
+        let external = definition?["external"]
+        let isExternal = external.map { $0.node.scalar == nil || $0.flag == true } ?? false
+        let ownName = (definition?["name"] ?? (external?.node.scalar == nil ? external?["name"] : nil)).flatMap(text)
+        var volume = DraftVolume(
+            ownName ?? name,
+            isExternal || ownName != nil ? .external : .created(size: nil),
+            at: mount.target,
+            for: field
+        )
+        volume.isReadOnly = mount.isReadOnly
+        volume.isFilledFromImage = mount.isFilledFromImage
+        draft.mount(volume, named: name, for: field)
+        guard let definition, draft.submitter.volumes[name] == nil else { return }
+        if definition.node["driver"]?.scalar == "local" { definition["driver"]?.markHandled() }
+        let remedy = "to use a folder that the nodes have, add --volume \(name.prefix(253))=/FOLDER"
+        definition.remarkOnUnreadFields([
+            UnsupportedKeys("labels", nil, RemarkText.bookkeeping),
+            UnsupportedKeys("driver driver_opts", .volumes, "the volume lies on the cluster's storage; " + remedy),
+        ])
+    }
+
+    /// Docker keeps such a volume for each container, also when `up` replaces the container.
+    private func mountAnonymous(_ mount: Mount, for field: Field) {
+        let instances = draft.text(of: "instances")
+        guard draft.isService, instances != "everyNode" else {
+            if draft.isService { field.remark(.volumes, "its files are lost at each restart; give it a name") }
+            return draft.addFile(DraftFile(.folder, at: mount.target, for: field))
+        }
+        let path = absolute(mount.target, from: "/")
+        var volume =
+            instances.flatMap(nonNegativeInteger) ?? 1 > 1
+            ? DraftVolume(path, .perInstance(size: DraftVolume.defaultSize), at: path, for: field)
+            : DraftVolume(draft.name + path, .created(size: nil), at: path, for: field)
+        volume.isFilledFromImage = mount.isFilledFromImage
+        draft.add(volume)
+    }
+
+    private func keepDatabase(of service: Field) {
+        guard let field = service["image"], let image = draft.text(of: "image") else { return }
+        let name = String(image.trimmingPrefix("docker.io/").trimmingPrefix("library/").prefix { !":@".contains($0) })
+        let targets =
+            draft.volumes.map(\.target) + draft.localMounts.map(\.target) + draft.mounts.map(\.target)
+            + draft.containerFiles.map(\.target)
+        guard let folder = Self.databaseFolders[name],
+            case let data = name == "postgres" ? draft.variable("PGDATA") ?? folder + "/data" : folder,
+            !targets.contains(where: { data.isContained(in: absolute($0, from: "/")) })
+        else { return }
+        let reason = "this image keeps its data in \(folder), which gets a volume unless you list it in `tmpfs`"
+        draft.remark(field.line, field.path, nil, reason)
+        mountAnonymous(Mount(target: folder), for: field)
+    }
+}
