@@ -36,6 +36,23 @@ struct ServiceCommandTests {
         #expect(run.status == .failure && run.diagnostics.contains("it exits") && run.diagnostics.contains(words))
     }
 
+    @Test func `A wait for a stack ends with its failed step, although a service has not had its turn`() async {
+        var stack = Self.service("updating", target: 2)
+        stack.isStack = true
+        var applied = WireServiceApplyReply.with { $0.service = stack }
+        applied.version = 2
+        applied.parts = [applied]
+        applied.parts[0].service = Self.service("running", target: 1)
+        stack.state = "paused"
+        stack.message = "Step 'migrate' has failed."
+        let agent = ScriptedAgent().answer(applied).answer(WireServiceReply.with { $0.service = stack })
+        let file = "stack: shop\nservices: [{service: web, image: 'docker://shop:1'}]\n"
+        let run = await execute("service", "apply", "-", "--stack", "blue", "--wait", agent: agent, input: file)
+        #expect(run.status == .failure)
+        #expect(run.diagnostics.contains("version 2 of stack shop is paused (Step 'migrate' has failed)"))
+        #expect(agent.requests(WireServiceApplyRequest.self).map(\.stack) == ["blue"])
+    }
+
     @Test func `A removal is over when the service is gone`() async {
         let agent = ScriptedAgent().answer(WireServiceReply.with { $0.service = Self.service("removing", target: 2) })
             .fail(nil, nil, CommandFailure(.notFound, "there is no service"))

@@ -240,6 +240,13 @@ extension RandomCluster {
             let health: ServiceCommand.Health = dice.pick([.ready, .notReady("status 503"), .notAlive("no answer")])
             return .reportHealth(job: job.id, incarnation: job.incarnation, health: health, time: now)
         }
+        if state.count(of: .stacks) > 0, dice.oneIn(3), let job = anyJob(preferring: { $0.stack != nil }) {
+            let change: StackChange = dice.pick([
+                .scale(factor: dice.value(dice.below(3), or: -1, .max)), .restart, .promote,
+                .rollBack(to: dice.value(nil, or: 0, 1, .max)),
+            ])
+            return .changeStack(stack: job.id, change: change, by: admin, time: now)
+        }
         guard let job = anyJob(preferring: { $0.service != nil }) else { return nil }
         let bounds = ServiceSettings.Instances.range(
             minimum: dice.value(1, or: 0, 1000),

@@ -30,6 +30,7 @@ extension RandomCluster {
     }
 
     private func command(for workload: Workload, _ document: DocumentNode, by user: UserID) throws -> Command {
+        if let stack = try StackFile(document, folder: "/", now: now) { return try command(for: stack, by: user) }
         if let workflow = try Workflow(document, folder: "/", now: now) { return try command(for: workflow, by: user) }
         let job =
             workload == .workspace
@@ -70,6 +71,31 @@ extension RandomCluster {
             parent.flow?.templates = steps.map(\.id)
         }
         return .flow(.submitTogether(first: parent, others: steps))
+    }
+
+    private func command(for file: StackFile, by user: UserID) throws -> Command {
+        let stack = state.stack(named: file.name, of: user)
+        let id = JobID(rawValue: "job\(100_000_000 + nextNumber())")
+        var application = StackApplication(id: id, name: file.name, owner: user, time: now)
+        application.replacing = stack?.status.newest ?? 0
+        application.prunes = dice.oneIn(2)
+        application.volumes = file.volumes.map {
+            StackVolume(name: $0.name, quota: .mebibytes(1), storage: nil, isExempt: true)
+        }
+        for member in file.members {
+            let existing = stack?.services.first { $0.record.specification.stack?.name == member.name }
+            let content: StackApplication.Entry.Content
+            if let existing, dice.oneIn(2) {
+                let version = existing.status.pending ?? existing.status.target
+                content = .unchanged(service: existing.record.id, version: version)
+            } else {
+                let new = try admit(member.specification, by: user)
+                let isStep = new.specification.service == nil
+                content = isStep ? .step(new) : .service(new, replacing: existing?.status.target ?? 0)
+            }
+            application.entries.append(.init(name: member.name, after: member.after, content: content))
+        }
+        return .service(.applyStack(application))
     }
 
     private func admit(

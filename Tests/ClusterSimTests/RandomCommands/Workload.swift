@@ -3,7 +3,7 @@ import JobModel
 
 /// A kind of file that users submit, with the ends of each key's range in the notation of ``Dice/expand(_:)``.
 enum Workload: CaseIterable {
-    case job, deadline, array, schedule, workflow, gang, service, workspace, function
+    case job, deadline, array, schedule, workflow, gang, service, workspace, function, stack
 
     /// What a job with a container belongs to.
     init(of job: JobRecord) {
@@ -11,6 +11,7 @@ enum Workload: CaseIterable {
             switch job {
             case _ where job.role == .member: .gang
             case _ where job.role.isTask: .array
+            case _ where job.specification.stack != nil: .stack
             case _ where job.instance != nil: job.specification.isWorkspace ? .workspace : .service
             case _ where job.call != nil: .function
             case _ where job.parent != nil: job.index == nil ? .workflow : .schedule
@@ -67,6 +68,7 @@ enum Workload: CaseIterable {
     /// The text of a file; the parser refuses some combinations of keys.
     func file(_ dice: Dice) -> String {
         let name = "\(self)-\(self == .job ? dice.pick(["a", "b", "c", "d"]) : dice.name)"
+        if self == .stack { return Self.stackFile(name: name, dice) }
         guard self == .workflow else { return keys(name: name, dice) }
         let lines = dice.pick([Self.job, .array, .gang]).keys(name: "job-b", dice).split(separator: "\n")
         let jobs = "- {name: job-a, image: /i}\n- " + lines.joined(separator: "\n  ") + "\n"
@@ -74,12 +76,27 @@ enum Workload: CaseIterable {
         return "workflow: \(name)\njobs:\n" + jobs + dice.expand(last + (dice.oneIn(3) ? Self.scheduleKey : ""))
     }
 
+    /// Leaves out some members, so that applying it again adds, keeps and prunes services.
+    private static func stackFile(name: String, _ dice: Dice) -> String {
+        let update = "update: {canaries: <0|0|1>, rollback: <true|false>, progressTimeout: <60s!1s>}"
+        let hasStep = !dice.oneIn(3)
+        var lines = ["stack: \(name)", "services:"]
+        lines.append("- {service: db, image: /i, port: 80<||, volumes: [{name: pg, to: /v}]>}")
+        for service in ["web", "worker"] where !dice.oneIn(3) {
+            let keys = "instances: <1|2|{min: 0, max: 2}>, \(update), after: \(hasStep ? "<migrate|db>" : "db")"
+            lines.append("- {service: \(service), image: /i, port: 80, \(keys)<||, route: {host: a.example.org}>}")
+        }
+        if hasStep { lines.append("steps: [{name: migrate, image: /i<|, after: db><||, datasets: [{name: a, to: /d}]>}]") }
+        if dice.oneIn(4) { lines.append("volumes: [{name: pg, size: 1MiB}]") }
+        return dice.expand(lines.joined(separator: "\n"))
+    }
+
     private func keys(name: String, _ dice: Dice) -> String {
         var keys = ["image: /i", "resources: {\(dice.pick(Self.resources))}"]
         var optional = Self.commonKeys
         if dice.oneIn(2) { keys.append(Self.checkpointKey) }
         switch self {
-        case .job, .array, .workflow:
+        case .job, .array, .workflow, .stack:
             keys += ["name: \(name)", dice.pick(Self.objectives), self == .array ? Self.arrayKey : ""]
             optional += Self.startKeys
         case .deadline:

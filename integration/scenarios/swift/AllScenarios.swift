@@ -40,6 +40,7 @@ let scenarios: [any Scenario.Type] = [
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     ServerImages.self, ServiceGuards.self, ImagePulls.self, ImagesAcrossUpgrade.self, ImageBuilds.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self, ServiceState.self, DatabaseFaults.self,
+    Stacks.self,
     ACMECertificates.self,
     Projects.self, ProjectRuns.self,
     EverydayFeatures.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,

@@ -197,7 +197,8 @@ extension JobChange {
         record.flow?.isThrottled = nil
         record.flow?.service?.update?.began = time
         record.flow?.service?.update?.progressed = time
-        // A lock or a dependency outside the stack has a message of its own.
+        // A hold, a lock or a dependency outside the stack has a message of its own.
+        guard record.hold == nil else { return }
         if record.hasUnmetDependencies { return evaluateDependencies() }
         enter(.queued, record.lockMessage ?? "Waits for its first start.")
     }
