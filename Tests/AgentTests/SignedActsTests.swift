@@ -180,7 +180,9 @@ struct SignedActsTests {
             // These name their job in field 1. Two others make one, and the scenario Forwarding tries the ports;
             // SharesTests tries the acts on several jobs. The list of kept output leaves out that of other users.
             // ServiceRequestTests tries the services.
-            let ofServices: [WireMethod] = [.serviceApply, .servicePlan, .serviceChange, .serviceNotify]
+            let ofServices: [WireMethod] = [
+                .serviceApply, .servicePlan, .serviceChange, .serviceNotify, .serviceAccessLog,
+            ]
             // FunctionRequestTests and the scenario EverydayFeatures try those of functions.
             let ofFunctions = methods.map(\.number).filter { (260..<280).contains($0.rawValue) }
             let naming = methods.filter {

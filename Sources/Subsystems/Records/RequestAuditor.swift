@@ -68,6 +68,7 @@ package final class RequestAuditor: CallAuditing, Service {
     private static func data(readBy request: RPCRequest) -> (data: String, job: String)? {
         switch request.method {
         case .jobLogs: try? ("logs", request.decode(WireJobLogsRequest.self).job.nameOrID)
+        case .serviceAccessLog: try? ("access log", request.decode(WireAccessLogRequest.self).service)
         case .checkpointExport: try? ("checkpoint", request.decode(WireCheckpointExportRequest.self).job.nameOrID)
         case .keptFetch: try? ("kept output", request.decode(WireKeptOutputRequest.self).job)
         case .functionResultFetch: try? ("result", request.decode(WireFunctionResultRequest.self).call)

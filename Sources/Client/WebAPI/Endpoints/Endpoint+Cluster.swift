@@ -14,7 +14,7 @@ extension Endpoint {
     static let all: [Endpoint] = [
         general, sessions, logins, functions, datasets, images, jobs, jobFiles, checkpointsAndOutput, transfers,
         commands, ssh,
-        services,
+        services, routes,
         nodes, sites, shares, machines, workspaces,
         trust, access, volumes,
     ].flatMap(\.self)

@@ -1,3 +1,4 @@
+import ClusterModel
 import ControlMessages
 import HTTPServer
 import Methods
@@ -42,6 +43,11 @@ extension Endpoint {
     }
 
     private static func workspaceLink(_ request: WireWorkspaceShowRequest, _ call: APICall) async throws -> Response {
+        // A route with a login sends browsers to the same view of the page, with a name that no work space can have.
+        if let signIn = RouteSignIn(request.workspace) {
+            let url = try await link(for: signIn, call)
+            return try .json(WireWorkspaceLink.with { $0.url = url })
+        }
         let url = try call.server.workspaces.link(to: await call.agent.call(.workspaceShow, request), call)
         return try .json(WireWorkspaceLink.with { $0.url = url })
     }

@@ -253,6 +253,9 @@ struct ServiceLogs: GodwitCommand {
     @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
     var timestamps = false
 
+    @Flag(help: "Print the requests to the service's routes (the access log) instead. JSON: one AccessLogEntry a line.")
+    var access = false
+
     @OptionGroup var container: ContainerOption
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -263,6 +266,7 @@ struct ServiceLogs: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var service = try await options.service(name.service, in: context).service
+        if access { return try await AccessLogReader(options: options, tail: tail, follows: follow).print(service, in: context) }
         guard follow else {
             var status = ExitStatus.success
             for job in Self.startedInstances(service) {

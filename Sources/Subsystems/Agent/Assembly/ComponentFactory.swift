@@ -246,6 +246,16 @@ struct ComponentFactory: Sendable {
         return .scaling(scalingDependencies, notice: dependencies.reclaimNotice)
     }
 
+    var routeAccess: RouteAccess {
+        RouteAccess(
+            node: base.node,
+            replica: base.replica,
+            others: FullReplicas(replica: base.replica, directory: base.directory, link: dependencies.link),
+            accessLog: dependencies.proxy?.accessLog,
+            now: base.now
+        )
+    }
+
     func ingress() -> IngressService? {
         guard let proxy = dependencies.proxy, settings.nodeInfo.owner == nil else { return nil }
         return IngressService(
@@ -253,6 +263,8 @@ struct ComponentFactory: Sendable {
             settings: proxy,
             replica: base.replica,
             hub: base.hub,
+            access: routeAccess,
+            group: dependencies.group,
             logger: base.logger,
             now: base.now,
             fetch: { [ingressCertificates] in try await ingressCertificates.fetch(service: $0, host: $1) }

@@ -4,10 +4,40 @@ import Replication
 
 // Warnings about a missing ingress node or secret, which can affect a service even if its instances are ready.
 extension ClusterState {
+    /// The nodes that serve the routes of a service whose data is restricted to these sites.
+    func ingressNodes(within sites: [SiteID]?) -> [NodeRecord] {
+        nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
+    }
+
+    /// Warns about the gaps in the protection of a service's routes.
+    func protectionWarnings(about specification: JobSpecification, at time: Timestamp) -> [String] {
+        let options = specification.service?.routes.map(\.options).filter(\.isProtected) ?? []
+        let logins = options.compactMap(\.login)
+        let users = Set(logins.flatMap(\.users)).sorted().filter { user in
+            !knows(user: user, at: time) && !shares.accounts.contains { $0.members.contains(user) }
+        }
+        let accounts = Set(logins.flatMap(\.accounts)).sorted().filter { shares.account($0) == nil }
+        let unknown = users.map { "user \($0)" } + accounts.map { "account \($0)" }
+        var warnings: [String] = []
+        if !unknown.isEmpty {
+            warnings.append(
+                "`login` names the unknown \(unknown.joined(separator: ", ")); check the spelling, because whoever "
+                    + "gets such a name later is admitted"
+            )
+        }
+        if !options.isEmpty, !specification.isIsolated {
+            warnings.append(
+                "the service is not isolated, so other users' jobs can connect to its instances without passing "
+                    + "`login` or `allow`; an administrator can block that with `godwit site firewall`"
+            )
+        }
+        return warnings
+    }
+
     /// Returns a warning if no ingress node is available to serve these routes.
     func missingIngressMessage(for routes: [ServiceRoute], within sites: [SiteID]?) -> String? {
         guard !routes.isEmpty else { return nil }
-        let ingressNodes = nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
+        let ingressNodes = self.ingressNodes(within: sites)
         if ingressNodes.contains(where: { $0.state != .lost }) { return nil }
         if let lost = ingressNodes.first {
             return "its ingress node \(lost.node) is lost, so its routes may not answer"

@@ -42,6 +42,7 @@ extension ServiceView {
     func wire(in state: ClusterState) -> WireService {
         var wire = wireSummary
         wire.instances = instances.map(\.wireInstance)
+        if !settings.routes.isEmpty { wire.ingressNodes = state.ingressNodes(within: allowedSites).map(\.node.rawValue) }
         wire.versions = status.versions.map { version in
             .with { wire in
                 wire.number = UInt32(clamping: version.number)
