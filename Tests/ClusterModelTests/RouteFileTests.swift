@@ -37,6 +37,7 @@ struct RouteFileTests {
         let cases: [(route: Sketch, remedy: String)] = [
             (secure.with("allow", .list([])), "1 to 64"), (secure.with("allow", "10.1.2.3/8"), "10.0.0.0/8"),
             (secure.with("allow", "intranet"), "not an IP address"), (secure.with("login", true), "who may sign in"),
+            (secure.with("allow", .scalar("", isQuoted: false)), "it is empty"),
             (secure.with("login", .mapping([])), "who may sign in"),
             (secure.with("login", ["users": .list([])]), "1 to 64"),
             (secure.with("login", ["users": "Ada"]), "cannot be a name"),

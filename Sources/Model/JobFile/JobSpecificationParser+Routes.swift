@@ -12,6 +12,12 @@ extension JobSpecificationParser {
             guard let mapping = reader.mapping(element, path: "\(path)[\(index)]"), let route = route(mapping) else {
                 continue
             }
+            // Elsewhere an empty value means the default, which here would admit everybody.
+            if case .mapping(let pairs) = element.content {
+                for (key, value) in pairs where ["allow", "login"].contains(key.text) && value.isNull {
+                    reader.report(key.position, mapping.path(key.text), "it is empty; say who is admitted, or remove it")
+                }
+            }
             if routes.contains(where: { $0.route.claim == route.claim }) {
                 let message = "there are two routes for \(route.claim); keep one of them"
                 reader.report(element.position, mapping.path, message)
