@@ -8,13 +8,16 @@ package enum TCPTable {
     private static let openStates: Set<Substring> = ["01", "03", "08"]
     private static let listenState: Substring = "0A"
 
-    /// The number of open connections to a local port, excluding those from `peers`.
-    package static func connectionCount(to port: Int, in table: String, ignoring peers: Set<IPv4Address>) -> Int {
-        table.split(separator: "\n").count { line in
+    /// The number of open connections to `port`, and from outside to any listening port, excluding those from `peers`.
+    package static func connectionCount(to port: Int?, in table: String, ignoring peers: Set<IPv4Address>) -> Int {
+        let listening = Set(listeners(in: table).map(\.port))
+        return table.split(separator: "\n").count { line in
             let fields = line.split(separator: " ", maxSplits: 4)
-            return fields.count > 3 && openStates.contains(fields[3])
-                && fields[1].split(separator: ":").last.flatMap { Int($0, radix: 16) } == port
-                && address(in: fields[2]).map(peers.contains) != true
+            guard fields.count > 3, openStates.contains(fields[3]), let local = Int(fields[1].suffix(4), radix: 16),
+                case let peer = address(in: fields[2]), peer.map(peers.contains) != true
+            else { return false }
+            let isInside = fields[1].dropLast(4) == fields[2].dropLast(4) || peer?.bytes[0] == 127
+            return local == port || listening.contains(local) && !isInside
         }
     }
 

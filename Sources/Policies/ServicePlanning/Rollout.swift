@@ -11,7 +11,7 @@ import Placement
 ///
 /// The rollout is stateless, so a new leader continues where the last one stopped.
 struct Rollout {
-    /// How long clients may still connect to a retired instance whose name they have already resolved.
+    /// How long clients may still connect to a retired instance, because their nodes or DNS caches lag behind.
     private static let dnsGracePeriod = Duration.seconds(2)
     /// How long open connections may delay the stop of an instance whose successor waits for it.
     private static let outageDrainTimeout = Duration.seconds(2)
@@ -151,9 +151,8 @@ struct Rollout {
         // Only a running program can act on its stop signal.
         let isFrozen = job.needsWakeToStop || job.specification.hasWritableStorage && job.migration != nil
         if isFrozen, job.lock == nil, now - since < max(policy.progressTimeout, Self.wakeTimeout) { return nil }
-        guard instance.wasReady, job.state.mayHaveContainer, job.specification.service?.port != nil else {
-            return command
-        }
+        let takesConnections = job.specification.service?.port != nil || state.stableAddress(of: service) != nil
+        guard instance.wasReady, job.state.mayHaveContainer, takesConnections else { return command }
         if mustKeepMemory(job), job.state != .running || job.request != nil { return nil }
         let proxies = service.settings.routes.isEmpty ? [] : nodes.ingressNodes
         let isDrained = load.isDrained(job.id, of: service.record.id, on: proxies, since: since)
@@ -175,9 +174,13 @@ struct Rollout {
 
     /// Wakes a sleeping instance, or cancels its retirement if it is not asleep yet.
     ///
-    /// An instance that is being checkpointed is woken in a later pass.
+    /// The node of an instance that is being checkpointed is asked to abort. If that is too late, a later pass wakes it.
     private func wakeCommand(of job: JobRecord) -> ServiceCommand? {
-        guard job.isDormant, job.instance?.isStopping == false else { return nil }
+        guard job.isDormant, let instance = job.instance else { return nil }
+        let mayCancel =
+            state.has(.sleepCancellation) && job.isReplaceable && instance.cancelsSleep == nil
+            && (job.state == .running || job.state == .checkpointing)
+        guard !instance.isStopping || mayCancel else { return nil }
         return job.isAsleep
             ? .wakeInstance(job: job.id, time: now) : .retireInstance(job: job.id, purpose: nil, time: now)
     }

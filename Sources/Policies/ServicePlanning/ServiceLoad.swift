@@ -55,6 +55,8 @@ package struct ServiceLoad: Sendable {
     private static let resolution = Duration.milliseconds(100)
     /// A proxy that has not reported for this long counts as having nothing in flight.
     private static let staleAfter = Duration.seconds(10)
+    /// How long a use of a stable address counts as a request that waits.
+    static let addressUseTime = Duration.seconds(2)
 
     /// The time at which this leader began to collect reports.
     ///
@@ -64,6 +66,7 @@ package struct ServiceLoad: Sendable {
     private var history: [JobID: [(time: Timestamp, traffic: Traffic)]] = [:]
     private var usages: [JobID: [(time: Timestamp, usage: InstanceUsage)]] = [:]
     private var activity: [JobID: Timestamp] = [:]
+    private var addressUses: [IPv4Address: Timestamp] = [:]
 
     package init(collectingSince: Timestamp) { self.collectingSince = collectingSince }
 
@@ -79,6 +82,10 @@ package struct ServiceLoad: Sendable {
         let before = proxies[node]?.services
         proxies[node] = report.proxy.map { (now, $0) }
         var isUrgent = report.usage.values.contains { $0.connections == 0 }
+        for address in report.usedAddresses ?? [] {
+            let last = addressUses.updateValue(now, forKey: address)
+            if last.map({ now - $0 >= Self.addressUseTime }) ?? true { isUrgent = true }
+        }
         for (service, proxy) in report.proxy ?? [:] {
             record(proxy, of: service, period: report.period, now: now)
             let old = before?[service]
@@ -123,6 +130,7 @@ package struct ServiceLoad: Sendable {
         history = history.filter { services.contains($0.key) }.compactMapValues { recent($0, \.time) }
         usages = usages.compactMapValues { recent($0, \.time) }
         activity = activity.filter { services.contains($0.key) }
+        addressUses = addressUses.filter { now - $0.value <= Self.retention }
         proxies = proxies.filter { now - $0.value.time <= Self.staleAfter }
     }
 
@@ -151,6 +159,9 @@ package struct ServiceLoad: Sendable {
 
     /// When a service last had a request; ``collectingSince`` if this leader has seen none.
     package func lastActivity(of service: JobID) -> Timestamp { activity[service] ?? collectingSince }
+
+    /// When a client last used a stable address, or waited at it; nil unless that was within ``retention``.
+    package func lastUse(of address: IPv4Address) -> Timestamp? { addressUses[address] }
 
     /// The mean use of an instance in the last `window`; nil if its node has reported none.
     package func usage(of instance: JobID, within window: Duration, now: Timestamp) -> InstanceUsage? {

@@ -26,16 +26,17 @@ package struct ServicePlanner: Sendable {
         lazy var called = state.warmFunctionServices
         for var service in state.services {
             let hasRoutes = !service.settings.routes.isEmpty
-            // Keep one instance of a service that has no route and is not called by a function, because no request
-            // could wake it from zero instances.
-            if !hasRoutes, service.settings.workspace == nil, case .range(0, let maximum) = service.bounds, maximum > 0,
+            let address = state.stableAddress(of: service)
+            // Keep one instance of a service that no request could wake from zero instances. One without a port may
+            // be a worker that nobody connects to.
+            if !hasRoutes, address == nil || service.settings.port == nil, service.settings.workspace == nil, case .range(0, let maximum) = service.bounds, maximum > 0,
                 !called.contains(service.record.id)
             {
                 service.status.scaledTo = .range(minimum: 1, maximum: maximum)
             }
             let isLoadKnown = !hasRoutes || !nodes.hasUnresponsiveIngress
             if !service.isRemoving, service.record.lock == nil,
-                let command = scaler.command(for: service, load: load, isLoadKnown: isLoadKnown, now: now)
+                let command = scaler.command(for: service, at: address, load: load, isLoadKnown: isLoadKnown, now: now)
             {
                 commands.append(command)
                 // Apply the new count now, so that the instance for a waiting request is started in the same write.

@@ -28,9 +28,9 @@ package struct ServiceScaler: Sendable {
         var guarantee = SurplusTracker()
         var instances = SurplusTracker()
         var limitChanged: Timestamp
-        /// The last time that the load was unknown or a work space was busy.
+        /// The last time that the load was unknown, an instance was busy or the stable address was used.
         ///
-        /// Both reset the idle timer, as a request does.
+        /// All reset the idle timer, as a request does.
         var lastBusy: Timestamp?
     }
 
@@ -63,8 +63,10 @@ package struct ServiceScaler: Sendable {
     /// The `scaleService` command for a service; nil while nothing is to change.
     ///
     /// If `isLoadKnown` is false, `load` may be missing requests, so the service neither shrinks nor goes to sleep.
+    /// `address` is its stable address.
     package mutating func command(
         for service: ServiceView,
+        at address: IPv4Address? = nil,
         load: ServiceLoad,
         isLoadKnown: Bool = true,
         now: Timestamp
@@ -80,6 +82,9 @@ package struct ServiceScaler: Sendable {
             state.instances = SurplusTracker()
         }
         if service.instances.contains(where: { Self.isWorking($0, load: load, now: now) }) { state.lastBusy = now }
+        let lastUse = address.flatMap(load.lastUse)
+        if let lastUse { state.lastBusy = max(lastUse, state.lastBusy ?? lastUse) }
+        let isAddressInUse = lastUse.map { now - $0 < ServiceLoad.addressUseTime } ?? false
 
         let metrics = ServiceMetrics(service, load: load, now: now)
         let demand = ServiceDemand(metrics, target: service.settings.target, model: &state.model)
@@ -90,12 +95,12 @@ package struct ServiceScaler: Sendable {
             if status.desired == 0 {
                 // Count requests in flight too: an otherwise idle proxy reports a long-lived connection, such as a
                 // WebSocket, only after the connection's instance has been retired.
-                let hasRequests = load.waitingRequests(for: id) + load.inFlight(of: id) > 0
+                let hasRequests = load.waitingRequests(for: id) + load.inFlight(of: id) > 0 || isAddressInUse
                 // The service may only have seemed idle because a proxy's agent stopped reporting.
                 let staysAwake = !isLoadKnown && service.instances.contains { $0.state.mayHaveContainer }
                 desired = min(maximum, hasRequests || staysAwake ? 1 : 0)
                 if hasRequests { cause = .request }
-            } else if Self.isIdle(service, load: load, since: state.lastBusy, now: now) {
+            } else if !isAddressInUse, Self.isIdle(service, load: load, since: state.lastBusy, now: now) {
                 desired = 0
                 limit = nil
                 cause = .idle
@@ -178,14 +183,12 @@ package struct ServiceScaler: Sendable {
         return (min(maximumCount, wanted), mayChangeLimit ? limit : status.limit)
     }
 
-    /// Whether an instance is a work space that is computing.
+    /// Whether an instance is a work space that is computing, or has an open connection.
     ///
     /// The CPU threshold is far above the load from an open but unused browser tab.
     private static func isWorking(_ job: JobRecord, load: ServiceLoad, now: Timestamp) -> Bool {
-        guard !job.isReplaceable, let usage = load.usage(of: job.id, within: .seconds(10), now: now) else {
-            return false
-        }
-        return usage.isBusy == true || usage.used.rawValue >= 0.1
+        guard let usage = load.usage(of: job.id, within: .seconds(10), now: now) else { return false }
+        return usage.isBusy == true || !job.isReplaceable && usage.used.rawValue >= 0.1
     }
 
     /// Whether a service has had no request for its `sleep.after`.

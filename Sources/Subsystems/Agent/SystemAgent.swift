@@ -137,6 +137,10 @@ struct SystemAgent: Sendable {
                 addressFile: configuration.folders.runtime + "/isolated-name-server",
                 port: NetworkSettings.isolatedDNSPort
             ),
+            scopedNameServer: { [folder = configuration.folders.runtime] port, upstreamPort in
+                Dnsmasq(addressFile: "\(folder)/\(port)-name-server", port: port, upstreamPort: upstreamPort)
+            },
+            serviceTraffic: SystemServiceTraffic(),
             userDomain: { try host.userDomains.domain(of: $0) },
             hasCheckpointDisk: { images.disk.mountProblem() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },

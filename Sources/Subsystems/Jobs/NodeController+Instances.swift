@@ -34,17 +34,17 @@ extension NodeController {
         let state = await newestState
         var usageByJob: [JobID: InstanceUsage]?
         for (job, runner) in runners {
-            guard let status = runner.container, status.exit == nil, let instance = state.job(job)?.instance else {
-                continue
+            guard let status = runner.container, status.exit == nil, let record = state.job(job),
+                let instance = record.instance
+            else { continue }
+            func connections(includingInnerOnesTo port: Int?) -> Int? {
+                guard let host = host as? any InstanceHost else { return 0 }
+                return host.connectionCount(to: port, in: status.key, ignoring: state.ignoredClients(of: record))
             }
             usageByJob = usageByJob ?? [:]
-            if instance.retirement != nil, !instance.isStopping, let port = state.job(job)?.specification.service?.port
-            {
+            if instance.retirement != nil, !instance.isStopping {
                 var usage = InstanceUsage()
-                usage.connections = 0
-                if let host = host as? any InstanceHost {
-                    usage.connections = host.connectionCount(to: port, in: status.key, ignoring: state.proxies(of: job))
-                }
+                usage.connections = connections(includingInnerOnesTo: record.specification.service?.port)
                 usageByJob?[job] = usage
                 continue
             }
@@ -61,6 +61,10 @@ extension NodeController {
                 var usage = last.usage(until: snapshot)
                 usage.allocation = status.allocation
                 usage.isBusy = status.isBusy
+                // A client may be waiting silently for a long answer, so an open connection prevents the sleep.
+                if record.isReplaceable, record.parent.flatMap(state.job)?.maySleep == true {
+                    usage.isBusy = connections(includingInnerOnesTo: nil) != 0
+                }
                 usageByJob?[job] = usage
             }
             runner.container?.usageSnapshot = snapshot
@@ -70,12 +74,12 @@ extension NodeController {
 }
 
 extension ClusterState {
-    /// The addresses of the ingress proxies that route to an instance.
+    /// The clients of an instance whose connections are not counted.
     ///
-    /// Their connections are not counted, because proxies keep idle connections open and report the active ones
-    /// themselves.
-    fileprivate func proxies(of instance: JobID) -> Set<IPv4Address> {
-        guard job(instance)?.parent.flatMap(job)?.specification.service?.routes.isEmpty == false else { return [] }
-        return proxyAddresses
+    /// Its ingress proxies keep idle connections open, and report the active ones themselves. Its own connections to
+    /// its service come from the stable address.
+    fileprivate func ignoredClients(of instance: JobRecord) -> Set<IPv4Address> {
+        let hasRoutes = instance.parent.flatMap(job)?.specification.service?.routes.isEmpty == false
+        return (hasRoutes ? proxyAddresses : []).union([stableAddress(ofInstance: instance)].compactMap(\.self))
     }
 }

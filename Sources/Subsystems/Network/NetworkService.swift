@@ -169,6 +169,8 @@ package actor NetworkService: Service {
         var known = lastApplied.flatMap { $0.at.duration(to: .now) < Self.resyncPeriod ? $0.plan : nil }
         guard known != plan else { return }
         known?.containers = plan.containers
+        known?.services = plan.services
+        known?.serviceOwners = plan.serviceOwners
         if known != plan {
             try site.configure(plan)
             try context.forwarding.enable()

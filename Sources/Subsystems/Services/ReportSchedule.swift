@@ -20,8 +20,8 @@ struct ReportSchedule {
     mutating func isDue(_ report: ServiceReport) -> Bool {
         timeSinceDelivery += report.period
         if report.proxy != nil { wasProxyBusy = report.isBusy }
-        // Report a busy work space at once, because its idle timeout may be shorter than the idle report interval.
-        if report.usage.values.contains(where: { $0.isBusy == true }) { return true }
+        // Report use at once, because the idle timeout may be shorter than the idle report interval.
+        if report.usedAddresses != nil || report.usage.values.contains(where: { $0.isBusy == true }) { return true }
         return report.isBusy || wasBusy || !report.usage.isEmpty && timeSinceDelivery >= Self.idlePeriods.report
     }
 

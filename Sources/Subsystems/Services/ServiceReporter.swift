@@ -36,6 +36,7 @@ package struct ServiceReporter: Service {
     private let link: any PeerLink
     private let proxy: (any ProxyTrafficSource)?
     private let caller: ServiceCaller
+    private let addressUses: AddressUses
     private let usage: @Sendable () async -> [JobID: InstanceUsage]?
     private let logger: Logger
 
@@ -48,6 +49,7 @@ package struct ServiceReporter: Service {
         link: any PeerLink,
         proxy: (any ProxyTrafficSource)?,
         caller: ServiceCaller,
+        addressUses: AddressUses,
         logger: Logger,
         usage: @escaping @Sendable () async -> [JobID: InstanceUsage]?
     ) {
@@ -60,6 +62,7 @@ package struct ServiceReporter: Service {
         self.logger = logger
         self.usage = usage
         self.caller = caller
+        self.addressUses = addressUses
     }
 
     package func run() async {
@@ -77,6 +80,9 @@ package struct ServiceReporter: Service {
                     }
                 }
                 tasks.addTask(name: "services.calls") { for await _ in caller.reportRequests.stream { wake.yield() } }
+                tasks.addTask(name: "services.addresses") {
+                    for await _ in addressUses.reportRequests.stream { wake.yield() }
+                }
                 guard let proxy else { return }
                 tasks.addTask(name: "services.proxy") { for await _ in proxy.reportRequests { wake.yield() } }
             }
@@ -96,6 +102,7 @@ package struct ServiceReporter: Service {
             if let calls = caller.takeTraffic() {
                 report.proxy = (report.proxy ?? [:]).merging(calls) { $0.adding($1) }
             }
+            report.usedAddresses = addressUses.take()
             let used = await usage()
             let moment = ContinuousClock.now
             report.usage = used ?? [:]
@@ -167,6 +174,7 @@ package struct ServiceReporter: Service {
             }
             let state = await loads.replica.state
             report.usage = report.usage.filter { state.job($0.key)?.node == caller }
+            if state.network.member(caller) == nil { report.usedAddresses = nil }
             if let traffic = report.proxy, state.node(caller)?.isIngress != true {
                 let called = state.warmFunctionServices
                 report.proxy = traffic.filter { called.contains($0.key) }

@@ -26,6 +26,8 @@ package actor Dnsmasq: NameServer {
     /// Its name includes the network namespace and port, to make it unique.
     private let hostsFile: String
     private let port: UInt16
+    /// The port of the server at the same address that gets all other queries; nil for the machine's resolvers.
+    private let upstreamPort: UInt16?
     /// The port to which dnsmasq forwards; it is privileged, so that no job can take it while the agent is stopped.
     private var responderPort: UInt16 { port == 53 ? 453 : 454 }
     private var responder: DNSResponder?
@@ -35,7 +37,8 @@ package actor Dnsmasq: NameServer {
     /// Creates the server without starting it.
     ///
     /// While the server runs, `addressFile` holds its address, for configuring new containers.
-    package init(addressFile: String, port: UInt16 = 53) {
+    package init(addressFile: String, port: UInt16 = 53, upstreamPort: UInt16? = nil) {
+        self.upstreamPort = upstreamPort
         self.addressFile = addressFile
         self.port = port
         let namespace = (FileSystem.linkTarget("/proc/self/ns/net") ?? "").filter(\.isNumber)
@@ -51,7 +54,11 @@ package actor Dnsmasq: NameServer {
         if let failure, .now < failure.until { throw failure.error }
         served = nil
         let domainOption =
-            resolver == nil ? "--local=/godwit/" : "--server=/godwit/\(DNSResponder.address)#\(responderPort)"
+            if let upstreamPort {
+                "--server=\(address)#\(upstreamPort)"
+            } else {
+                resolver == nil ? "--local=/godwit/" : "--server=/godwit/\(DNSResponder.address)#\(responderPort)"
+            }
         if (try? FileSystem.readLine(addressFile)) != "\(address)" { stop() }
         if let process, self.process(with: domainOption) == nil {
             // The address file stays, so that containers which start meanwhile get this server.
@@ -60,7 +67,8 @@ package actor Dnsmasq: NameServer {
         }
         if resolver == nil { responder.take()?.stop() }
         if let resolver, responder == nil { responder = try DNSResponder(port: responderPort, resolve: resolver) }
-        try write(hosts)
+        try write(hosts, to: hostsFile)
+        if upstreamPort != nil { try write(Self.localDomains(for: hosts), to: serversFile) }
         if let process { try Pidfd(of: process).signal(SIGHUP) } else { try await start(at: address, domainOption) }
         served = process.map { (hosts, address, $0) }
     }
@@ -68,20 +76,31 @@ package actor Dnsmasq: NameServer {
     package func stop() {
         responder.take()?.stop()
         if let process { bestEffort("stop dnsmasq") { try Pidfd(of: process).signal(SIGTERM) } }
-        for file in [addressFile, pidFile, hostsFile, hostsFile + ".next"] {
+        for file in [addressFile, pidFile, hostsFile, hostsFile + ".next", serversFile] {
             bestEffort("delete dnsmasq's files") { try FileSystem.removeAll(file) }
         }
         served = nil
     }
 
-    /// Writes the hosts file, readable only by the server's user because the names of jobs are private.
-    private func write(_ hosts: String) throws {
-        try FileSystem.removeAll(hostsFile + ".next")
-        try FileSystem.create(hostsFile + ".next", mode: 0o600).write(Array(hosts.utf8), path: hostsFile)
-        _ = unsafe chown(hostsFile + ".next", getpwnam("nobody")?.pointee.pw_uid ?? 65_534, .max)
-        try FileSystem.move(hostsFile + ".next", to: hostsFile)
+    /// The lines of `--servers-file` that keep the server from asking others for the IPv6 address of a name without one.
+    ///
+    /// A name of one label is left out, since it would hide a top-level domain. `--domain-needed` covers those.
+    static func localDomains(for hosts: String) -> String {
+        let lines = hosts.split(separator: "\n").map { $0.split(separator: " ") }
+        let withIPv6 = Set(lines.filter { $0.first?.contains(":") == true }.joined())
+        let names = Set(lines.flatMap { $0.dropFirst() }).subtracting(withIPv6).filter { $0.contains(".") }
+        return names.sorted().map { "server=/\($0)/\n" }.joined()
     }
 
+    /// Writes a file that only the server's user can read, because the names of jobs are private.
+    private func write(_ text: String, to file: String) throws {
+        try FileSystem.removeAll(hostsFile + ".next")
+        try FileSystem.create(hostsFile + ".next", mode: 0o600).write(Array(text.utf8), path: file)
+        _ = unsafe chown(hostsFile + ".next", getpwnam("nobody")?.pointee.pw_uid ?? 65_534, .max)
+        try FileSystem.move(hostsFile + ".next", to: file)
+    }
+
+    private var serversFile: String { hostsFile + ".servers" }
     private var pidFile: String { addressFile + ".pid" }
 
     /// The running server, recognised by its arguments because its PID may have been reused.
@@ -104,11 +123,17 @@ package actor Dnsmasq: NameServer {
         guard let program = ProcessRunner.find("dnsmasq") else {
             throw recordFailure("there is no dnsmasq. Install it: apt-get install dnsmasq-base")
         }
-        let arguments = [
+        var arguments = [
             "--conf-file=/dev/null", "--pid-file=\(pidFile)", "--user=nobody", "--bind-interfaces",
             "--listen-address=\(address)", "--port=\(port)",
             "--no-hosts", "--addn-hosts=\(hostsFile)", domainOption,
         ]
+        if upstreamPort != nil {
+            // The log goes to the closed standard error, because it would list the private names at each change.
+            arguments += [
+                "--no-resolv", "--cache-size=0", "--domain-needed", "--servers-file=\(serversFile)", "--log-facility=-",
+            ]
+        }
         // dnsmasq daemonises once it is listening.
         let result = try await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(20))
         if result.hasTimedOut {

@@ -171,6 +171,52 @@ enum NFT {
     static let value: UInt16 = 1  // NFTA_DATA_VALUE
 }
 
+/// Connection tracking (linux/netfilter/nfnetlink_conntrack.h).
+enum CTA {
+    static let new: UInt16 = 0x0100  // IPCTNL_MSG_CT_NEW
+    static let get: UInt16 = 0x0101  // IPCTNL_MSG_CT_GET
+    static let delete: UInt16 = 0x0102  // IPCTNL_MSG_CT_DELETE
+    static let original: UInt16 = 1  // CTA_TUPLE_ORIG
+    static let reply: UInt16 = 2  // CTA_TUPLE_REPLY
+    static let status: UInt16 = 3  // CTA_STATUS
+    static let protocolInfo: UInt16 = 4  // CTA_PROTOINFO
+    static let sourceNAT: UInt16 = 6  // CTA_NAT_SRC
+    static let timeout: UInt16 = 7  // CTA_TIMEOUT
+    static let destinationNAT: UInt16 = 13  // CTA_NAT_DST
+    static let filter: UInt16 = 25  // CTA_FILTER
+    static let tupleAddresses: UInt16 = 1  // CTA_TUPLE_IP
+    static let tupleProtocol: UInt16 = 2  // CTA_TUPLE_PROTO
+    static let source: UInt16 = 1  // CTA_IP_V4_SRC
+    static let destination: UInt16 = 2  // CTA_IP_V4_DST
+    static let protocolNumber: UInt16 = 1  // CTA_PROTO_NUM
+    static let sourcePort: UInt16 = 2  // CTA_PROTO_SRC_PORT
+    static let destinationPort: UInt16 = 3  // CTA_PROTO_DST_PORT
+    static let natAddress: UInt16 = 1  // CTA_NAT_V4_MINIP
+    static let natProtocol: UInt16 = 3  // CTA_NAT_PROTO
+    static let natPort: UInt16 = 1  // CTA_PROTONAT_PORT_MIN
+    static let tcpInfo: UInt16 = 1  // CTA_PROTOINFO_TCP
+    static let tcpState: UInt16 = 1  // CTA_PROTOINFO_TCP_STATE
+    static let tcpOriginalFlags: UInt16 = 4  // CTA_PROTOINFO_TCP_FLAGS_ORIGINAL
+    static let tcpReplyFlags: UInt16 = 5  // CTA_PROTOINFO_TCP_FLAGS_REPLY
+    static let filterOriginal: UInt16 = 1  // CTA_FILTER_ORIG_FLAGS
+    static let filterReply: UInt16 = 2  // CTA_FILTER_REPLY_FLAGS
+    static let byProtocol: UInt32 = 8  // CTA_FILTER_F_CTA_PROTO_NUM
+    static let established: UInt8 = 3  // TCP_CONNTRACK_ESTABLISHED
+    static let liberal: UInt8 = 8  // IP_CT_TCP_FLAG_BE_LIBERAL
+    static let assured: UInt32 = 14  // IPS_SEEN_REPLY | IPS_ASSURED | IPS_CONFIRMED
+}
+
+/// Logged packets (linux/netfilter/nfnetlink_log.h).
+enum NFLOG {
+    static let packet: UInt16 = 0x0400  // NFULNL_MSG_PACKET
+    static let configure: UInt16 = 0x0401  // NFULNL_MSG_CONFIG
+    static let command: UInt16 = 1  // NFULA_CFG_CMD
+    static let mode: UInt16 = 2  // NFULA_CFG_MODE
+    static let payload: UInt16 = 9  // NFULA_PAYLOAD
+    static let bind: UInt8 = 1  // NFULNL_CFG_CMD_BIND
+    static let copyPacket: UInt8 = 2  // NFULNL_COPY_PACKET
+}
+
 /// WireGuard interfaces (linux/wireguard.h).
 enum WGDevice {
     static let version: UInt8 = 1  // WG_GENL_VERSION

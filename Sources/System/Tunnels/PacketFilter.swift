@@ -6,7 +6,7 @@ package struct FilterTable: Sendable, Equatable {
     package let name: String
     /// The sets and chains in nft(8) syntax, which requires a newline before each closing brace.
     package let body: String
-    /// The elements of sets that `body` declares, by the name of the set.
+    /// The elements of sets and maps that `body` declares, by their name.
     package let elements: [String: [String]]
 
     /// Nothing is escaped, so the arguments must contain no user input.
@@ -25,7 +25,7 @@ package struct FilterTable: Sendable, Equatable {
         // Adding the table first lets the deletion succeed whether or not it existed.
         var script = kept == nil ? "add table \(table)\ndelete table \(table)\ntable \(table) {\n\(body)\n}\n" : ""
         for (set, members) in elements.sorted(by: { $0.key < $1.key }) where members != kept?[set] {
-            if kept != nil { script += "flush set \(table) \(set)\n" }
+            if kept != nil { script += "flush \(body.contains("map \(set) {") ? "map" : "set") \(table) \(set)\n" }
             if !members.isEmpty { script += "add element \(table) \(set) { \(members.joined(separator: ", ")) }\n" }
         }
         return script

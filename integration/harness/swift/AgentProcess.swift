@@ -304,7 +304,8 @@ actor AgentProcess {
             // A killed agent leaves the file of its name server.
             let names = (try? FileSystem.readText("/proc/\(pid)/cmdline"))?.firstMatch(of: /\/run\/godwit-names-[\w-]+/)
             kill(pid, SIGKILL)
-            if let names { try? FileSystem.removeAll(String(names.0)) }
+            guard let names else { continue }
+            for suffix in ["", ".servers"] { try? FileSystem.removeAll(String(names.0) + suffix) }
         }
         return found.count
     }

@@ -8,6 +8,8 @@ package struct ServiceReport: Sendable, Codable, Equatable {
     package var proxy: [JobID: ProxyTraffic]?
     /// The resource usage of each instance on the node.
     package var usage: [JobID: InstanceUsage] = [:]
+    /// The stable addresses at which the node's clients wait, and those in use whose services may go to sleep.
+    package var usedAddresses: [IPv4Address]?
 
     package init() {}
 }
@@ -49,9 +51,9 @@ package struct InstanceUsage: Sendable, Codable, Equatable {
     ///
     /// Jobs with admitted deadlines can push this below the instance's guarantee.
     package var allocation: VCPUCount?
-    /// The open connections to the instance's port, which are counted only while it drains.
+    /// The open connections to the instance's ports, which are counted only while it drains.
     package var connections: Int?
-    /// Whether a work space's `busy` command exited with 0 on its last run; nil for other instances.
+    /// Whether a work space's `busy` command last exited with 0, or another instance that may sleep has a connection.
     package var isBusy: Bool?
 
     package init() {}

@@ -7,9 +7,11 @@ import Control
 import Copies
 import Jobs
 import NIO
+import Network
 import Peers
 import Ports
 import Providers
+import Services
 import Sites
 import TLS
 import Tunnels
@@ -36,6 +38,11 @@ struct AgentDependencies: Sendable {
     /// The DNS server for the cluster's names.
     var nameServer: any NameServer = InMemoryNameServer()
     var isolatedNameServer: any NameServer = InMemoryNameServer()
+    var scopedNameServer: ScopedNameServers.Factory = { _, _ in InMemoryNameServer() }
+    /// The packets for the stable addresses of services.
+    var serviceTraffic: any ServiceTraffic = InMemoryServiceTraffic()
+    /// Carries the uses of stable addresses from the network to the report for the leader.
+    let addressUses = AddressUses()
     var userDomain: @Sendable (UserID) throws -> String = { "\($0).user.godwit" }
     /// Whether the disk of the checkpoints is mounted.
     var hasCheckpointDisk: @Sendable () -> Bool = { true }

@@ -94,6 +94,7 @@ struct Assembly: Sendable {
             link: dependencies.link,
             proxy: ingress,
             caller: dependencies.fileServices.serviceCaller,
+            addressUses: dependencies.addressUses,
             logger: base.logger,
             usage: { [controller] in await controller.takeInstanceUsage() }
         )

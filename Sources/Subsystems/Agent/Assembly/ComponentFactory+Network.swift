@@ -4,6 +4,7 @@ import Cluster
 import JobModel
 import NIOCore
 import Network
+import Services
 import Synchronization
 import Tunnels
 
@@ -36,18 +37,22 @@ extension ComponentFactory {
         )
         // The resolved address is cached with its host name, because a gateway may later advertise a different host.
         let resolved = Mutex<(host: String, address: IPAddress?)?>(nil)
+        let names = DNSReconciler(
+            dependencies.nameServer,
+            isolated: dependencies.isolatedNameServer,
+            scoped: ScopedNameServers(file: context.folder + "/name-scopes", makeServer: dependencies.scopedNameServer),
+            lookup: NameLookup(directory: base.directory, peers: dependencies.link),
+            domain: dependencies.userDomain
+        )
+        let stableAddresses = StableAddressReconciler(filter: dependencies.filter, traffic: dependencies.serviceTraffic) {
+            [uses = dependencies.addressUses] in uses.add($0)
+        }
         let service = NetworkService(
             context,
             hub: base.hub,
-            firewalls: [FirewallReconciler(context, filter: dependencies.filter, tunnelPort: port)],
+            firewalls: [FirewallReconciler(context, filter: dependencies.filter, names: names, tunnelPort: port)],
             reconcilers: [
-                HostFirewallReconciler(dependencies.hostFirewall, tunnelPort: port), paths, vpn,
-                DNSReconciler(
-                    dependencies.nameServer,
-                    isolated: dependencies.isolatedNameServer,
-                    lookup: NameLookup(directory: base.directory, peers: dependencies.link),
-                    domain: dependencies.userDomain
-                ),
+                stableAddresses, HostFirewallReconciler(dependencies.hostFirewall, tunnelPort: port), paths, vpn, names,
             ]
         ) {
             guard let host = cluster.registrar.advertised?.host else { return nil }

@@ -14,8 +14,10 @@ package protocol InstanceHost: ContainerHost {
     ) async -> String?
     /// The `HEALTHCHECK` of the image that a job has got from `source`.
     func imageHealthCheck(of job: JobID, from source: JobSpecification.ImageSource) async -> HealthCheck?
-    /// The open TCP connections to a port of the container, apart from those of `peers`; nil if they cannot be counted.
-    func connectionCount(to port: Int, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int?
+    /// The container's open TCP connections to `port`, and from outside to any port; nil if they cannot be counted.
+    ///
+    /// Those of `peers` are left out.
+    func connectionCount(to port: Int?, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int?
     /// The CPU time of the container's threads, by thread ID; empty if the kernel does not report it.
     func threadTimes(of key: ContainerKey) -> [Int32: Duration]
 }

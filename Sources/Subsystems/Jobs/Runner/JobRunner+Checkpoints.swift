@@ -125,6 +125,9 @@ extension JobRunner {
                 if $0?.openCheckpoint?.generation != open.generation { shell.abort("another member has failed") }
             }
         }
+        if open.stops, record.isReplaceable {
+            await observeRecord { if $0?.instance?.cancelsSleep == true { shell.abort("a request has arrived") } }
+        }
         await onAbort { shell.abort($0) }
         if container?.key != key || container?.exit != nil { shell.containerEnded() }
         switch await shell.run() {
@@ -134,12 +137,15 @@ extension JobRunner {
             metrics.checkpointTotal.record(duration: stored.total)
         case .failed(let failure):
             if container?.key == key { container?.isStoppedForShutdown = false }
-            metrics.checkpointsFailed.increment()
-            logger.warning("checkpoint.failed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
+            let cancelsSleep = await newestState.job(key.job)?.instance?.cancelsSleep == true
+            if !cancelsSleep {
+                metrics.checkpointsFailed.increment()
+                logger.warning("checkpoint.failed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
+            }
             await checkpointFailed(
                 open.generation,
                 failure.reason,
-                isInterrupted: controller.isStopping && failure.cause == .cancelled
+                isInterrupted: cancelsSleep || controller.isStopping && failure.cause == .cancelled
             )
         }
         await setFrozen(key, false, cpuLimit: record.cpuLimit)

@@ -8,10 +8,12 @@ package actor FirewallReconciler: NetworkReconciler {
     private static let name = "rules"
     private let filter: any PacketFilter
     private let context: NetworkContext
+    private let names: DNSReconciler
     private let tunnelPort: Int
     private var lastApplied: (firewall: Firewall, table: FilterTable)?
 
-    package init(_ context: NetworkContext, filter: any PacketFilter, tunnelPort: Int) {
+    package init(_ context: NetworkContext, filter: any PacketFilter, names: DNSReconciler, tunnelPort: Int) {
+        self.names = names
         self.context = context
         self.filter = filter
         self.tunnelPort = tunnelPort
@@ -28,7 +30,15 @@ package actor FirewallReconciler: NetworkReconciler {
             nonForwardingFamilies: context.familiesWithoutForwarding
         )
         let expected = state.activeJobs(on: plan.localMember.node).compactMap(\.routedAddress)
-        let firewall = Firewall(plan, rules: state.networkPolicy.rules, incomingAddresses: expected, on: machine)
+        // The DNS servers listen on the bridge, which is created after the first firewall.
+        let hasBridge = try context.kernel.link(NetworkNames.bridge) != nil
+        let firewall = Firewall(
+            plan,
+            rules: state.networkPolicy.rules,
+            incomingAddresses: expected,
+            nameServers: hasBridge ? await names.scopedPorts(plan, state) : [:],
+            on: machine
+        )
         if let lastApplied, lastApplied.firewall == firewall { return try await filter.replace(lastApplied.table) }
         let (body, elements) = firewall.table
         let table = FilterTable(Self.name, body, elements: elements)

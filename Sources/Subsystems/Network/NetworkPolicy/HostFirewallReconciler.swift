@@ -32,7 +32,8 @@ package actor HostFirewallReconciler: NetworkReconciler {
             // The tunnel packets that this gateway relays for other sites.
             rules.append(HostRule("FORWARD", "-p udp -m udp --sport \(tunnelPort) -m conntrack --ctstate UNTRACKED"))
         }
-        for port in [53, NetworkSettings.isolatedDNSPort] {
+        for ports in Firewall.dnsPorts {
+            let port = ports.count == 1 ? "\(ports.lowerBound)" : "\(ports.lowerBound):\(ports.upperBound)"
             rules += ["udp", "tcp"].map {
                 HostRule("INPUT", "-d \(plan.settings.gateway)/32 -p \($0) -m \($0) --dport \(port)", isIPv4Only: true)
             }

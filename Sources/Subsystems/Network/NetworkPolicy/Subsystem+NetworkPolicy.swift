@@ -76,6 +76,15 @@ private struct NetworkPolicyEndpoint: Sendable {
             ports: ports.map { try read($0, "a port as 443, 5000-5009/udp or ping") },
             denies: request.denies
         )
+        for case .network(let prefix) in [rule.from, rule.to] {
+            guard let settings = state.network.settings, IPPrefix(settings.stableAddressBlock).contains(prefix),
+                prefix != IPPrefix(IPAddress(settings.gateway))
+            else { continue }
+            throw RPCFailure(
+                .invalid,
+                "\(prefix) holds stable addresses of services, and rules apply to their instances; write job:USER/NAME"
+            )
+        }
         try await propose(.addSiteRule(rule, by: user(call), time: now()))
         guard let added = await replica.state.networkPolicy.rules.first(where: { $0.summary == rule.summary }) else {
             throw Self.alreadyRemoved

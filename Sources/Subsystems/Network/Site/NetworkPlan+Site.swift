@@ -35,6 +35,8 @@ extension NetworkPlan {
         for container in containers where container.node == localMember.node || addresses[container.node] != nil {
             routes += settings.dualStack(container.address).map { route($0, addresses[container.node]) }
         }
+        // This route takes a packet as far as the filter, which translates, holds or refuses it.
+        if !services.isEmpty { routes.append(route(IPPrefix(settings.stableAddressBlock), nil)) }
         guard localMember.isGateway else {
             return routes + (containerNetworks + sites.flatMap(\.lans)).map { route($0, site.router) }
         }

@@ -242,6 +242,7 @@ extension ContainerRuntime {
                 dumping = try await dumper.finish()
                 try await verifyDumpedConnections(of: id, after: options, container, wasLocked: criuLocksNetwork)
                 try requireNoRemappedLinks("\(options.folder)/images", of: id)
+                if options.tcpEstablished { try await saveTranslations(of: id, in: "\(options.folder)/images") }
             } catch {
                 _ = try? await layer
                 _ = try? await cut

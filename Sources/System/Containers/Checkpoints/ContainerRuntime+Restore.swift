@@ -67,6 +67,7 @@ extension ContainerRuntime {
             try await prepareStreams(request.earlierOutput, in: folder)
             if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
             try startTracker(request.tracking, in: folder)
+            await restoreTranslations(from: "\(request.folder)/images", of: request.id, request.network)
             // Buffer incoming frames, which would be answered with a reset until the sockets are restored.
             if !specification.makesNetwork {
                 try await makeNetwork(request.network, of: request.id, isHeld: request.buffersFrames)

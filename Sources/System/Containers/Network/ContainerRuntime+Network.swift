@@ -58,6 +58,7 @@ extension ContainerRuntime {
     /// The bridge forwards or floods later frames as usual. Each frame is either returned or forwarded, never both.
     package func handOverNetwork(of id: ContainerID) async throws -> BufferedFrames {
         guard let (link, network) = try link(of: id) else { return BufferedFrames() }
+        await forgetTranslations(of: id)
         guard let hold = frameBuffer(of: id) else {
             try await link.blockTraffic()
             return BufferedFrames()

@@ -62,12 +62,12 @@ extension SystemContainerHost: InstanceHost {
         return await images.healthCheck(of: pin.key, from: source)
     }
 
-    package func connectionCount(to port: Int, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int? {
+    package func connectionCount(to port: Int?, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int? {
         guard let process = processes(of: key.job).min() else { return 0 }
         // A kernel without IPv6 has no `tcp6` table.
         let paths = ["tcp", "tcp6"].map { "/proc/\(process)/net/\($0)" }.filter(FileSystem.exists)
         return try? paths.reduce(0) {
-            $0 + TCPTable.connectionCount(to: port, in: try FileSystem.readText($1), ignoring: peers)
+            $0 + TCPTable.connectionCount(to: port, in: try FileSystem.readText($1, limit: 64 << 20), ignoring: peers)
         }
     }
 
