@@ -152,6 +152,7 @@ struct ServiceAdmission {
             within: specification.allowedSites
         )
         return (size.isEmpty ? [] : [size]) + (ingress.map { [$0] } ?? [])
+            + state.protectionWarnings(about: specification, at: submitHandler.now())
     }
 
     /// The top-level keys in which a file differs from a version of a service, or from a step; empty if none does.
