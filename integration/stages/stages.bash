@@ -368,6 +368,7 @@ install_for() {
         --all | ImagePulls | ImagesAcrossUpgrade) agents/packaging/prerequisites registry ;;&
         --all | ProjectRuns | PythonLibrary) agents/packaging/prerequisites registry && integration/harness/python/with-harness python3 -B "$python/projects/digits.py" ;;&
         --all | ACMECertificates) agents/packaging/prerequisites acme ;;&
+        --all | RouteOptions) agents/packaging/prerequisites grpc ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
         --all | NestedContainers) "$python/isolation/install-apptainer" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&

@@ -1,0 +1,9 @@
+/// What a route can do beyond leading a host name to a port.
+struct RouteOptions: PythonScenario {
+    static let name = "RouteOptions"
+    static let promise =
+        "a route admits only its users and addresses, logs their requests, and carries sticky sessions and gRPC"
+    static let module = "routes"
+    static let nodes = ["north3"]
+    static let isLong = true
+}
