@@ -386,7 +386,7 @@ let layers: [[Target]] = [
         tests("AgentTestSupport", ["Agent", "ControlAPI", lifecycle, logging, nio, protobuf]),
         tests("RuntimeTests", ["AgentTestSupport", http, logging, metrics, nio, protobuf]),
         tests("JobsTests", ["AgentTestSupport", logging, nio]),
-        tests("SubsystemsTests", ["AgentTestSupport", logging, nio, protobuf], data: ["Ignore"]),
+        tests("SubsystemsTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["Ignore"]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
         tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["StoredSchema.txt"]),
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),

@@ -131,6 +131,31 @@ struct ServiceRequestTests {
         }
     }
 
+    @Test func `A login warns about unknown names, and admits only with a key of the caller`() async throws {
+        try await Self.with { agent in
+            _ = try await agent.ask(.accessClaim, .with { $0.claim.hosts = "a.test" })
+            let now = Timestamp(seconds: Date().timeIntervalSince1970)
+            let pem = try CertificateAuthority.create(cluster: Self.flock, now: now).issue(host: "a.test", now: now).pem
+            var secret = WireSecretSetRequest()
+            secret.name = "tls"
+            secret.value = Data(pem.utf8)
+            _ = try await ClusterBench.oncePossible { [secret] in try await agent.ask(.secretSet, secret, as: Self.bo) }
+            let file = Self.file("route: {host: a.test, tls: {secret: tls}, login: {users: [nobody]}}")
+            let reply = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, file, as: Self.bo) }
+            #expect(reply.warnings.contains { $0.contains("unknown user nobody") })
+
+            var request = WireRouteLoginRequest()
+            request.host = "a.test"
+            request.keyHash = String(repeating: "a", count: 64)
+            let bo = UserID(rawValue: "bo")
+            let expiry = now + .seconds(3600)
+            let key = UserKey(hash: request.keyHash, kind: .token, user: bo, role: .submit, created: now, expires: expiry)
+            try await agent.replica.propose(.user(.createKey(key)))
+            #expect(try await agent.ask(.routeLogin, request, as: Self.bo).owner == "bo")
+            #expect(await failure { [request] in _ = try await agent.ask(.routeLogin, request) }?.code == .forbidden)
+        }
+    }
+
     @Test func `Only a voter or a node that an administrator has approved is trusted with keys`() async throws {
         try await Self.with { agent in
             func refusal(isVoter: Bool) async -> String? {

@@ -35,6 +35,42 @@ struct ProxyTests {
         #expect(clean.certificateList(in: "/c") == "/c/a.org a.org\n")
     }
 
+    @Test func `HAProxy accepts every option, and a protected route wakes nothing for others`() async throws {
+        var pool = ProxyConfiguration.Pool(serviceID: "a", servers: [])
+        pool.policy.allowed = ["192.0.2.0/24", "fd00::/8"].compactMap { IPPrefix($0) }
+        pool.policy.timeout = .seconds(5)
+        var tcpPool = pool
+        tcpPool.tcpPort = 8786
+        pool.variant = "1"
+        pool.policy.needsLogin = true
+        pool.policy.isSticky = true
+        pool.policy.usesHTTP2 = true
+        pool.policy.strippedBytes = 6
+        var configuration = ProxyConfiguration()
+        configuration.pools = [pool, tcpPool, .init(serviceID: "a", servers: [])]
+        configuration.routes = [
+            .init(host: "a.test", path: "/admin", serviceID: "a", variant: "1"),
+            .init(host: "a.test", path: "/", serviceID: "a"),
+        ]
+        configuration.acmeHosts = ["a.test"]
+        configuration.acmeThumbprint = "print"
+        let folder = "/tmp/godwit-options-\(getpid())"
+        let proxy = ProxyProcess(ProxySettings(folder: folder, address: address, httpPort: 8785, httpsPort: 0)) { _ in }
+        do {
+            try #require(await proxy.apply(configuration) == .init())
+            let answers = [
+                "/admin/x": "Your address", "/x/../admin": "This path", "/.well-known/acme-challenge/t": "t.print",
+            ]
+            for (path, answer) in answers {
+                let words = ["--disable", "--silent", "--noproxy", "*", "--path-as-is", "--header", "host: a.test"]
+                let curl = ProgramCommand.tool("curl", words + ["http://\(address):8785\(path)"])
+                let text = try await ProcessRunner.run(curl, timeout: .seconds(30)).outputText
+                #expect(text.hasPrefix(answer), "\(path)")
+            }
+        } catch { Issue.record(error) }
+        await proxy.stop()
+    }
+
     @Test func `New servers are enabled before old ones are disabled`() {
         var configuration = ProxyConfiguration()
         configuration.pools = [

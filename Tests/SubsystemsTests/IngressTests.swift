@@ -61,6 +61,27 @@ struct IngressTests {
         #expect(configuration.certificates == ["a.org": nil])
     }
 
+    @Test func `During an update each instance is reached on the ports of its own version`() {
+        func settings(ports: [Int: Int]) -> ServiceSettings {
+            var settings = ServiceSettings()
+            settings.port = 8080
+            settings.routes = ports.sorted { $0.key < $1.key }.map { published, port in
+                var options = ServiceRoute.Options()
+                options.port = port
+                return .tcp(port: published, sendsProxyProtocol: false, options: options)
+            }
+            return settings
+        }
+        var old = instance("old", .running, isReady: true)
+        old.specification.service = settings(ports: [70: 1000])
+        var new = instance("new", .running, isReady: true)
+        let target = settings(ports: [70: 2000, 71: 3000])
+        new.specification.service = target
+        let view = ServiceView(record: record("shop"), settings: target, status: ServiceStatus(), instances: [old, new])
+        let pools = ProxyConfiguration([ServiceEndpoints(view, secrets: SecretTable())], certificates: [:]).pools
+        #expect(pools.map { $0.servers.map(\.port) } == [[1000, 2000], [3000]])
+    }
+
     @Test(arguments: [(Migration.Phase.preparing, true), (.prepared, false), (.handedOver, false), (.running, true)])
     func `Requests wait while a migration freezes an instance`(phase: Migration.Phase, isEnabled: Bool) {
         var moving = instance("x", .migrating, isReady: true)
