@@ -29,6 +29,8 @@ package actor IngressService: Service, ProxyTrafficSource {
     /// The configuration that was last sent to the proxy, or is being sent now.
     private var configuration = ProxyConfiguration()
     private var problemLines: [String] = []
+    /// The host names whose certificates the proxy refuses.
+    private var refusedHosts: [String] = []
     /// Why the proxy cannot ask about logins; nil while it can.
     private var loginFailure: String?
     /// Whether to apply the configuration even if it has not changed.
@@ -126,7 +128,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         // A problem that names a service is shown to the service's owner too.
         let lines: [(service: JobID?, text: String)] =
             problemLines.map { (nil, $0) } + loginProblems
-            + (await certificates.problems).map { ($0.service, $0.text) }
+            + (await certificates.problems(refusedHosts: refusedHosts)).map { ($0.service, $0.text) }
         return lines.prefix(20).map {
             Problem(Reason(.ingressProblem, node: node, job: $0.service), message: "Ingress: \($0.text)")
         } + (await unreachableInstances())
@@ -229,6 +231,10 @@ package actor IngressService: Service, ProxyTrafficSource {
                 logger.error("ingress.problem", metadata: ["reason": "\(problem)"])
             }
             problemLines = result.problems
+            for host in result.refusedHosts where !refusedHosts.contains(host) {
+                logger.error("ingress.problem", metadata: ["reason": "HAProxy refuses the certificate of \(host)."])
+            }
+            refusedHosts = result.refusedHosts
             signals.reportRequests.continuation.yield()
             failureCount = result.isFullyApplied ? 0 : failureCount + 1
             guard !result.isFullyApplied else { continue }

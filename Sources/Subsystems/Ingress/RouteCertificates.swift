@@ -42,9 +42,12 @@ actor RouteCertificates {
         self.fetch = fetch
     }
 
-    /// Messages about certificates that have expired or repeatedly failed to be fetched, each with its service.
-    var problems: [(service: JobID, text: String)] {
-        entries.sorted { $0.key < $1.key }.compactMap { _, entry in entry.problem.map { (entry.source.service, $0) } }
+    /// Messages about certificates that have expired, cannot be fetched or are refused, each with its service.
+    func problems(refusedHosts: [String]) -> [(service: JobID, text: String)] {
+        entries.sorted { $0.key < $1.key }.compactMap { host, entry in
+            let refusal = "HAProxy refuses the certificate of \(host); its key or its signature may be too weak."
+            return (entry.problem ?? (refusedHosts.contains(host) ? refusal : nil)).map { (entry.source.service, $0) }
+        }
     }
 
     /// Records which certificates these services need, and returns those already fetched, by host name.

@@ -21,6 +21,8 @@ package actor ProxyProcess {
     package struct Outcome: Sendable, Equatable {
         /// One message for each part of the configuration that is not being served.
         package var problems: [String] = []
+        /// The host names whose certificates HAProxy refuses.
+        package var refusedHosts: [String] = []
         /// False if the caller should apply the configuration again.
         package var isFullyApplied = true
     }
@@ -63,7 +65,7 @@ package actor ProxyProcess {
         var outcome = Outcome()
         do {
             try prepare()
-            outcome.problems = try await dropUnusableCertificates(&configuration)
+            outcome.refusedHosts = try await dropUnusableCertificates(&configuration)
             // A single port in use would make the whole reload fail.
             let busyPorts = portsInUse(of: configuration)
             configuration.pools.removeAll { $0.tcpPort.map(busyPorts.contains) == true }
@@ -72,7 +74,8 @@ package actor ProxyProcess {
             }
             outcome.isFullyApplied = busyPorts.isEmpty
             if master == nil || loadedStructure != configuration.structure, let message = await load(configuration) {
-                outcome = Outcome(problems: outcome.problems + [message], isFullyApplied: false)
+                outcome.problems.append(message)
+                outcome.isFullyApplied = false
             }
             guard let master else { return outcome }
             watch(master)
@@ -85,7 +88,8 @@ package actor ProxyProcess {
             }
             outcome.isFullyApplied = outcome.isFullyApplied && isDone
         } catch {
-            outcome = Outcome(problems: outcome.problems + ["\(error)"], isFullyApplied: false)
+            outcome.problems.append("\(error)")
+            outcome.isFullyApplied = false
         }
         return outcome
     }
@@ -195,13 +199,13 @@ package actor ProxyProcess {
         }
     }
 
-    /// Stores the certificates that HAProxy accepts, and returns a message for each rejected one.
+    /// Stores the certificates that HAProxy accepts, and returns the host names of the others.
     ///
     /// A host whose new certificate is rejected keeps its old one.
     private func dropUnusableCertificates(_ configuration: inout ProxyConfiguration) async throws -> [String] {
         if settings.httpsPort == 0 { configuration.certificates = [:] }
         certificateChecks = certificateChecks.filter { configuration.certificates.keys.contains($0.key) }
-        var problems: [String] = []
+        var refusedHosts: [String] = []
         for (host, pem) in configuration.certificates.sorted(by: { $0.key < $1.key }) {
             let path = "\(certificateFolder)/\(host)"
             if let pem, certificateChecks[host]?.pem != pem {
@@ -220,14 +224,10 @@ package actor ProxyProcess {
                 if isUsable { try FileSystem.move(trial + ".pem", to: path) }
                 certificateChecks[host] = (pem, isUsable)
             }
-            if certificateChecks[host]?.isUsable == false {
-                problems.append(
-                    "HAProxy refuses the certificate of \(host): it needs the chain and the matching, unencrypted key in PEM."
-                )
-            }
+            if certificateChecks[host]?.isUsable == false { refusedHosts.append(host) }
             if !FileSystem.exists(path) { configuration.certificates.removeValue(forKey: host) }
         }
-        return problems
+        return refusedHosts
     }
 
     /// Starts or reloads the proxy; returns an error message on failure.

@@ -1,4 +1,5 @@
 import ACME
+import AgentConfiguration
 import Ingress
 import HAProxy
 import SubsystemCore
