@@ -14,7 +14,11 @@ extension ComposeService {
     private static let syntax = "$$, ${NAME} or ${NAME:-text}"
 
     /// The value of a variable in the submitter's environment, or else in `.env`.
-    func variable(_ name: String) -> String? { draft.submitter.environment(name) ?? draft.fileVariables[name] }
+    func variable(_ name: String) -> String? {
+        // Files use this variable to tell their copies apart, so it follows --stack.
+        if name == "COMPOSE_PROJECT_NAME", let project = draft.project { return project.cut(at: "/").tail }
+        return draft.submitter.environment(name) ?? draft.fileVariables[name]
+    }
 
     /// Expands a field whose value other users will see, and records which variables it exposes.
     func text(_ field: Field) -> String? {

@@ -93,7 +93,7 @@ package final class SourceFolder: Sendable {
         }
         for entry in found where try isIncluded(prefix + entry.displayName, entry) {
             guard let name = entry.name else {
-                throw ContentError("a name is not UTF-8; rename it", path: "./\(prefix)")
+                throw ContentError("its name is not UTF-8; rename it", path: "./\(prefix)\(entry.displayName)")
             }
             guard all.count < Manifest.entryLimit else { throw Manifest.tooLargeError }
             let path = prefix + name
