@@ -24,7 +24,11 @@ struct StackRequestTests {
         "{service: \(name), \(keys(image ?? "\(name):1", more))}"
     }
 
-    private static func file(_ text: String, named name: String = "", in folder: String = "/a") -> WireServiceApplyRequest {
+    private static func file(
+        _ text: String,
+        named name: String = "",
+        in folder: String = "/a"
+    ) -> WireServiceApplyRequest {
         .with {
             $0.document.name = "shop.yaml"
             $0.document.content = Data(text.utf8)
@@ -115,7 +119,11 @@ struct StackRequestTests {
             removal.remove = true
             #expect(await failure { _ = try await agent.ask(.serviceChange, removal) }?.reason.code == .ambiguousName)
             removal.service = "shop@stack"
-            let eve = PeerIdentity.user(cluster: ClusterID(rawValue: "flock"), user: UserID(rawValue: "eve"), right: .submit)
+            let eve = PeerIdentity.user(
+                cluster: ClusterID(rawValue: "flock"),
+                user: UserID(rawValue: "eve"),
+                right: .submit
+            )
             #expect(await failure { _ = try await agent.ask(.serviceChange, removal, as: eve) }?.code == .notFound)
             #expect(try await agent.ask(.serviceChange, removal).service.isStack)
         }

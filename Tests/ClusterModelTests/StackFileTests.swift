@@ -11,7 +11,8 @@ struct StackFileTests {
     ]
     private static let migrate: Sketch = ["name": "migrate", "image": "/i", "after": "db"]
     private static let shop: Sketch = [
-        "stack": "shop", "volumes": [["name": "pg", "size": "5GiB"], "spare"], "services": [web, db], "steps": [migrate],
+        "stack": "shop", "volumes": [["name": "pg", "size": "5GiB"], "spare"], "services": [web, db],
+        "steps": [migrate],
     ]
 
     private func parse(_ sketch: Sketch, named name: String? = nil) throws -> StackFile {
@@ -48,7 +49,10 @@ struct StackFileTests {
         (shop.with("steps", [db]), "steps[0]", "belongs in `services`"),
         (shop.with("steps", [migrate.with("array", 3)]), "steps[0].array", "a step cannot"),
         (shop.with("steps", [migrate.with("after", [["job": "db", "on": "end"]])]), "steps[0].after", "remove `on`"),
-        (shop.with("steps", [migrate.with("volumes", [["name": "pg", "to": "/d"]])]), "services[1].volumes", "shared: true"),
+        (
+            shop.with("steps", [migrate.with("volumes", [["name": "pg", "to": "/d"]])]), "services[1].volumes",
+            "shared: true"
+        ),
         (shop.with("volumes", ["pg", "pg"]), "volumes[1]", "remove one"),
     ]
 

@@ -57,7 +57,9 @@ private struct Stack {
             let new = submission("shop-\(name)", isService: !isStep, host: name == "web" ? host : nil)
             let target = bench.state.conflictingJob(named: "shop-\(name)", for: Bench.user)?.service?.target ?? 0
             let after = file.entries.suffix(1).map(\.name)
-            file.entries.append(.init(name: name, after: after, content: isStep ? .step(new) : .service(new, replacing: target)))
+            file.entries.append(
+                .init(name: name, after: after, content: isStep ? .step(new) : .service(new, replacing: target))
+            )
         }
         return file
     }
@@ -96,7 +98,11 @@ private struct Stack {
     mutating func fail(_ name: String) throws {
         let service = try job(name)
         let version = try #require(service.service).target
-        run(.service(.failUpdate(service: service.id, version: version, failure: .restarts(3, cause: "It exits."), time: now)))
+        run(
+            .service(
+                .failUpdate(service: service.id, version: version, failure: .restarts(3, cause: "It exits."), time: now)
+            )
+        )
     }
 
     mutating func exit(_ id: JobID, with exit: ContainerExit) throws {
@@ -186,7 +192,7 @@ struct StackTests {
         let other = stack.submission("other", host: "shop.example.org")
         stack.run(.service(.applyService(other)))
         let file = stack.file(host: "shop.example.org")
-        #expect(stack.bench.refusal(.service(.applyStack(file)))?.reason.code == .routeTaken)
+        #expect(stack.bench.refusal(.service(.applyStack(file)))?.reason?.code == .routeTaken)
         var large = stack.file()
         large.volumes[0].quota = .gibibytes(3)
         #expect(stack.bench.refusal(.service(.applyStack(large)))?.message.contains("shop-pg") == true)
@@ -197,17 +203,17 @@ struct StackTests {
         let file = stack.file(host: "shop.example.org")
         stack.run(.service(.applyStack(file)))
         let other = stack.submission("other", host: "shop.example.org")
-        #expect(stack.bench.refusal(.service(.applyService(other)))?.reason.code == .routeTaken)
+        #expect(stack.bench.refusal(.service(.applyService(other)))?.reason?.code == .routeTaken)
     }
 
     @Test func onlyItsStackReplacesAService() throws {
         var stack = try Stack.running()
         let lone = stack.submission("shop-web")
-        #expect(stack.bench.refusal(.service(.applyService(lone)))?.reason.code == .nameTaken)
+        #expect(stack.bench.refusal(.service(.applyService(lone)))?.reason?.code == .nameTaken)
         var other = stack.file(["web"])
         other.name = "blue"
         other.replacing = 0
-        #expect(stack.bench.refusal(.service(.applyStack(other)))?.reason.code == .nameTaken)
+        #expect(stack.bench.refusal(.service(.applyStack(other)))?.reason?.code == .nameTaken)
     }
 
     @Test func aRunningStepIsNotInterrupted() throws {

@@ -55,7 +55,12 @@ final class FileAttacher {
                 }
                 if cache[key] == nil {
                     cache[key] = .some(
-                        try await attachment(need, path, excluding: exclusions, isApplied: job.type.isDeclarative || job.stack != nil)
+                        try await attachment(
+                            need,
+                            path,
+                            excluding: exclusions,
+                            isApplied: job.type.isDeclarative || job.stack != nil
+                        )
                     )
                 }
                 guard case let attachment?? = cache[key] else { continue }

@@ -89,7 +89,12 @@ package struct StackFile: Sendable, Equatable {
     }
 
     /// The name of a member or volume in the cluster; one that is too long is reported.
-    private func scoped(_ short: String, at place: SourcePosition, _ path: String, _ reader: inout DocumentReader) -> String {
+    private func scoped(
+        _ short: String,
+        at place: SourcePosition,
+        _ path: String,
+        _ reader: inout DocumentReader
+    ) -> String {
         let full = StackMember(stack: name, name: short).scopedName
         if !isDNSLabel(short) {
             reader.report(place, path, "a name has 1 to 63 of a-z, 0-9 and -")
@@ -143,7 +148,11 @@ package struct StackFile: Sendable, Equatable {
         var job: JobSpecification
         do { job = try JobSpecificationParser.parse(node, folder: folder, now: now) } catch {
             for problem in error.problems {
-                reader.report(problem.position, problem.path.isEmpty ? path : "\(path).\(problem.path)", problem.message)
+                reader.report(
+                    problem.position,
+                    problem.path.isEmpty ? path : "\(path).\(problem.path)",
+                    problem.message
+                )
             }
             return
         }
@@ -178,7 +187,8 @@ package struct StackFile: Sendable, Equatable {
                 continue
             }
             if dependency.on != .success, dependency.on != .ready || other.specification.service == nil {
-                let message = "a member waits until a service is ready or a step has succeeded; remove `on` from '\(other.name)'"
+                let message =
+                    "a member waits until a service is ready or a step has succeeded; remove `on` from '\(other.name)'"
                 reader.report(members[index].position, "\(members[index].path).after", message)
             }
             if !members[index].after.contains(other.name) { members[index].after.append(other.name) }

@@ -39,7 +39,13 @@ extension ClusterState {
     package mutating func provideVolumes(of file: StackApplication) throws(Refusal) {
         for volume in file.volumes {
             let id = VolumeID(volume.name, of: file.owner)
-            let change = VolumeChange(id, quota: volume.quota, by: file.owner, isAdministrator: volume.isExempt, time: file.time)
+            let change = VolumeChange(
+                id,
+                quota: volume.quota,
+                by: file.owner,
+                isAdministrator: volume.isExempt,
+                time: file.time
+            )
             let command: VolumeCommand
             if let existing = volumes[id] {
                 guard existing.quota < volume.quota else { continue }
@@ -48,7 +54,8 @@ extension ClusterState {
                 command = .createVolume(change: change, storage: volume.storage)
             }
             do throws(Refusal) { _ = try accept(command) } catch {
-                let sentence = "The stack cannot have the volume '\(volume.name)' with \(volume.quota). \(error.message)"
+                let sentence =
+                    "The stack cannot have the volume '\(volume.name)' with \(volume.quota). \(error.message)"
                 let keys = "In the stack's `volumes`, the keys `size` and `storage` choose these."
                 throw Refusal(error.code, "\(sentence) \(keys)", reason: error.reason)
             }
@@ -62,7 +69,8 @@ extension StackView {
         guard !isRemoving, let failure = status.failure else { return nil }
         return Problem(
             Reason(.stackUpdatePaused, job: record.id, numbers: ["version": Double(status.target)]),
-            message: "The update of stack '\(status.name)' is paused. \(failure) See `godwit service show \(status.name)`."
+            message:
+                "The update of stack '\(status.name)' is paused. \(failure) See `godwit service show \(status.name)`."
         )
     }
 }

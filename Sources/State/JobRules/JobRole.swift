@@ -65,7 +65,9 @@ extension JobRole {
     package var runsOnNode: Bool {
         switch self {
         case .job, .task, .call, .instance, .member: true
-        case .gang, .gangTask, .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion, .stack: false
+        case .gang, .gangTask, .array, .schedule, .workflow, .service, .function, .stepTemplate, .serviceVersion,
+            .stack:
+            false
         }
     }
 
@@ -189,7 +191,8 @@ extension JobRole {
     package var startsJobsRepeatedly: Bool {
         switch self {
         case .schedule, .function, .stepTemplate: true
-        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .workflow, .service, .serviceVersion, .stack:
+        case .job, .task, .call, .instance, .member, .gang, .gangTask, .array, .workflow, .service, .serviceVersion,
+            .stack:
             false
         }
     }

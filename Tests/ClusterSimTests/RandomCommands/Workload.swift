@@ -86,7 +86,9 @@ enum Workload: CaseIterable {
             let keys = "instances: <1|2|{min: 0, max: 2}>, \(update), after: \(hasStep ? "<migrate|db>" : "db")"
             lines.append("- {service: \(service), image: /i, port: 80, \(keys)<||, route: {host: a.example.org}>}")
         }
-        if hasStep { lines.append("steps: [{name: migrate, image: /i<|, after: db><||, datasets: [{name: a, to: /d}]>}]") }
+        if hasStep {
+            lines.append("steps: [{name: migrate, image: /i<|, after: db><||, datasets: [{name: a, to: /d}]>}]")
+        }
         if dice.oneIn(4) { lines.append("volumes: [{name: pg, size: 1MiB}]") }
         return dice.expand(lines.joined(separator: "\n"))
     }

@@ -58,7 +58,11 @@ extension GodwitClient {
     ///
     /// `name` replaces the name in the document. With `prune`, the stack's services that are not in the document are
     /// removed. An unchanged document changes nothing, unless the last update has failed.
-    public func apply(stack document: JobDocument, named name: String? = nil, prune: Bool = false) async throws -> ServiceSummary {
+    public func apply(
+        stack document: JobDocument,
+        named name: String? = nil,
+        prune: Bool = false
+    ) async throws -> ServiceSummary {
         let request = WireServiceApplyRequest.with {
             $0.document = document.wire
             $0.stack = name ?? ""
@@ -110,7 +114,10 @@ extension GodwitClient {
     /// Begins to remove a service or stack; its instances finish their requests first, and its volumes stay.
     public func remove(service name: String) async throws { _ = try await send(.remove(true), toService: name) }
 
-    private func send(_ change: WireServiceChangeRequest.OneOf_Change, toService name: String) async throws -> ServiceSummary {
+    private func send(
+        _ change: WireServiceChangeRequest.OneOf_Change,
+        toService name: String
+    ) async throws -> ServiceSummary {
         let request = WireServiceChangeRequest.with {
             $0.service = name
             $0.change = change

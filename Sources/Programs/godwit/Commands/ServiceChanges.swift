@@ -98,7 +98,9 @@ struct ServiceWait: ParsableArguments {
     static func failure(of service: WireService, version: UInt32) -> CommandFailure? {
         let subject = "version \(version) of \(service.noun) \(service.name)"
         let cause = withoutFinalPeriod(service.versions.first { $0.number == version }?.failure ?? "")
-        if service.state == "removing" { return CommandFailure(.failure, "\(service.noun) \(service.name) is being removed") }
+        if service.state == "removing" {
+            return CommandFailure(.failure, "\(service.noun) \(service.name) is being removed")
+        }
         if service.versions.contains(where: { $0.number == version && $0.awaitsImage }),
             service.targetVersion <= version,
             service.hasDelivery
@@ -109,7 +111,8 @@ struct ServiceWait: ParsableArguments {
         if service.targetVersion != version {
             // During an election an agent answers from its own state, which may not have the version yet.
             guard service.versions.contains(where: { $0.number >= version }) else { return nil }
-            let outcomeText = cause.isEmpty || service.isStack ? "was replaced by" : "has failed (\(cause)), and is rolled back to"
+            let outcomeText =
+                cause.isEmpty || service.isStack ? "was replaced by" : "has failed (\(cause)), and is rolled back to"
             return CommandFailure(.failure, "\(subject) \(outcomeText) version \(service.targetVersion)")
         }
         guard service.state == "paused" else { return nil }

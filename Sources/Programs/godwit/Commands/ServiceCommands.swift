@@ -266,7 +266,9 @@ struct ServiceLogs: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var service = try await options.service(name.service, in: context).service
-        if access { return try await AccessLogReader(options: options, tail: tail, follows: follow).print(service, in: context) }
+        if access {
+            return try await AccessLogReader(options: options, tail: tail, follows: follow).print(service, in: context)
+        }
         guard follow else {
             var status = ExitStatus.success
             for job in Self.startedInstances(service) {

@@ -87,14 +87,21 @@ extension Presentation {
         fields.add("version", version(stack))
         fields.add("user", stack.user)
         fields.add("id", stack.id)
-        var steps = Table(columns: [.init(title: "STEP"), .init(title: "STATE"), .init(title: "MESSAGE", minimumWidth: 12)])
+        var steps = Table(columns: [
+            .init(title: "STEP"), .init(title: "STATE"), .init(title: "MESSAGE", minimumWidth: 12),
+        ])
         steps.rows = stack.steps.map { step in
-            [.init(step.name, .strong), .init(step.state, step.state == "failed" ? .bad : .plain), .init(oneLine(step.message))]
+            [
+                .init(step.name, .strong), .init(step.state, step.state == "failed" ? .bad : .plain),
+                .init(oneLine(step.message)),
+            ]
         }
         var lines = [paint(printable("stack \(stack.name)"), .strong)] + fields.lines(self)
         if !stack.services.isEmpty { lines += [""] + serviceTable(stack.services) }
         if !stack.steps.isEmpty { lines += [""] + steps.lines(self) }
-        let notes = stack.services.filter { !$0.message.isEmpty }.map { printable(oneLine("\($0.name): \($0.message)")) }
+        let notes = stack.services.filter { !$0.message.isEmpty }.map {
+            printable(oneLine("\($0.name): \($0.message)"))
+        }
         return notes.isEmpty ? lines : lines + [""] + notes
     }
 

@@ -241,7 +241,9 @@ extension JobChange {
     ///
     /// The parent ends once its existing children have ended.
     mutating func cancelParent(grace: Duration, by user: UserID) {
-        if record.service != nil || record.stack != nil, record.request == nil { enter(.queued, .serviceRemoving(by: user)) }
+        if record.service != nil || record.stack != nil, record.request == nil {
+            enter(.queued, .serviceRemoving(by: user))
+        }
         record.request = .cancel(grace: grace, requested: time, by: user)
         record.flow?.tasks?.cancel { $0.kind == .implicit }
         record.flow?.schedule?.due = nil

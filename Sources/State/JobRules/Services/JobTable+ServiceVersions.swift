@@ -182,7 +182,8 @@ extension ServiceSettings {
     fileprivate func check() throws(Refusal) {
         try check(instances)
         guard hasValidAliases else { throw Refusal(.invalid, "The service's aliases or portAliases are not valid.") }
-        guard routes.allSatisfy(\.isValid), routes.count <= ServiceRoute.countLimit, routes.isEmpty || port != nil else {
+        guard routes.allSatisfy(\.isValid), routes.count <= ServiceRoute.countLimit, routes.isEmpty || port != nil
+        else {
             throw Refusal(
                 .invalid,
                 "A service has at most \(ServiceRoute.countLimit) valid routes, and needs a port for them."

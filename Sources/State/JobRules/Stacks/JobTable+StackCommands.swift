@@ -64,7 +64,10 @@ extension JobTable {
             let waiting = stack.services.filter { !$0.isRemoving && $0.status.update?.phase == .canary }
             guard !waiting.isEmpty else {
                 let name = stack.status.name
-                throw Refusal(.conflict, "No canary waits for promotion. `godwit service show \(name)` shows the update.")
+                throw Refusal(
+                    .conflict,
+                    "No canary waits for promotion. `godwit service show \(name)` shows the update."
+                )
             }
             for service in waiting {
                 var promoted = JobChange(service.record, at: time, in: cluster)
@@ -271,7 +274,16 @@ extension JobTable {
             guard !part.isStep else { continue }
             let service = try liveService(part.job).status
             let source = try template(service.target, of: service)
-            try addVersion(source, .restarted, to: part.job, by: user, at: time, waits: true, in: cluster, into: &acceptance)
+            try addVersion(
+                source,
+                .restarted,
+                to: part.job,
+                by: user,
+                at: time,
+                waits: true,
+                in: cluster,
+                into: &acceptance
+            )
             status.parts[index].version = records[part.job]?.service?.pending ?? service.target
         }
         let version = status.addVersion(.restarted, by: user, at: time)
@@ -361,7 +373,8 @@ extension ServiceView {
     fileprivate func bounds(scaledBy factor: Int) -> ServiceSettings.Instances {
         guard factor > 0 else { return .range(minimum: 0, maximum: 0) }
         let job = record.specification
-        let writesFiles = !job.unsharedVolumes.isEmpty || job.mounts.contains { !$0.isReadOnly }
+        let writesFiles =
+            !job.unsharedVolumes.isEmpty || !job.instanceVolumes.isEmpty || job.mounts.contains { !$0.isReadOnly }
         guard case .range(let minimum, let maximum) = settings.instances, maximum > 1 || !writesFiles else {
             return settings.instances
         }

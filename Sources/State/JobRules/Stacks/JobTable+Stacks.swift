@@ -183,7 +183,11 @@ extension JobTable {
 }
 
 extension JobChange {
-    fileprivate mutating func beginPendingVersion(_ version: Int, _ template: JobRecord, as kind: StackStatus.Update.Kind?) {
+    fileprivate mutating func beginPendingVersion(
+        _ version: Int,
+        _ template: JobRecord,
+        as kind: StackStatus.Update.Kind?
+    ) {
         let hasOtherBounds = template.specification.service?.instances != record.specification.service?.instances
         if kind == .apply, hasOtherBounds { record.flow?.service?.scaledTo = nil }
         record.flow?.service?.pending = nil

@@ -171,7 +171,8 @@ struct JobControlHandler: Sendable {
         }
         var jobs =
             request.jobs.isEmpty
-            ? state.liveJobs.filter { $0.role.countsAsJob && $0.role.isListed && !$0.specification.type.isDeclarative } : []
+            ? state.liveJobs.filter { $0.role.countsAsJob && $0.role.isListed && !$0.specification.type.isDeclarative }
+            : []
         for name in request.jobs {
             if let range = try await lookup.authorizedRange(name, call) {
                 jobs += try await lookup.liveJobs(in: range, limit: max(0, Self.batchLimit - jobs.count))

@@ -31,7 +31,11 @@ struct ServiceAdmission {
     }
 
     /// Runs all checks and pins the image; `state` may have volumes that the request is going to create.
-    func admit(_ file: JobSpecification, replacing existing: ServiceView?, in state: ClusterState) async throws -> Admitted {
+    func admit(
+        _ file: JobSpecification,
+        replacing existing: ServiceView?,
+        in state: ClusterState
+    ) async throws -> Admitted {
         // Instances use the owner's secrets and uploads, so not even an administrator may apply in the owner's place.
         let owner = existing?.record.submitter ?? call.user
         guard owner == call.user else {
@@ -43,7 +47,9 @@ struct ServiceAdmission {
         }
         try existing?.record.requireMembership(file.stack)
         let projectWarning = try existing.flatMap { try Self.checkProject(of: file, replacing: $0) }
-        if let existing, !existing.isRemoving { try Self.requireSameStorage(in: file, as: existing.record.specification) }
+        if let existing, !existing.isRemoving {
+            try Self.requireSameStorage(in: file, as: existing.record.specification)
+        }
         try handler.requireAllowedRoutes(file.service?.routes ?? [], of: owner, call, state)
         var entry: AdmissionChain.Entry = isPlan ? .plan : .submission
         if file.stack != nil { entry.stateWithVolumes = state }
@@ -136,7 +142,9 @@ struct ServiceAdmission {
     /// Refuses a converted file that has a volume where its service has a folder of the node, which holds its data.
     private static func requireSameStorage(in file: JobSpecification, as running: JobSpecification) throws {
         let targets = (file.volumes + file.instanceVolumes).map(\.target)
-        guard file.project != nil, let mount = running.mounts.first(where: { targets.contains($0.target) }) else { return }
+        guard file.project != nil, let mount = running.mounts.first(where: { targets.contains($0.target) }) else {
+            return
+        }
         throw RPCFailure(
             .conflict,
             "service '\(file.name)' has the node's folder \(mount.source) at \(mount.target), and this file would put a "

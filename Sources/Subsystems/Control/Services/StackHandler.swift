@@ -47,12 +47,20 @@ struct StackHandler: Sendable {
         let stack = before.stack(named: file.name, of: call.user)
         var application = application(of: file, request, call, in: before)
         application.replacing = stack?.status.newest ?? 0
-        let match = try StackMatch(file, from: application.folder, isNamed: !request.stack.isEmpty, of: call.user, in: before)
+        let match = try StackMatch(
+            file,
+            from: application.folder,
+            isNamed: !request.stack.isEmpty,
+            of: call.user,
+            in: before
+        )
         var withVolumes = before
         try withVolumes.provideVolumes(of: application)
         var members: [Checked] = []
         for member in file.members {
-            members.append(try await check(member, replacing: match.services[member.name], in: stack, withVolumes, admission))
+            members.append(
+                try await check(member, replacing: match.services[member.name], in: stack, withVolumes, admission)
+            )
         }
         var reply = WireServiceApplyReply()
         reply.warnings = match.warnings + warnings(about: file, replacing: stack, prunes: request.prune)
@@ -60,6 +68,11 @@ struct StackHandler: Sendable {
         if let status = stack?.status {
             let dropped = status.parts.filter { old in !file.members.contains { $0.name == old.name } }
             reply.changedKeys += dropped.filter { $0.isStep || request.prune }.map(\.name)
+            // Without --prune, the services that an unfinished update was going to remove stay.
+            if !request.prune {
+                let staying = status.leaving.filter { before.service($0.job)?.isRemoving == false }.map(\.name)
+                reply.changedKeys += staying.filter { !reply.changedKeys.contains($0) }
+            }
         }
         if !application.volumes.isEmpty { reply.changedKeys.append("volumes") }
         reply.newVolumes = application.volumes.map { "\($0.name) (\($0.quota))" }
@@ -135,14 +148,19 @@ struct StackHandler: Sendable {
         return checked
     }
 
-    private func entry(for checked: inout Checked, _ admission: ServiceAdmission) async throws -> StackApplication.Entry {
+    private func entry(for checked: inout Checked, _ admission: ServiceAdmission) async throws -> StackApplication.Entry
+    {
         let content: StackApplication.Entry.Content
         if let existing = checked.existing, let version = checked.sameVersion {
             content = .unchanged(service: existing.record.id, version: version)
         } else {
             let admitted = checked.admitted
             let isNew = checked.existing == nil
-            let submission = try await admission.submission(of: admitted, isNew: isNew, warnings: &checked.admitted.warnings)
+            let submission = try await admission.submission(
+                of: admitted,
+                isNew: isNew,
+                warnings: &checked.admitted.warnings
+            )
             content =
                 admitted.specification.service == nil
                 ? .step(submission) : .service(submission, replacing: checked.existing?.status.target ?? 0)
@@ -177,7 +195,9 @@ struct StackHandler: Sendable {
         reply.change = change
         reply.version = UInt32(clamping: stack.status.target)
         for checked in members {
-            guard let service = stack.services.first(where: { $0.record.specification.stack?.name == checked.member.name })
+            guard
+                let service = stack.services.first(where: { $0.record.specification.stack?.name == checked.member.name }
+                )
             else {
                 reply.warnings += checked.admitted.warnings
                 continue
@@ -206,7 +226,11 @@ struct StackHandler: Sendable {
 
     // MARK: Changing
 
-    func change(_ stack: StackView, _ request: WireServiceChangeRequest, _ call: RPCCall) async throws -> WireServiceReply {
+    func change(
+        _ stack: StackView,
+        _ request: WireServiceChangeRequest,
+        _ call: RPCCall
+    ) async throws -> WireServiceReply {
         try call.request.requireOwner(of: stack.record)
         let command = try command(for: request, of: stack, by: call.user)
         if case .rollBackTo = request.change { try await checkRollback(command, of: stack, call) }
@@ -218,7 +242,8 @@ struct StackHandler: Sendable {
         return .with { $0.service = wire }
     }
 
-    private func command(for request: WireServiceChangeRequest, of stack: StackView, by user: UserID) throws -> Command {
+    private func command(for request: WireServiceChangeRequest, of stack: StackView, by user: UserID) throws -> Command
+    {
         let change: StackChange
         switch request.change {
         case .scale(let bounds):

@@ -1,6 +1,7 @@
 import ClusterState
 import JobFile
 import JobModel
+import TLS
 import Transport
 
 /// Finds the existing service that each service of a stack file updates, and refuses to replace another project's.
@@ -75,7 +76,9 @@ struct StackMatch {
                 reason: Reason(.nameTaken, job: stack.record.id)
             )
         }
-        warnings.append("\(origin); if this file is another project, roll the stack back and apply it with --stack NAME")
+        warnings.append(
+            "\(origin); if this file is another project, roll the stack back and apply it with --stack NAME"
+        )
     }
 
     private mutating func warnAboutOldServices(of file: StackFile, owner: UserID, in state: ClusterState) {
@@ -83,11 +86,15 @@ struct StackMatch {
         guard !joining.isEmpty else { return }
         warnings.append("these services join the stack, and keep their names: \(joining.joined(separator: ", "))")
         if joining.contains(file.name) {
-            warnings.append("'\(file.name)' still means that service; the stack is \(StackStatus.recordName(of: file.name))")
+            warnings.append(
+                "'\(file.name)' still means that service; the stack is \(StackStatus.recordName(of: file.name))"
+            )
         }
         for step in file.members where step.specification.service == nil {
             guard Self.loneService(named: step.name, of: owner, in: state) != nil else { continue }
-            warnings.append("'\(step.name)' is now a step; stop the old service with `godwit service remove \(step.name)`")
+            warnings.append(
+                "'\(step.name)' is now a step; stop the old service with `godwit service remove \(step.name)`"
+            )
         }
     }
 }
@@ -99,7 +106,8 @@ extension StackFile.Member {
         let claims = service.settings.routes.map(\.claim)
         let folders = old.mounts.filter { !$0.isReadOnly }.map(\.source)
         // A plan does not know the data set of an image that is still to be built.
-        return specification.image.family == old.image.family || specification.image == .unbuilt && old.imageDataset != nil
+        return specification.image.family == old.image.family
+            || specification.image == .unbuilt && old.imageDataset != nil
             || (specification.service?.routes ?? []).contains { claims.contains($0.claim) }
             || specification.mounts.contains { !$0.isReadOnly && folders.contains($0.source) }
     }
@@ -109,7 +117,9 @@ extension JobSpecification.ImageSource {
     /// The image's name without its tag, digest or version.
     fileprivate var family: String {
         let full = name.prefix { $0 != "@" }
-        guard let colon = full.lastIndex(of: ":"), !full[colon...].contains("/"), !isDataset else { return String(full) }
+        guard let colon = full.lastIndex(of: ":"), !full[colon...].contains("/"), !isDataset else {
+            return String(full)
+        }
         return String(full[..<colon])
     }
 

@@ -32,7 +32,8 @@ extension ServiceView {
         wire.scalingLimit = status.limit?.rawValue ?? ""
         wire.routes = settings.routes.map { route in
             switch route {
-            case .http(let host, let path, let certificate, _): "\(certificate == nil ? "http" : "https")://\(host)\(path)"
+            case .http(let host, let path, let certificate, _):
+                "\(certificate == nil ? "http" : "https")://\(host)\(path)"
             case .tcp(let port, _, _): "tcp:\(port)"
             }
         }
@@ -42,7 +43,9 @@ extension ServiceView {
     func wire(in state: ClusterState) -> WireService {
         var wire = wireSummary
         wire.instances = instances.map(\.wireInstance)
-        if !settings.routes.isEmpty { wire.ingressNodes = state.ingressNodes(within: allowedSites).map(\.node.rawValue) }
+        if !settings.routes.isEmpty {
+            wire.ingressNodes = state.ingressNodes(within: allowedSites).map(\.node.rawValue)
+        }
         wire.versions = status.versions.map { version in
             .with { wire in
                 wire.number = UInt32(clamping: version.number)

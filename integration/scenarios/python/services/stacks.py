@@ -102,7 +102,7 @@ def all_or_nothing(cluster: Cluster) -> None:
 
 
 def as_a_whole(cluster: Cluster) -> None:
-    """A stack is scaled, restarted and removed as a whole. Its volume stays, and has one writer throughout."""
+    """A stack is scaled, restarted and removed as a whole. Its database is not copied, and its volume stays."""
     storage = cluster.folder / "storage"
     storage.mkdir(exist_ok=True)
     cluster.admin("volume", "storage", "set", "disk", storage, "--site", "north", "--user-limit", "2GiB")
