@@ -369,6 +369,8 @@ install_for() {
         --all | ProjectRuns | PythonLibrary) agents/packaging/prerequisites registry && integration/harness/python/with-harness python3 -B "$python/projects/digits.py" ;;&
         --all | ACMECertificates) agents/packaging/prerequisites acme ;;&
         --all | RouteOptions) agents/packaging/prerequisites grpc ;;&
+        --all | ComposeApplication) agents/packaging/prerequisites servers registry && integration/harness/python/with-harness python3 -B "$python/applications/wheels.py" ;;&
+        --all | OrthancBehindLogin) agents/packaging/prerequisites triggers ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
         --all | NestedContainers) "$python/isolation/install-apptainer" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&

@@ -140,7 +140,7 @@ class Orthanc(Server):
             eventually("Orthanc", lambda: self.get("/system"))
             yield
 
-    def send(self, study: int, image: int) -> None:
+    def send(self, study: int, image: int, address: str = "127.0.0.1") -> None:
         """Sends an image without pixels by C-STORE, as a scanner does."""
         tags = {
             "(0008,0016) UI": "=SecondaryCaptureImageStorage",
@@ -153,4 +153,4 @@ class Orthanc(Server):
         text, file = self.folder / "image.txt", self.folder / "image.dcm"
         text.write_text("".join(f"{tag} {value}\n" for tag, value in tags.items()))
         self.run("dump2dcm", "+te", text, file)
-        self.run("storescu", "-aec", "ORTHANC", "127.0.0.1", 4242, file)
+        self.run("storescu", "-aec", "ORTHANC", address, 4242, file)
