@@ -48,6 +48,7 @@ struct StoredSchemaTests {
         "runtimeSpecification": RuntimeSpecification.self,
         "image": PreparedImage.self,
         "outputPlan": OutputPlan.self,
+        "volumeDeliveries": VolumeDeliveries.self,
         "apptainerLayout": ApptainerRoot.Layout.self,
         "restoredDevices": RestoredDevices.self,
         "mountedFiles": MountedFiles.self,

@@ -51,9 +51,13 @@ enum FuzzTarget: String, CaseIterable, Sendable {
             submitter.defaultImage = .named("alpine")
             (submitter.folder, submitter.fileFolder, submitter.bytes) = ("/work", "/work", bytes)
             submitter.environment = { "/" + $0 }
-            guard let text = ForeignJob.text(ofScript: bytes) ?? (try? TextDecoder.read(bytes)),
-                let job = try? ForeignJob(text: text, by: submitter, reader: Self.yaml)
-            else { return false }
+            guard let text = ForeignJob.text(ofScript: bytes) ?? (try? TextDecoder.read(bytes)) else { return false }
+            if let stack = (try? ForeignJob.services(text: text, by: submitter, reader: Self.yaml))?.stackText,
+                stack.utf8.count <= YAMLDocument.byteLimit
+            {
+                _ = try Self.yaml(stack)
+            }
+            guard let job = try? ForeignJob(text: text, by: submitter, reader: Self.yaml) else { return false }
             // What was converted is submitted as this text.
             let converted = job.text(named: job.name)
             if converted.utf8.count <= YAMLDocument.byteLimit { _ = try Self.job(converted) }

@@ -85,10 +85,11 @@ def compose(cluster: Cluster) -> None:
     folder = context(cluster, "stack")
     folder.write({"stack/Other.Dockerfile": "FROM python:3.12-slim\nRUN echo other > /text\n"})
     text = f"""
+        x-kept: &kept {{restart: always, command: {json.dumps(SERVE)}}}
         services:
-          front: {{build: {{context: stack, dockerfile: Other.Dockerfile}}, command: {json.dumps(SERVE)}}}
-          back: {{image: lab/back, build: {{context: stack, target: TARGET, args: [WORD=b]}}, command: {json.dumps(SERVE)}}}
-          worker: {{image: lab/back, command: {json.dumps(SERVE)}}}
+          front: {{build: {{context: stack, dockerfile: Other.Dockerfile}}, <<: *kept}}
+          back: {{image: lab/back, build: {{context: stack, target: TARGET, args: [WORD=b]}}, <<: *kept}}
+          worker: {{image: lab/back, <<: *kept}}
     """
     folder.write({"compose.yaml": text.replace("TARGET", "broken")})
     errors = folder.godwit("service", "apply", "compose.yaml", status=1)[1]
@@ -97,8 +98,8 @@ def compose(cluster: Cluster) -> None:
     folder.write({"compose.yaml": text.replace("TARGET", "plain")})
     folder.godwit("service", "apply", "compose.yaml", "--wait")
     for name, printed in {"front": "other", "back": "one b", "worker": "one b"}.items():
-        expect_log(folder, "service", name, printed)
-        folder.godwit("service", "remove", name)
+        expect_log(folder, "service", f"stack-{name}", printed)
+    folder.godwit("service", "remove", "stack")
 
 
 def from_git(cluster: Cluster) -> None:

@@ -12,6 +12,7 @@ from cluster import Cluster, Service
 from expectations import eventually, expect
 
 COMPOSE = """
+name: pair
 services:
   front:
     image: IMAGE
@@ -51,7 +52,7 @@ kind: Service
 metadata: {name: store}
 spec:
   selector: {app: store}
-  ports: [{port: 8080, targetPort: http}]
+  ports: [{port: 80, targetPort: http}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -61,7 +62,7 @@ spec:
     - host: store.example.org
       http:
         paths:
-          - {path: /, pathType: Prefix, backend: {service: {name: store, port: {number: 8080}}}}
+          - {path: /, pathType: Prefix, backend: {service: {name: store, port: {number: 80}}}}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -155,44 +156,49 @@ def write_image(cluster: Cluster) -> str:
     return str(folder)
 
 
-def apply(cluster: Cluster, text: str, *names: str) -> list[Service]:
-    """Applies a file that has the services `names`."""
+def apply(cluster: Cluster, text: str, *names: str, stack: str = "") -> list[Service]:
+    """Applies a file that has the services `names`, which the cluster knows as STACK-NAME if it has a stack."""
     services = [cluster.service(name) for name in names]
+    if stack:
+        cluster.service(stack)
+        for service in services:
+            service.name = f"{stack}-{service.name}"
     text = text.replace("IMAGE", write_image(cluster))
     cluster.godwit("service", "apply", "-", "--wait", "--timeout", "80s", text=text)
     return services
 
 
 def expect_answers(service: Service, count: int) -> None:
-    """Each server of these files has its service's name as its version."""
+    """Each server of these files has its service's short name as its version."""
     service.await_ready(count)
     eventually("answers of all instances", lambda: len({service.endpoint.get()["host"] for _ in range(6)}) == count)
-    expect(service.endpoint.get()["version"] == service.name, f"another server answers for {service.name}")
+    version = service.endpoint.get()["version"]
+    expect(version == service.name.rpartition("-")[2], f"{version} answers for {service.name}")
 
 
-def expect_reaches(client: Service, server: Service, port: int) -> None:
-    words = ("job", "exec", client.instances("ready")[0]["id"], "/web", "get", server.name, port)
-    answer = eventually(f"an answer of {server.name}", lambda: client.cluster.godwit(*words))
-    expect(f'"version":"{server.name}"' in answer, f"{client.name} has reached another server: {answer}")
+def expect_reaches(client: Service, name: str, port: int) -> None:
+    words = ("job", "exec", client.instances("ready")[0]["id"], "/web", "get", name, port)
+    answer = eventually(f"an answer of {name}", lambda: client.cluster.godwit(*words))
+    expect(f'"version":"{name.partition(".")[0]}"' in answer, f"{client.name} has reached another server: {answer}")
 
 
 def compose(cluster: Cluster) -> None:
     """The services of a Compose file find each other by their short names, and a published port answers."""
     cluster.admin("access", "ports", "add", 8081)
-    front, back = apply(cluster, COMPOSE, "front", "back")
+    front, back = apply(cluster, COMPOSE, "front", "back", stack="pair")
     front.endpoint = Endpoint(cluster.ingress.address, 8081, "any")
     expect_answers(front, 1)
-    expect_reaches(front, back, 9000)
-    expect_reaches(back, front, 8080)
+    expect_reaches(front, "back", 9000)
+    expect_reaches(back, "front", 8080)
 
 
 def kubernetes(cluster: Cluster) -> None:
-    """A Deployment answers through its Ingress and by its Service's name, and a DaemonSet runs on each worker."""
-    store, exporter = apply(cluster, KUBERNETES, "store", "exporter")
+    """A Deployment answers through its Ingress and at its Service's name and port, and a DaemonSet runs on each worker."""
+    store, exporter = apply(cluster, KUBERNETES, "store", "exporter", stack="default")
     expect_answers(store, 2)
     exporter.expect_spread("north2", "north3")
-    expect_reaches(store, exporter, 9100)
-    expect_reaches(exporter, store, 8080)
+    expect_reaches(store, "exporter", 9100)
+    expect_reaches(exporter, "store.default.svc.cluster.local", 80)
 
 
 def marathon(cluster: Cluster) -> None:

@@ -1,6 +1,7 @@
 """ServiceGuards: mistakes and bad requests are refused, contained or explained."""
 
 import json
+from typing import Any
 
 from cluster import ADMINISTRATOR, Cluster, reachable
 from expectations import eventually, expect, expect_equal
@@ -24,7 +25,7 @@ def crashing_request(cluster: Cluster) -> None:
 def login(cluster: Cluster) -> None:
     """An Ingress with a login is refused, and gets no route if that difference is accepted."""
     store = cluster.service("store")
-    cluster.service("exporter")
+    cluster.service("default")
     head = "kind: Ingress\nmetadata: {name: store"
     text = KUBERNETES.replace("IMAGE", write_image(cluster))
     text = text.replace(head, head + ", annotations: {haproxy.org/auth-type: basic-auth}")
@@ -35,23 +36,20 @@ def login(cluster: Cluster) -> None:
 
 
 def projects(cluster: Cluster) -> None:
-    """A Compose project that shares a service's name with another is refused as a whole."""
+    """Two Compose projects with a service of the same name leave each other alone."""
     server = {"image": write_image(cluster), "command": ["/web", "serve"], "expose": [8080]}
-    db = cluster.service("db")
 
-    def apply(project: str, *names: str, status: int = 0) -> str:
+    def apply(project: str) -> list[dict[str, Any]]:
+        cluster.service(project)
         file = cluster.folder / project / "compose.yaml"
         file.parent.mkdir(exist_ok=True)
-        file.write_text(json.dumps({"services": dict.fromkeys(names, server)}))
-        return cluster.godwit("service", "apply", file, status=status)
+        file.write_text(json.dumps({"services": {"db": server}}))
+        cluster.godwit("service", "apply", file, "--wait")
+        return cluster.service(f"{project}-db").await_ready(1)
 
-    apply("lims", "db")
-    said = apply("wiki", cluster.service("pages").name, "db", status=1)
-    expect("compose/lims" in said, said)
-    expect("pages" not in cluster.godwit("service", "list"), "a part of the second project runs")
-    expect("unchanged" in apply("lims", "db"), "the first project has changed")
-    db.command("remove", "--wait")
-    apply("wiki", "pages", "db")
+    (first,), (second,) = apply("lims"), apply("wiki")
+    expect(first["id"] != second["id"], "the projects share an instance")
+    expect_equal("the instance of the first project", apply("lims")[0]["id"], first["id"])
 
 
 def secret_in_use(cluster: Cluster) -> None:
