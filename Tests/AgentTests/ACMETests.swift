@@ -78,7 +78,12 @@ private struct ACMEBench {
         job.service = service
         job.checkpoint.recovery = .restart
         let id = JobID(rawValue: "shopaaaaaaaa")
-        let submission = Submission(id: id, specification: job, submitter: UserID(rawValue: "ada"), time: WallClock.now())
+        let submission = Submission(
+            id: id,
+            specification: job,
+            submitter: UserID(rawValue: "ada"),
+            time: WallClock.now()
+        )
         #expect(try await agent.replica.propose(.service(.applyService(submission))).refusal == nil)
     }
 
@@ -209,6 +214,20 @@ struct ACMETests {
             bench.settings.dnsProvider = nil
             try await bench.publish("a.test")
             #expect(await bench.orders() == 0)
+        }
+    }
+
+    @Test func `A missing account key uses no attempt, and only administrators learn its path`() async throws {
+        try await ACMEBench.with { bench in
+            bench.settings.accountKeyFile = "/missing/acme.key"
+            try await bench.publish("a.test")
+            let service = bench.service
+            await service.reconcile()
+            let problems = await service.problems()
+            #expect(problems.map { $0.reason.job != nil } == [false, true])
+            #expect(problems.map { $0.message.contains("/missing/acme.key") } == [true, false])
+            bench.settings.accountKeyFile = nil
+            #expect(await bench.orders() == 1)
         }
     }
 

@@ -23,7 +23,10 @@ struct ACMEOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The key of an account that exists already.", valueName: "file"))
     var acmeAccountKey: String?
 
-    @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("An option for lego; may be repeated.", valueName: "option"))
+    @Option(
+        parsing: .unconditionalSingleValue,
+        help: ArgumentHelp("An option for lego; may be repeated.", valueName: "option")
+    )
     var acmeOption: [String] = []
 
     /// Refuses options that are incomplete, or with which no certificate can cover the server's host names.
@@ -48,7 +51,10 @@ struct ACMEOptions: ParsableArguments {
     func certificate(url: String?, workspaceDomain: String?, listenHost: Substring) throws -> StoredCertificate? {
         guard let acme, let host = Self.host(of: url) else { return nil }
         guard let state = ProcessRunner.environmentVariable("STATE_DIRECTORY"), state.hasPrefix("/") else {
-            throw RPCFailure(.invalid, "--acme needs a folder for the certificate; set $STATE_DIRECTORY to its full path")
+            throw RPCFailure(
+                .invalid,
+                "--acme needs a folder for the certificate; set $STATE_DIRECTORY to its full path"
+            )
         }
         var settings = ACMESettings()
         settings.server = acme

@@ -79,7 +79,8 @@ struct GodwitWeb: AsyncParsableCommand {
     mutating func validate() throws {
         // The systemd unit passes the files in /etc/godwit/web as credentials. The TLS certificate and key are
         // optional.
-        if !local, certificate == nil, acmeOptions.acme == nil, let folder = environmentVariable("CREDENTIALS_DIRECTORY"),
+        if !local, certificate == nil, acmeOptions.acme == nil,
+            let folder = environmentVariable("CREDENTIALS_DIRECTORY"),
             FileSystem.exists(folder + "/web_tls.crt")
         {
             certificate = folder + "/web_tls.crt"
@@ -100,7 +101,9 @@ struct GodwitWeb: AsyncParsableCommand {
         }
         if !local, ca == nil { throw ValidationError("Name the cluster's CA certificate with --ca") }
         try acmeOptions.validate(url: url, workspaceDomain: workspaceDomain)
-        if acmeOptions.acme != nil, certificate != nil { throw ValidationError("Give --acme or --certificate, not both") }
+        if acmeOptions.acme != nil, certificate != nil {
+            throw ValidationError("Give --acme or --certificate, not both")
+        }
         if key != nil, certificate == nil { throw ValidationError("--key needs --certificate") }
         if certificate != nil, url?.hasPrefix("https://") == false {
             throw ValidationError("With --certificate, --url begins with https://")

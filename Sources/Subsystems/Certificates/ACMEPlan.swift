@@ -22,11 +22,14 @@ package struct ACMEPlan: Sendable {
 
     let settings: ACMESettings
     private let hasProgram: Bool
+    /// Whether the leader failed to begin its last order, for example because it cannot read the account's key.
+    private let isStalled: Bool
 
     /// Creates a plan for a leader with these settings, which by default has ACME turned off.
-    package init(_ settings: ACMESettings = ACMESettings(), hasProgram: Bool = false) {
+    package init(_ settings: ACMESettings = ACMESettings(), hasProgram: Bool = false, isStalled: Bool = false) {
         self.settings = settings
         self.hasProgram = hasProgram
+        self.isStalled = isStalled
     }
 
     /// Why this leader can order nothing, with the remedy; nil if it can.
@@ -95,7 +98,10 @@ package struct ACMEPlan: Sendable {
             if order == nil, let limit = limit(of: owner, among: orders, now: now) {
                 return Notice(code: .certificateMissing, text: "\(subject): \(limit).")
             }
-            return issued == nil ? Notice(text: "\(host) waits for its certificate.") : nil
+            guard issued == nil else { return nil }
+            guard isStalled else { return Notice(text: "\(host) waits for its certificate.") }
+            let cause = "the leader cannot begin an order; an administrator sees why in `godwit status`"
+            return Notice(code: .certificateMissing, text: "\(subject): \(cause).")
         }
     }
 

@@ -6,11 +6,12 @@ import Raft
 package import Replication
 import ServiceLifecycle
 package import SubsystemCore
+import Synchronization
 import TLS
 import Waiting
 
 /// On the leader, orders and renews the certificates of routes with `tls: acme`, one at a time.
-package actor ACMEService: Service {
+package final class ACMEService: Service {
     /// Reads and writes the secrets of `UserID.acme`.
     package struct Vault: Sendable {
         let decrypt: @Sendable (_ name: String) async throws -> [UInt8]
@@ -33,7 +34,7 @@ package actor ACMEService: Service {
     private let proxyDelay: Duration
     private let now: @Sendable () -> Timestamp
     /// Why the last pass could not begin or record its order.
-    private var lastError: String?
+    private let lastError = Mutex<String?>(nil)
 
     /// `proxyDelay` is the time that the proxies get to load a new route or account before the CA asks them.
     package init(
@@ -55,7 +56,9 @@ package actor ACMEService: Service {
     }
 
     /// The plan for this agent's settings and programs.
-    package nonisolated var plan: ACMEPlan { ACMEPlan(settings, hasProgram: client.isInstalled) }
+    package var plan: ACMEPlan {
+        ACMEPlan(settings, hasProgram: client.isInstalled, isStalled: lastError.withLock { $0 != nil })
+    }
 
     package func run() async {
         guard settings.server != nil else {
@@ -70,20 +73,18 @@ package actor ACMEService: Service {
         // Confirming the leadership costs a round of messages, so first look whether there is anything to do.
         guard let term = await replica.leadingTerm, plan.step(await replica.state, now: now()) != nil,
             await replica.isUpToDate(), let step = plan.step(await replica.state, now: now())
-        else {
-            lastError = nil
-            return
-        }
+        else { return lastError.withLock { $0 = nil } }
         do {
             switch step {
             case .forget(let host): try await commit(.removeCertificateOrder(host: host), in: term)
             case .order(let order): try await carryOut(order, in: term)
             }
-            lastError = nil
+            lastError.withLock { $0 = nil }
         } catch {
             guard !Task.isCancelled else { return }
-            if lastError != "\(error)" { logger.warning("acme.failed", metadata: ["error": "\(error)"]) }
-            lastError = "\(error)"
+            let text = "\(error)"
+            let previous = lastError.withLock { exchange(&$0, with: text) }
+            if previous != text { logger.warning("acme.failed", metadata: ["error": "\(text)"]) }
         }
     }
 
@@ -95,8 +96,8 @@ package actor ACMEService: Service {
         guard !services.isEmpty else { return [] }
         let plan = plan
         var problems: [Problem] = []
-        if let lastError {
-            problems.append(Problem(Reason(.acmeProblem), message: "The leader cannot order certificates: \(lastError)"))
+        if let error = lastError.withLock({ $0 }) {
+            problems.append(Problem(Reason(.acmeProblem), message: "The leader cannot order certificates: \(error)"))
         }
         for service in services where problems.count < 20 {
             let owner = service.record.submitter

@@ -97,7 +97,9 @@ actor RouteCertificates {
             var entry = Entry(source: source, pem: pem, nextFetch: now() + max((notAfter - now()) / 2, .seconds(60)))
             if notAfter < now() {
                 var remedy = ""
-                if case .secret(let name) = source.certificate { remedy = "; replace it with `godwit secret set \(name)`" }
+                if case .secret(let name) = source.certificate {
+                    remedy = "; replace it with `godwit secret set \(name)`"
+                }
                 entry.problem = "The certificate of \(host) expired at \(notAfter)\(remedy)."
             }
             entries[host] = entry
