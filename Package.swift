@@ -220,7 +220,8 @@ let layers: [[Target]] = [
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
             module("Monitoring", ["HTTPServer", http]),
             module("Services", ["ServicePlanning", "Storage"]),
-            module("Ingress", ["HAProxy", "HTTPServer", "Services", http]),
+            module("Ingress", ["HAProxy", "Services"]),
+            module("IngressAccess", ["HAProxy", "HTTPServer", "Ingress", http]),
             module("Records", ["Storage"]),
             module("Notifications", ["HTTPClient"]),
             module(
@@ -256,7 +257,7 @@ let layers: [[Target]] = [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
                     "HAProxy", "BatchSystem", "Providers", "GPU", "Joining", "ACME", "HTTPServer", "Gossip", "Secrets",
                     "Sites", "Network", "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling",
-                    "Monitoring", "Services", "Ingress", "Records", "Notifications", "Files", "Datasets", "Functions",
+                    "Monitoring", "Services", "Ingress", "IngressAccess", "Records", "Notifications", "Files", "Datasets", "Functions",
                     "Triggers", "Control",
                     unixSignals,
                 ]

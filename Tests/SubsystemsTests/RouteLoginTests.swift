@@ -8,6 +8,7 @@ import Testing
 
 @testable import HAProxy
 @testable import Ingress
+@testable import IngressAccess
 @testable import JobRules
 
 /// How an ingress node signs browsers in, and when it stops admitting them.

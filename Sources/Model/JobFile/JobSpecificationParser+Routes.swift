@@ -116,7 +116,7 @@ extension JobSpecificationParser {
             guard let text = reader.text(element, path: path, expected: "an IP address or a network") else { continue }
             guard let prefix = IPPrefix(text) else {
                 let remedy = "write one such as 192.0.2.7, 10.0.0.0/8 or fd00::/8"
-                reader.report(element.position, path, "\(quoted(text)) is not an IP address or a network; \(remedy)")
+                reader.report(element.position, path, "'\(text.prefix(80))' is not an IP address or a network; \(remedy)")
                 continue
             }
             if prefix != prefix.network {

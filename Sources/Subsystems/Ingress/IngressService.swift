@@ -1,10 +1,7 @@
 import ClusterState
 package import HAProxy
-import HTTPServer
 package import JobModel
-import LinuxSystem
 package import Logging
-package import NIO
 package import Replication
 import ServiceLifecycle
 import Services
@@ -14,25 +11,20 @@ import Synchronization
 /// Keeps this node's proxy serving the routes of all services, and reports its traffic.
 package actor IngressService: Service, ProxyTrafficSource {
     package nonisolated let reportRequests: AsyncStream<Void>
+    package nonisolated let proxy: ProxyProcess
 
     private let node: NodeID
-    private let settings: ProxySettings
-    private let group: any EventLoopGroup
-    private let now: @Sendable () -> Timestamp
-    private let logins: RouteLogins
+    private let isEnabled: Bool
     private let replica: Replica
     private let hub: ChangeHub
     private let certificates: RouteCertificates
     private let logger: Logger
-    private let proxy: ProxyProcess
     private let signals: Signals
     /// The configuration that was last sent to the proxy, or is being sent now.
     private var configuration = ProxyConfiguration()
     private var problemLines: [String] = []
     /// The host names whose certificates the proxy refuses.
     private var refusedHosts: [String] = []
-    /// Why the proxy cannot ask about logins; nil while it can.
-    private var loginFailure: String?
     /// Whether to apply the configuration even if it has not changed.
     private var isRetryDue = true
 
@@ -50,8 +42,6 @@ package actor IngressService: Service, ProxyTrafficSource {
         settings: ProxySettings,
         replica: Replica,
         hub: ChangeHub,
-        access: RouteAccess,
-        group: any EventLoopGroup,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
         fetch: @escaping @Sendable (JobID, String) async throws -> (pem: String, notAfter: Timestamp)
@@ -60,10 +50,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         self.replica = replica
         self.hub = hub
         self.logger = logger
-        self.settings = settings
-        self.group = group
-        self.now = now
-        logins = RouteLogins(now: now) { try await access.admission(ofKey: $0, on: $1) }
+        isEnabled = settings.isEnabled
         certificates = RouteCertificates(isEnabled: settings.httpsPort != 0, now: now, fetch: fetch)
         let signals = Signals()
         self.signals = signals
@@ -78,10 +65,9 @@ package actor IngressService: Service, ProxyTrafficSource {
     }
 
     package func run() async {
-        guard settings.isEnabled else {
+        guard isEnabled else {
             // Stop a proxy left over from when ingress was enabled.
             await proxy.stop()
-            await pruneAccessLog()
             try? await gracefulShutdown()
             return
         }
@@ -91,10 +77,6 @@ package actor IngressService: Service, ProxyTrafficSource {
             await withDiscardingTaskGroup { tasks in
                 tasks.addTask(name: "ingress.follow") { await self.follow(subscription) }
                 tasks.addTask(name: "ingress.certificates") { await self.certificates.run { subscription.wake() } }
-                tasks.addTask(name: "ingress.logins") { await self.serveLogins() }
-                tasks.addTask(name: "ingress.accessLog") {
-                    repeat { await self.pruneAccessLog() } while (try? await Task.sleep(for: .seconds(60))) != nil
-                }
                 for await _ in self.signals.proxyExits.stream {
                     await self.proxyEnded()
                     subscription.wake()
@@ -108,7 +90,7 @@ package actor IngressService: Service, ProxyTrafficSource {
     package func remove() async { await proxy.stop() }
 
     package func takeTraffic() async -> [JobID: ProxyTraffic]? {
-        guard settings.isEnabled else { return nil }
+        guard isEnabled else { return nil }
         // Set this before sampling, so that a request during the sample wakes the reporter.
         signals.isQuiet.store(true, ordering: .relaxed)
         let lastConfiguration = configuration
@@ -127,57 +109,10 @@ package actor IngressService: Service, ProxyTrafficSource {
     fileprivate func problems() async -> [Problem] {
         // A problem that names a service is shown to the service's owner too.
         let lines: [(service: JobID?, text: String)] =
-            problemLines.map { (nil, $0) } + loginProblems
-            + (await certificates.problems(refusedHosts: refusedHosts)).map { ($0.service, $0.text) }
+            problemLines.map { (nil, $0) } + (await certificates.problems(refusedHosts: refusedHosts)).map { ($0.service, $0.text) }
         return lines.prefix(20).map {
             Problem(Reason(.ingressProblem, node: node, job: $0.service), message: "Ingress: \($0.text)")
         } + (await unreachableInstances())
-    }
-
-    /// One problem for each service whose login does not work on this node.
-    private var loginProblems: [(service: JobID?, text: String)] {
-        let noURL = "Browsers cannot sign in at routes with a login; an administrator sets `ingress.login` on \(node)."
-        guard let text = loginFailure ?? (settings.loginURL == nil ? noURL : nil) else { return [] }
-        let services = Set(configuration.pools.filter(\.policy.needsLogin).map(\.serviceID))
-        return services.sorted().map { (JobID(rawValue: $0), text) }
-    }
-
-    /// Answers the proxy's questions about logins, and closes the connections of sessions that have ended.
-    private func serveLogins() async {
-        var listener: (any Channel)?
-        repeat {
-            if listener == nil {
-                do {
-                    listener = try await listenForLogins()
-                    loginFailure = nil
-                } catch { loginFailure = "Routes with a login admit nobody: \(error)" }
-            }
-            await logins.closeEndedSessions { [proxy] in await proxy.closeStreams(where: $0) }
-        } while (try? await Task.sleep(for: RouteLogins.period)) != nil
-        try? await listener?.close()
-    }
-
-    private func listenForLogins() async throws -> any Channel {
-        try await proxy.prepareFolder()
-        var limits = HTTPListener.Limits()
-        limits.methods = nil
-        limits.connections = 2048
-        limits.headerBytes = 2 * Int(settings.headerLimit.rawValue)
-        let pages = LoginPages(logins: logins, loginURL: settings.loginURL)
-        let server = HTTPListener(host: settings.loginSocket, port: 0, group: group, limits: limits) {
-            await pages.respond(to: $0)
-        }
-        let channel = try await server.listenOnUnixSocket()
-        do { try await proxy.shareLoginSocket() } catch {
-            try? await channel.close()
-            throw error
-        }
-        return channel
-    }
-
-    private func pruneAccessLog() async {
-        guard let log = settings.accessLog else { return }
-        await onThread { [time = now()] in _ = bestEffort("shorten the access log") { try log.prune(at: time) } }
     }
 
     /// Reports ready instances that the proxy cannot reach.
@@ -217,7 +152,6 @@ package actor IngressService: Service, ProxyTrafficSource {
             let services = state.routedServices(on: node)
             // An instance may begin to retire without a change of the configuration.
             if exchange(&lastServices, with: services) != services { signals.reportRequests.continuation.yield() }
-            await logins.follow(services)
             let newConfiguration = ProxyConfiguration(
                 services,
                 certificates: await certificates.reconcile(services)
@@ -257,7 +191,7 @@ extension Subsystem {
 
 extension Reason.Code {
     /// The proxy of an ingress node does not serve a route.
-    static let ingressProblem = Self(rawValue: "ingressProblem")
+    package static let ingressProblem = Self(rawValue: "ingressProblem")
     /// The proxy of an ingress node cannot connect to a ready instance.
     static let instanceUnreachable = Self(rawValue: "instanceUnreachable")
 }

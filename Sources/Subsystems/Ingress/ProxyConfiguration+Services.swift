@@ -1,6 +1,6 @@
-import ClusterState
+package import ClusterState
 import HAProxy
-import JobModel
+package import JobModel
 
 extension ProxyConfiguration {
     /// Builds the proxy configuration for these services, with the certificates fetched so far, by host name.
@@ -68,7 +68,7 @@ extension ServiceEndpoints {
     /// The name of an HTTP route's own pool; nil if it has no options in any running version, and so shares one.
     ///
     /// The name is a hash of the host and the path (FNV-1a), so it is the same on every node and in every version.
-    func poolVariant(of route: ServiceRoute) -> String? {
+    package func poolVariant(of route: ServiceRoute) -> String? {
         let versions = [route] + instances.compactMap { $0.routes?.first { $0.claim == route.claim } }
         guard versions.contains(where: { $0.options != ServiceRoute.Options() }) else { return nil }
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325

@@ -179,7 +179,7 @@ struct Assembly: Sendable {
             ),
             parts.containerListeners(),
             ingress.map(Subsystem.ingress),
-            .routeAccess(parts.routeAccess),
+            parts.ingressAccess(ingress),
             .monitoring(base.registry, replica: base.replica),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]

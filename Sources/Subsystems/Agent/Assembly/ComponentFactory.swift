@@ -1,6 +1,7 @@
 import ACME
 import AgentConfiguration
 import Ingress
+import IngressAccess
 import HAProxy
 import SubsystemCore
 import Certificates
@@ -247,13 +248,20 @@ struct ComponentFactory: Sendable {
         return .scaling(scalingDependencies, notice: dependencies.reclaimNotice)
     }
 
-    var routeAccess: RouteAccess {
-        RouteAccess(
+    func ingressAccess(_ ingress: IngressService?) -> Subsystem {
+        let access = RouteAccess(
             node: base.node,
             replica: base.replica,
             others: FullReplicas(replica: base.replica, directory: base.directory, link: dependencies.link),
             accessLog: dependencies.proxy?.accessLog,
             now: base.now
+        )
+        guard let proxy = ingress?.proxy, let settings = dependencies.proxy else {
+            return .ingressAccess(access, service: nil)
+        }
+        return .ingressAccess(
+            access,
+            service: IngressAccessService(access, proxy: proxy, settings: settings, hub: base.hub, group: dependencies.group)
         )
     }
 
@@ -264,8 +272,6 @@ struct ComponentFactory: Sendable {
             settings: proxy,
             replica: base.replica,
             hub: base.hub,
-            access: routeAccess,
-            group: dependencies.group,
             logger: base.logger,
             now: base.now,
             fetch: { [ingressCertificates] in try await ingressCertificates.fetch(service: $0, host: $1) }

@@ -1,5 +1,5 @@
 package import ClusterModel
-package import ClusterState
+import ClusterState
 import ControlMessages
 package import HAProxy
 import LinuxSystem
@@ -13,11 +13,11 @@ import Transport
 
 /// Answers who may use a route with a login, and gives the owners of services this node's access log.
 package struct RouteAccess: Sendable {
-    private let node: NodeID
-    private let replica: Replica
+    let node: NodeID
+    let replica: Replica
+    let now: @Sendable () -> Timestamp
     private let others: FullReplicas
     private let accessLog: AccessLog?
-    private let now: @Sendable () -> Timestamp
 
     package init(
         node: NodeID,
@@ -34,7 +34,7 @@ package struct RouteAccess: Sendable {
     }
 
     /// What a key may use on a host name, by the state of this agent or of a full replica; nil if it is not valid.
-    package func admission(ofKey hash: String, on host: String) async throws -> RouteAdmission? {
+    func admission(ofKey hash: String, on host: String) async throws -> RouteAdmission? {
         var request = WireRouteLoginRequest()
         request.host = host
         request.keyHash = hash
@@ -127,15 +127,14 @@ extension WireAccessLogEntry {
 }
 
 extension Subsystem {
-    /// Answers the methods of routes' logins and access logs, on every agent.
-    package static func routeAccess(_ access: RouteAccess) -> Subsystem {
-        Subsystem(
-            "routeAccess",
-            routes: [
-                Route(.routeLogin, access.logIn), Route(.routeLoginCheck, access.check),
-                Route(.serviceAccessLog, access.read),
-            ]
-        )
+    /// Answers the methods of routes' logins and access logs; `service` is nil on an agent that can have no proxy.
+    package static func ingressAccess(_ access: RouteAccess, service: IngressAccessService?) -> Subsystem {
+        let routes = [
+            Route(.routeLogin, access.logIn), Route(.routeLoginCheck, access.check),
+            Route(.serviceAccessLog, access.read),
+        ]
+        guard let service else { return Subsystem("ingressAccess", routes: routes) }
+        return Subsystem("ingressAccess", routes: routes, services: [service]) { await service.problems() }
     }
 }
 

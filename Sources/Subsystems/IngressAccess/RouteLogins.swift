@@ -1,5 +1,6 @@
 import ClusterState
 import HAProxy
+import Ingress
 import JobModel
 import TLS
 
@@ -13,6 +14,7 @@ actor RouteLogins {
         var host: String
         var path: String
         var owner: UserID
+        var service: JobID
     }
 
     /// The answer to one session's request.
@@ -70,7 +72,7 @@ actor RouteLogins {
                     serviceID: service.id.rawValue,
                     variant: service.poolVariant(of: route)
                 )
-                targets[entry.poolName] = Target(host: host, path: path, owner: owner)
+                targets[entry.poolName] = Target(host: host, path: path, owner: owner, service: service.id)
             }
         }
     }
