@@ -2,7 +2,9 @@ import ClusterState
 import JobModel
 import Testing
 
-/// The stack `shop`: `web` runs after the step `migrate`, which runs after `db`. Each command takes a second.
+/// The stack `shop`: `web` runs after the step `migrate`, which runs after `db`.
+///
+/// Each command takes a second.
 private struct Stack {
     var bench = Bench()
     private var seconds = 0.0

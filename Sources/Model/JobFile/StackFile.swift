@@ -21,6 +21,7 @@ package struct StackFile: Sendable, Equatable {
         package var name: String
         /// The entry's `size`; without one, a new volume gets the default, and an existing one keeps its quota.
         package var quota: ByteCount?
+        /// The storage of a new volume; nil for the only one that is open to the owner.
         package var storage: String?
     }
 

@@ -28,6 +28,7 @@ package struct StackApplication: Sendable, Codable, Equatable {
 
     /// The ID that the stack's record gets if it is new.
     package var id: JobID
+    /// The stack's name.
     package var name: String
     package var owner: UserID
     package var time: Timestamp
