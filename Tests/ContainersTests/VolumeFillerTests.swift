@@ -61,6 +61,19 @@ struct VolumeFillerTests {
         #expect(try bench.files() == ["a": "2", "db": "rows"])
     }
 
+    @Test func `Starts that merge the same upload at once all succeed`() async throws {
+        let bench = try Bench()
+        let files = Dictionary(uniqueKeysWithValues: (0..<20).map { ("a/\($0)", "\($0)") })
+        let upload = bench.root + "/upload"
+        try bench.write(files, in: upload)
+        let filler = try bench.filler()
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for _ in 0..<3 { group.addTask { try await filler.merge(upload) } }
+            try await group.waitForAll()
+        }
+        #expect(try bench.files() == files)
+    }
+
     @Test func `A link in the volume leads no file out of it`() async throws {
         let bench = try Bench()
         try await bench.merge(["src/a": "1"])

@@ -51,7 +51,7 @@ struct VolumeFiller: Sendable {
     /// A user and a group of the node.
     typealias Owner = (user: UInt32, group: UInt32)
 
-    private static let draftPrefix = "filling."
+    private static let timeLimit = Duration.seconds(3600)
 
     let volume: PathDescriptor
     let filling: VolumeFilling
@@ -60,6 +60,45 @@ struct VolumeFiller: Sendable {
 
     /// Copies a folder into the volume if that is empty; `owners` gives each file's owner.
     func fillIfEmpty(from source: String, owners: @escaping @Sendable (FileSystem.Status) -> Owner) async throws {
+        try await whileLocked { try await fill(from: source, owners: owners) }
+    }
+
+    /// Adds the new and changed files of an upload, whose folder never changes; deletes nothing.
+    ///
+    /// - Throws: `ContainerError`, before any change, if a file differs from the last upload on both sides.
+    func merge(_ source: String) async throws {
+        try await whileLocked { try await deliver(source) }
+    }
+
+    private final class Lock: Sendable {
+        let file: OwnedDescriptor
+
+        init(_ path: String) throws(SystemError) {
+            file = try OwnedDescriptor(opening: path, O_RDWR | O_CREAT, mode: 0o600)
+        }
+
+        /// Returns false if somebody else holds the lock; on a file system without locks, it always succeeds.
+        func acquire() -> Bool { flock(file.rawValue, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK }
+    }
+
+    /// Keeps other starts waiting, also on other nodes.
+    ///
+    /// A slower start would otherwise replace files that the first container has changed already.
+    private func whileLocked(_ body: () async throws -> Void) async throws {
+        let lock: Lock = try await tryOnThread {
+            try FileSystem.createFolder(filling.workFolder, mode: 0o700)
+            return try Lock(filling.workFolder + "/filling.lock")
+        }
+        defer { withExtendedLifetime(lock) {} }
+        let end = ContinuousClock.now + Self.timeLimit
+        while await !onThread({ lock.acquire() }) {
+            guard ContinuousClock.now < end else { throw SystemError("wait for", "another start", code: ETIMEDOUT) }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+        try await body()
+    }
+
+    private func fill(from source: String, owners: @escaping @Sendable (FileSystem.Status) -> Owner) async throws {
         // This folder exists from the end of the copy to the last rename, so that a later start finishes the work.
         let complete = filling.workFolder + "/image-files"
         let entries: [FileSystem.TreeEntry] = try await tryOnThread {
@@ -75,24 +114,20 @@ struct VolumeFiller: Sendable {
                     if entry.status.kind == .file { Self.setTime(entry.status.modified, of: draft + entry.path) }
                 }
             } commit: { draft in
-                // Another container of the volume may have been quicker.
-                if !FileSystem.exists(complete) { try Self.move(draft, to: complete) }
+                try FileSystem.move(draft, to: complete)
             }
         }
         try await tryOnThread {
             guard let names = try? FileSystem.list(complete) else { return }
             for name in names where FileSystem.status("\(volume.path)/\(name)") == nil {
-                try Self.move("\(complete)/\(name)", to: "\(volume.path)/\(name)")
+                try FileSystem.move("\(complete)/\(name)", to: "\(volume.path)/\(name)", durably: false)
             }
             try FileSystem.synchronizeFolder(of: volume.path + "/.")
             try FileSystem.removeAll(complete)
         }
     }
 
-    /// Adds the new and changed files of an upload, whose folder never changes; deletes nothing.
-    ///
-    /// - Throws: `ContainerError`, before any change, if a file differs from the last upload on both sides.
-    func merge(_ source: String) async throws {
+    private func deliver(_ source: String) async throws {
         guard let plan = try await tryOnThread({ try plan(merging: source) }) else { return }
         try await withDraft { draft in
             for (index, entry) in plan.entries.enumerated() where entry.status.kind != .folder {
@@ -107,7 +142,7 @@ struct VolumeFiller: Sendable {
                     throw conflict(at: entry.path)
                 }
                 guard !isFolder, let name = names.last else { continue }
-                try withExtendedLifetime(parent) { try Self.move("\(draft)/\(index)", to: "\(parent.path)/\(name)") }
+                try withExtendedLifetime(parent) { try FileSystem.move("\(draft)/\(index)", to: "\(parent.path)/\(name)", durably: false) }
             }
         }
         try await synchronize()
@@ -198,7 +233,7 @@ struct VolumeFiller: Sendable {
                 guard let draft else { return nil }
                 try FileSystem.createReadableFolder(draft + "/folder")
                 try Self.setOwner(owner, of: draft + "/folder")
-                try Self.move(draft + "/folder", to: place)
+                try FileSystem.move(draft + "/folder", to: place, durably: false)
             }
             current = try PathDescriptor(name, in: current)
             guard current.status?.kind == .folder else {
@@ -220,12 +255,11 @@ struct VolumeFiller: Sendable {
         prepare: @escaping @Sendable (String) throws -> Void,
         commit: @escaping @Sendable (String) throws -> Void
     ) async throws {
-        let draft = "\(filling.workFolder)/\(Self.draftPrefix)\(UInt64.random(in: 0 ... .max))"
+        let draft = filling.workFolder + "/filling"
         var failure: (any Error)?
         do {
             try await tryOnThread {
-                try FileSystem.createFolder(filling.workFolder, mode: 0o700)
-                try removeAbandonedDrafts()
+                try FileSystem.removeAll(draft)
                 try FileSystem.createFolder(draft, mode: 0o700)
                 try prepare(draft)
             }
@@ -237,19 +271,9 @@ struct VolumeFiller: Sendable {
         if let failure { throw failure }
     }
 
-    private func removeAbandonedDrafts() throws {
-        for name in try FileSystem.list(filling.workFolder) where name.hasPrefix(Self.draftPrefix) {
-            let path = "\(filling.workFolder)/\(name)"
-            guard let time = FileSystem.status(path)?.modified, WallClock.now() - time > .seconds(86400) else {
-                continue
-            }
-            try FileSystem.removeAll(path)
-        }
-    }
-
     private func synchronize() async throws {
         let result = try await Tool("sync", package: "coreutils")
-            .run(["--file-system", filling.workFolder], timeout: .seconds(3600))
+            .run(["--file-system", filling.workFolder], timeout: Self.timeLimit)
         guard result.isSuccess else { throw SystemError("write to", "the storage", code: EIO) }
     }
 
@@ -282,12 +306,6 @@ struct VolumeFiller: Sendable {
         let (seconds, nanoseconds) = Int(max(0, time.rawValue)).quotientAndRemainder(dividingBy: 1_000_000_000)
         let stamp = timespec(tv_sec: seconds, tv_nsec: nanoseconds)
         _ = unsafe utimensat(AT_FDCWD, path, [stamp, stamp], 0)
-    }
-
-    /// Renames an entry, unless another container's start has just moved it or its like.
-    private static func move(_ path: String, to target: String) throws {
-        guard unsafe rename(path, target) != 0, ![ENOENT, ENOTEMPTY, EEXIST].contains(errno) else { return }
-        throw SystemError.last("name", FileSystem.name(of: target))
     }
 }
 
