@@ -17,7 +17,7 @@ struct ComposeSampleTests {
             "cloudflared.ports[1]", "cloudflared.networks.dns-net.ipv4_address", "pihole.ports[1]", "pihole.ports[2]",
         ],
         "plex": ["plex.network_mode"], "portainer": ["portainer.volumes[0]"],
-        "react-express-mongodb": ["frontend.stdin_open"], "traefik-golang": ["frontend.volumes[0]", "backend.labels[1]"],
+        "react-express-mongodb": ["frontend.stdin_open"], "traefik-golang": ["frontend.volumes[0]", "backend.labels[1]", "backend.labels[2]"],
         "wasmedge-kafka-mysql": ["etl.platform", "etl.runtime"],
         "wasmedge-mysql-nginx": ["backend.platform", "backend.runtime"],
         "wireguard": ["wireguard.ports[0]", "wireguard.sysctls"],

@@ -42,6 +42,7 @@ let scenarios: [any Scenario.Type] = [
     ServerImages.self, ServiceGuards.self, ImagePulls.self, ImagesAcrossUpgrade.self, ImageBuilds.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self, ServiceState.self, DatabaseFaults.self,
     Stacks.self,
+    ConvertedStacks.self,
     ACMECertificates.self, ComposeApplication.self, OrthancBehindLogin.self,
     Projects.self, ProjectRuns.self,
     EverydayFeatures.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
