@@ -152,7 +152,9 @@ struct ServiceRequestTests {
             let key = UserKey(hash: request.keyHash, kind: .token, user: bo, role: .submit, created: now, expires: expiry)
             try await agent.replica.propose(.user(.createKey(key)))
             #expect(try await agent.ask(.routeLogin, request, as: Self.bo).owner == "bo")
-            #expect(await failure { [request] in _ = try await agent.ask(.routeLogin, request) }?.code == .forbidden)
+            let ofAnother = request
+            let refusal = await failure { _ = try await agent.ask(.routeLogin, ofAnother) }
+            #expect(refusal?.code == .forbidden)
         }
     }
 

@@ -120,7 +120,8 @@ struct LoginPages: Sendable {
 
 extension HTTPListener.Request {
     fileprivate func cookie(_ name: String) -> String? {
-        let pairs = headers["cookie"].flatMap { $0.split(separator: ";") }.map { $0.drop { $0 == " " } }
+        let fields: [String] = headers["cookie"]
+        let pairs: [Substring] = fields.joined(separator: ";").split(separator: ";").map { $0.drop { $0 == " " } }
         return pairs.last { $0.hasPrefix(name + "=") }.map { String($0.dropFirst(name.count + 1)) }
     }
 }

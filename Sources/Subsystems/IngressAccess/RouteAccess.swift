@@ -55,11 +55,11 @@ package struct RouteAccess: Sendable {
     }
 
     fileprivate func logIn(_ request: WireRouteLoginRequest, _ call: RPCCall) async throws -> WireRouteLoginReply {
-        guard let admission = try await admission(request), admission.user == call.user, admission.owner != nil else {
+        guard let admission = try await admission(request), admission.user == call.userName, admission.owner != nil else {
             // One message for all causes, so that it does not show which routes exist.
             throw RPCFailure(
                 .forbidden,
-                "no service at \(quoted(request.host)) admits \(call.user) with this session or token; ask its owner "
+                "no service at \(quoted(request.host)) admits you with this session or token; ask its owner "
                     + "to name you in `login`. The tokens of jobs, and tokens or links with the role read, are refused"
             )
         }
@@ -78,7 +78,7 @@ package struct RouteAccess: Sendable {
     fileprivate func read(_ request: WireAccessLogRequest, _ call: RPCCall) async throws -> WireAccessLogReply {
         let service = await replica.state.routedServices(on: node).first { $0.id.rawValue == request.service }
         guard ["", node.rawValue].contains(request.node), let accessLog, let service,
-            service.owner == call.user || call.peer.right == .admin
+            let user = call.userName, service.owner == user || call.peer.right == .admin
         else {
             throw RPCFailure(
                 .notFound,
@@ -98,6 +98,11 @@ package struct RouteAccess: Sendable {
         reply.isPartial = page.hasMore
         return reply
     }
+}
+
+extension RPCCall {
+    /// Nil for a node, whose name may equal that of a user.
+    fileprivate var userName: UserID? { if case .user(_, let name, _) = peer { name } else { nil } }
 }
 
 extension WireRouteLoginReply {

@@ -44,6 +44,7 @@ actor RouteLogins {
     /// This outlasts the time for which the proxy admits a connection's requests without asking again.
     private static let useLifetime = Duration.seconds(10)
     private static let tableLimit = 100_000
+    private static let sessionLimitPerConnection = 256
     private static let concurrentLookupLimit = 64
 
     private let now: @Sendable () -> Timestamp
@@ -85,6 +86,7 @@ actor RouteLogins {
     /// Decides about a request of the proxy, and notes its connection; returns the user if it is admitted.
     func admit(_ session: String, to stream: ClientStream) async -> UserID? {
         guard let target = targets[stream.pool], uses.count < Self.tableLimit,
+            uses[stream.connection, default: [:]].count < Self.sessionLimitPerConnection,
             case .admitted(let user) = await verdict(on: session, at: target)
         else { return nil }
         uses[stream.connection, default: [:]][Use(session: session, pool: stream.pool)] = now()
