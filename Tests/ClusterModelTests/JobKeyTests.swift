@@ -53,7 +53,7 @@ struct JobKeyTests {
             "health": ["tcp": true], "liveness": ["command": ["true"]], "instances": "everyNode",
             "checkpoint": ["tcpEstablished": false, "recovery": "restore"],
         ],
-        StagingTests.whole,
+        StagingTests.whole, ExtraContainerTests.whole, ExtraContainerTests.withInstanceVolumes,
         ["function": "a", "image": "/i", "trigger": ["dicomweb": "http://pacs/dicom-web?StudyDate=20270101-"]],
         [
             "name": "a",

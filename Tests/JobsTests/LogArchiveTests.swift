@@ -53,6 +53,20 @@ struct LogArchiveTests {
         return lines.withLock { $0 }
     }
 
+    @Test func `Each container of a job has its own log, which a restart of a sidecar continues`() async throws {
+        defer { clean() }
+        let logs = try makeLogs(1, ["main"])
+        for number in 1...2 {
+            let path = "\(logs)/container-1a.000000000\(number).log"
+            try "1 stdout F run \(number)\n".write(toFile: path, atomically: true, encoding: .utf8)
+        }
+        try archive.keep(logs, of: key(1))
+        try archive.keep(try makeLogs(2, ["again"]), of: key(2))
+        #expect(try await read() == ["main", "again"])
+        #expect(try await read { $0.container = "1a" } == ["run 1", "run 2"])
+        #expect(try await read { $0.container = "1" } == [])
+    }
+
     @Test func theJobsWhoseOutputIsKeptAreKnown() throws {
         defer { clean() }
         #expect(try archive.jobs() == [])

@@ -94,7 +94,8 @@ struct ServiceWorld {
         (job.service, job.checkpoint.recovery, job.files.secrets, job.resources.gpus) = (
             settings, .restart, secrets, gpus
         )
-        job.volumes = volumes
+        job.volumes = volumes.filter { $0.perInstance == nil }
+        job.instanceVolumes = volumes.filter { $0.perInstance != nil }
         do { if !skipsAdmission { job = try state.admitVolumeWriter(job, of: Self.user) } } catch {
             Issue.record("\(error)", sourceLocation: location)
         }

@@ -13,6 +13,8 @@ extension JobSpecification {
     /// The users that the job names for its containers.
     package var users: [String] { ([user] + extraContainers.map(\.user)).compactMap(\.self) }
 
+    private var namesOtherUser: Bool { users.contains { !["0", "root"].contains($0.prefix { $0 != ":" }) } }
+
     /// The feature that a node needs to checkpoint or restore the job.
     package var checkpointFeature: NodeFeature { isPortable ? .portableCheckpoints : .checkpoints }
 
@@ -27,7 +29,7 @@ extension JobSpecification {
         case .cgroups: hasExtraContainers
         // A job needs extra user IDs only to run as a non-root user in its container. A job on the host's root file
         // system is exempt, because its `user` is the submitter, who also runs that node's agent.
-        case .userIDs: !runsOnNodeFiles && !isPortable && users.contains { !["0", "root"].contains($0.prefix { $0 != ":" }) }
+        case .userIDs: !runsOnNodeFiles && !isPortable && namesOtherUser
         case .isolation: isIsolated && !requiresOwnedNode
         case .checkpoints: !isPortable && checkpoint.interval != nil
         case .portableCheckpoints: isPortable

@@ -38,7 +38,11 @@ extension Rollout {
         var freeSlots = slots.reduce(into: [Slot: Int]()) { $0[$1, default: 0] += 1 }
         var matching = Matching(requiredCount: targetNodes.count)
         for job in sortedByKeepPriority(candidates) {
-            let slot = Slot(version: job.instance?.version ?? 0, node: boundNode(of: job), ordinal: job.instance?.ordinal)
+            let slot = Slot(
+                version: job.instance?.version ?? 0,
+                node: boundNode(of: job),
+                ordinal: job.instance?.ordinal
+            )
             if freeSlots[slot, default: 0] > 0, !isDisplaced(job) {
                 freeSlots[slot, default: 0] -= 1
                 matching.keptInstances.append(job)
@@ -145,7 +149,9 @@ extension Rollout {
         let used = Set(service.instances.map(\.instance?.ordinal))
         let free = matching.emptySlots.filter { !used.contains($0.ordinal) }.prefix(Self.batchLimit)
         return Array(
-            free.prefix { state.volumeRefusal(for: service, version: $0.version, ordinal: $0.ordinal ?? 0, at: now) == nil }
+            free.prefix {
+                state.volumeRefusal(for: service, version: $0.version, ordinal: $0.ordinal ?? 0, at: now) == nil
+            }
         )
     }
 

@@ -53,7 +53,8 @@ package struct SecurityContext: Sendable, Hashable {
                 remedy: "Leave `capabilities.add` out, or ask an administrator for the admin role."
             )
         }
-        if job.seesHostFiles, let wanted = job.users.first(where: { !["\(unixUser.uid)", "\(unixUser)"].contains($0) }) {
+        if job.seesHostFiles, let wanted = job.users.first(where: { !["\(unixUser.uid)", "\(unixUser)"].contains($0) })
+        {
             throw AccessDenial(
                 "A job of \(user) with a mount or root file system of the node runs as \(unixUser), not as '\(wanted)'.",
                 remedy: "Leave `user` out, or ask an administrator for another Unix user or the admin role."

@@ -4,7 +4,7 @@ package import JobModel
 extension ClusterState {
     /// Refuses a service whose instances could not all get their volumes now.
     package func checkInstanceVolumes(of job: JobSpecification, for user: UserID, at time: Timestamp) throws(Refusal) {
-        guard case .range(_, let maximum) = job.service?.instances else { return }
+        guard let bounds = job.service?.instances else { return }
         if let existing = conflictingJob(named: job.name, for: user), existing.service != nil,
             existing.specification.instanceVolumes.isEmpty != job.instanceVolumes.isEmpty
         {
@@ -14,7 +14,7 @@ extension ClusterState {
                     + "last. Remove the service, which keeps its volumes, and apply the file again."
             )
         }
-        guard !job.instanceVolumes.isEmpty else { return }
+        guard !job.instanceVolumes.isEmpty, case .range(_, let maximum) = bounds else { return }
         var trial = self
         for ordinal in 0..<maximum { _ = try trial.provideVolumes(of: job, for: user, ordinal: ordinal, at: time) }
     }

@@ -45,7 +45,9 @@ extension ClusterState {
         guard id.name != VolumeMount.home else { return }
         for other in jobs(in: .services) where other.submitter == id.owner && other.id != ownService?.record.id {
             let isClaimed = other.specification.volumes.contains { $0.name == id.name && $0.isExclusive == true }
-            guard isClaimed || other.specification.hasInstanceVolume(named: id.name), !isStopped(other) else { continue }
+            guard isClaimed || other.specification.hasInstanceVolume(named: id.name), !isStopped(other) else {
+                continue
+            }
             let name = other.specification.name
             throw .secondWriter(
                 of: id.name,

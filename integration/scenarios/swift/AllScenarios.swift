@@ -44,6 +44,7 @@ let scenarios: [any Scenario.Type] = [
     Stacks.self,
     ConvertedStacks.self,
     ACMECertificates.self, ComposeApplication.self, OrthancBehindLogin.self,
+    Sidecars.self,
     Projects.self, ProjectRuns.self,
     EverydayFeatures.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
     IsolatedPostCopy.self, MigrationPauseBenchmark.self,

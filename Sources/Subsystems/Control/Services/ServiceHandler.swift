@@ -171,6 +171,7 @@ struct ServiceHandler: Sendable {
     private func details(of service: ServiceView, in state: ClusterState) async -> WireService {
         var wire = service.wire(in: state)
         var messages = [wire.message] + state.warnings(about: service)
+        if let problem = service.volumeProblem(in: state, now: submitHandler.now()) { messages.append(problem.message) }
         if await replica.leadingTerm != nil { messages += await certificateChecks(in: state).messages(about: service) }
         wire.message = messages.filter { !$0.isEmpty }.joined(separator: " ")
         if let load = await dependencies.load(), !service.settings.routes.isEmpty {

@@ -13,6 +13,7 @@ import Transport
     private static let backoff = Backoff(first: .seconds(1), maximum: .seconds(300))
     /// The run time after which a sidecar's backoff is reset.
     private static let backoffResetTime = Duration.seconds(600)
+    private static let slowInitTime = Duration.seconds(20)
     private static let pollPeriod = Duration.milliseconds(250)
 
     /// Why the main container's program will not start.
@@ -37,7 +38,9 @@ import Transport
                 if extra.role != .initial {
                     Task(name: "job.sidecar") { try? await keepRunning(extra) }
                 } else if isWaiting {
+                    let notice = Task(name: "job.init") { try? await reportIfSlow(extra) }
                     let exit = await host.exit(ofExtra: extra.name, beside: key)
+                    notice.cancel()
                     guard exit.isSuccess else { throw Failure(exit: exit, event: .initFailed(extra, exit)) }
                 }
             }
@@ -52,6 +55,17 @@ import Transport
         } catch {
             // The main container has ended, or the agent is stopping.
         }
+    }
+
+    /// Tells the owner what the job waits for, since its state is `running` already.
+    private func reportIfSlow(_ extra: ExtraContainer) async throws {
+        try await Task.sleep(for: Self.slowInitTime)
+        let event = JobEvent.initRuns(extra)
+        guard try await undisturbedRecord().instance != nil else { return await context.recordEvent(event) }
+        let health = ServiceCommand.Health.notReady("its \(extra.title) is still running")
+        await context.report([
+            .service(.reportHealth(job: key.job, incarnation: key.incarnation, health: health, time: context.now()))
+        ])
     }
 
     private func firstStart(of title: String, _ body: (JobRecord) async throws -> Void) async throws {

@@ -3,6 +3,10 @@ import JobModel
 
 // The events of init containers and sidecars.
 extension JobEvent {
+    static func initRuns(_ container: ExtraContainer) -> Self {
+        Self(.warned, code: "initRuns", "Its program waits for its \(container.title). \(hint(container))")
+    }
+
     static func initFailed(_ container: ExtraContainer, _ exit: ContainerExit) -> Self {
         Self(.warned, code: "initFailed", "Its \(container.title) failed (\(exit.message)). \(hint(container))")
     }

@@ -57,7 +57,8 @@ extension SystemContainerHost: ExtraContainerHost {
     func isWaiting(_ key: ContainerKey) -> Bool { runtime.isWaiting(id(key)) }
 
     func startProgram(of key: ContainerKey) async throws {
-        do { try await runtime.startProgram(of: id(key)) } catch let error as ContainerError where error.code == .fenced {
+        do { try await runtime.startProgram(of: id(key)) } catch let error as ContainerError where error.code == .fenced
+        {
             throw StartFenced()
         }
     }

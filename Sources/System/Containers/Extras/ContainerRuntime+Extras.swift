@@ -32,7 +32,9 @@ extension ContainerRuntime {
     func startExtraContainer(_ request: StartRequest) async throws -> RunningContainer {
         try await extraStarts.run(request.id.main) {
             let mainFolder = try existingFolder(of: request.id.main)
-            guard let process = mainFolder.readProcess()?.identity, process.isAlive else { throw MainContainer.hasEnded }
+            guard let process = mainFolder.readProcess()?.identity, process.isAlive else {
+                throw MainContainer.hasEnded
+            }
             let main = MainContainer(
                 folder: mainFolder,
                 specification: try mainFolder.readSpecification(),
@@ -195,7 +197,9 @@ extension ContainerRuntime {
                 try FileSystem.setMode(path, 0o777)
             }
             let held = try PathDescriptor(path)
-            request.suppliedMounts.append(SuppliedMount(folder: held, target: mount.target, isReadOnly: mount.isReadOnly))
+            request.suppliedMounts.append(
+                SuppliedMount(folder: held, target: mount.target, isReadOnly: mount.isReadOnly)
+            )
         }
         return request
     }

@@ -6,6 +6,7 @@ from isolation.tenants import Job, enrol
 from isolation.volumes import owners
 from services.calls import containers, warm
 from services.private_work import MARKER, expect_hidden
+from services.sidecars import sidecar_answers
 from services.stacks import ordered_update
 from services.updates import rolling
 
@@ -18,4 +19,4 @@ def privacy(cluster: Cluster) -> None:
     expect_hidden(cluster, job.id, MARKER)
 
 
-CHECKS = (reachable, containers, warm, rolling, ordered_update, owners, own_files, privacy)
+CHECKS = (reachable, containers, warm, rolling, ordered_update, owners, own_files, sidecar_answers, privacy)
