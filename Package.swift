@@ -257,7 +257,8 @@ let layers: [[Target]] = [
                     "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
                     "HAProxy", "BatchSystem", "Providers", "GPU", "Joining", "ACME", "HTTPServer", "Gossip", "Secrets",
                     "Sites", "Network", "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling",
-                    "Monitoring", "Services", "Ingress", "IngressAccess", "Records", "Notifications", "Files", "Datasets", "Functions",
+                    "Monitoring", "Services", "Ingress", "IngressAccess", "Records", "Notifications", "Files",
+                    "Datasets", "Functions",
                     "Triggers", "Control",
                     unixSignals,
                 ]

@@ -149,7 +149,14 @@ struct ServiceRequestTests {
             request.keyHash = String(repeating: "a", count: 64)
             let bo = UserID(rawValue: "bo")
             let expiry = now + .seconds(3600)
-            let key = UserKey(hash: request.keyHash, kind: .token, user: bo, role: .submit, created: now, expires: expiry)
+            let key = UserKey(
+                hash: request.keyHash,
+                kind: .token,
+                user: bo,
+                role: .submit,
+                created: now,
+                expires: expiry
+            )
             try await agent.replica.propose(.user(.createKey(key)))
             #expect(try await agent.ask(.routeLogin, request, as: Self.bo).owner == "bo")
             let ofAnother = request

@@ -41,7 +41,8 @@ struct RouteFileTests {
             (secure.with("login", .mapping([])), "who may sign in"),
             (secure.with("login", ["users": .list([])]), "1 to 64"),
             (secure.with("login", ["users": "Ada"]), "cannot be a name"),
-            (["host": "a", "login": ["users": "ada"]], "needs HTTPS"), (["host": "a", "redirect": true], "needs HTTPS"),
+            (["host": "a", "login": ["users": "ada"]], "needs HTTPS"),
+            (["host": "a", "redirect": true], "needs HTTPS"),
             (["tcp": 1, "login": ["users": "ada"]], "route with a host"),
             ([secure.with("login", ["users": "ada"]), ["tcp": 4242]], "would bypass"),
         ]

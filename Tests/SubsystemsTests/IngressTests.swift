@@ -77,7 +77,12 @@ struct IngressTests {
         var new = instance("new", .running, isReady: true)
         let target = settings(ports: [70: 2000, 71: 3000])
         new.specification.service = target
-        let view = ServiceView(record: record("shop"), settings: target, status: ServiceStatus(), instances: [old, new])
+        let view = ServiceView(
+            record: record("shop"),
+            settings: target,
+            status: ServiceStatus(),
+            instances: [old, new]
+        )
         let pools = ProxyConfiguration([ServiceEndpoints(view, secrets: SecretTable())], certificates: [:]).pools
         #expect(pools.map { $0.servers.map(\.port) } == [[1000, 2000], [3000]])
     }

@@ -15,7 +15,11 @@ extension JobSpecificationParser {
             // Elsewhere an empty value means the default, which here would admit everybody.
             if case .mapping(let pairs) = element.content {
                 for (key, value) in pairs where ["allow", "login"].contains(key.text) && value.isNull {
-                    reader.report(key.position, mapping.path(key.text), "it is empty; say who is admitted, or remove it")
+                    reader.report(
+                        key.position,
+                        mapping.path(key.text),
+                        "it is empty; say who is admitted, or remove it"
+                    )
                 }
             }
             if routes.contains(where: { $0.route.claim == route.claim }) {
@@ -116,7 +120,11 @@ extension JobSpecificationParser {
             guard let text = reader.text(element, path: path, expected: "an IP address or a network") else { continue }
             guard let prefix = IPPrefix(text) else {
                 let remedy = "write one such as 192.0.2.7, 10.0.0.0/8 or fd00::/8"
-                reader.report(element.position, path, "'\(text.prefix(80))' is not an IP address or a network; \(remedy)")
+                reader.report(
+                    element.position,
+                    path,
+                    "'\(text.prefix(80))' is not an IP address or a network; \(remedy)"
+                )
                 continue
             }
             if prefix != prefix.network {

@@ -109,7 +109,8 @@ package actor IngressService: Service, ProxyTrafficSource {
     fileprivate func problems() async -> [Problem] {
         // A problem that names a service is shown to the service's owner too.
         let lines: [(service: JobID?, text: String)] =
-            problemLines.map { (nil, $0) } + (await certificates.problems(refusedHosts: refusedHosts)).map { ($0.service, $0.text) }
+            problemLines.map { (nil, $0) }
+            + (await certificates.problems(refusedHosts: refusedHosts)).map { ($0.service, $0.text) }
         return lines.prefix(20).map {
             Problem(Reason(.ingressProblem, node: node, job: $0.service), message: "Ingress: \($0.text)")
         } + (await unreachableInstances())

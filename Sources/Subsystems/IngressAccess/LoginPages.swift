@@ -31,15 +31,19 @@ struct LoginPages: Sendable {
         do {
             // A browser with several tabs keeps one secret.
             let pending = request.cookie(Self.pendingCookie)?.split(separator: ".").map { String($0) } ?? []
-            let secret = try pending.first.flatMap { [UInt8](base64URL: $0)?.count == 32 ? $0 : nil } ?? RoutePass.secret()
-            guard let signIn = RouteSignIn(authority: request.host ?? "", challenge: try RoutePass.challenge(of: secret)),
+            let secret =
+                try pending.first.flatMap { [UInt8](base64URL: $0)?.count == 32 ? $0 : nil } ?? RoutePass.secret()
+            guard
+                let signIn = RouteSignIn(authority: request.host ?? "", challenge: try RoutePass.challenge(of: secret)),
                 let target = await logins.target(pool: pool, host: signIn.host)
             else { return Self.unavailable }
             guard request.target.hasPrefix(RouteSignIn.entryPath + "?") else {
                 let verdict = await logins.verdict(on: session, at: target)
                 return refusal(verdict, of: request, signIn, secret: secret)
             }
-            let wanted = pending.dropFirst().first.flatMap { [UInt8](base64URL: $0) }.flatMap(Self.requestedPage(named:))
+            let wanted = pending.dropFirst().first.flatMap { [UInt8](base64URL: $0) }.flatMap(
+                Self.requestedPage(named:)
+            )
             return await enter(
                 RoutePass.session(pass: request.query, secret: secret),
                 at: target,

@@ -55,7 +55,8 @@ package struct RouteAccess: Sendable {
     }
 
     fileprivate func logIn(_ request: WireRouteLoginRequest, _ call: RPCCall) async throws -> WireRouteLoginReply {
-        guard let admission = try await admission(request), admission.user == call.userName, admission.owner != nil else {
+        guard let admission = try await admission(request), admission.user == call.userName, admission.owner != nil
+        else {
             // One message for all causes, so that it does not show which routes exist.
             throw RPCFailure(
                 .forbidden,

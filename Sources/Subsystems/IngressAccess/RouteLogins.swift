@@ -119,7 +119,9 @@ actor RouteLogins {
                 defer { lookups[question] = nil }
                 do {
                     let admission = try await lookup(question.keyHash, question.host)
-                    if admission == nil, answers.count >= Self.tableLimit { answers = answers.filter { $1.admission != nil } }
+                    if admission == nil, answers.count >= Self.tableLimit {
+                        answers = answers.filter { $1.admission != nil }
+                    }
                     answers[question] = (admission, asked)
                 } catch {
                     // The last answer holds until the grace time is over.

@@ -261,7 +261,13 @@ struct ComponentFactory: Sendable {
         }
         return .ingressAccess(
             access,
-            service: IngressAccessService(access, proxy: proxy, settings: settings, hub: base.hub, group: dependencies.group)
+            service: IngressAccessService(
+                access,
+                proxy: proxy,
+                settings: settings,
+                hub: base.hub,
+                group: dependencies.group
+            )
         )
     }
 

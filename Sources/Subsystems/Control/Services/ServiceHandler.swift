@@ -205,7 +205,8 @@ struct ServiceHandler: Sendable {
     ///
     /// A service of the same name comes first. For a change, the name is then refused, unless that service is part of
     /// the stack.
-    private static func stack(_ reference: String, in state: ClusterState, isChange: Bool = false) throws -> StackView? {
+    private static func stack(_ reference: String, in state: ClusterState, isChange: Bool = false) throws -> StackView?
+    {
         let viewer = state.visibility(for: .present)
         if let found = state.stack(JobID(rawValue: reference)), viewer.includes(found.record) { return found }
         guard let service = try? Self.service(reference, in: state).record else {

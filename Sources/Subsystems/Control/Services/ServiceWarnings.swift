@@ -31,7 +31,9 @@ extension ClusterState {
                     + "`login` or `allow`; an administrator can block that with `godwit site firewall`"
             )
         }
-        if !options.isEmpty, let lost = ingressNodes(within: specification.allowedSites).first(where: { $0.state == .lost }) {
+        if !options.isEmpty,
+            let lost = ingressNodes(within: specification.allowedSites).first(where: { $0.state == .lost })
+        {
             warnings.append(
                 "the ingress node \(lost.node) is lost; if its HAProxy still runs, it keeps the routes that it had, "
                     + "without this `login` or `allow`. Ask an administrator to start its agent or to stop that HAProxy"

@@ -144,7 +144,9 @@ def grpc(cluster: Cluster) -> None:
     """gRPC streams and their status pass through a route with `http2`."""
     rpc = echo(cluster, "rpc", {"path": "/echo", "port": 8082, "http2": True})
     words = ["call", f"{cluster.ingress.address}:443", rpc.endpoint.host, cluster.folder / "ca/ca.crt"]
-    done = subprocess.run(["/usr/bin/python3", WORKLOADS / "echo.py", *words], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        ["/usr/bin/python3", WORKLOADS / "echo.py", *words], capture_output=True, text=True, check=False
+    )
     expect(done.stdout.split() == ["ONE", "TWO", "NOT_FOUND"], done.stdout + done.stderr)
 
 
