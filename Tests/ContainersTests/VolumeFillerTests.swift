@@ -47,14 +47,18 @@ struct VolumeFillerTests {
         try bench.write(["db": "rows", "src/cache": "b"], in: bench.volume)
         try FileSystem.removeAll(bench.volume + "/inbox")
         try await bench.merge(["src/code": "2", "src/new/a": "c", "db": "empty", "inbox": "a"])
-        #expect(try bench.files() == ["src/code": "2", "src/new/a": "c", "src/cache": "b", "db": "rows", "dropped": "a"])
+        #expect(
+            try bench.files() == ["src/code": "2", "src/new/a": "c", "src/cache": "b", "db": "rows", "dropped": "a"]
+        )
     }
 
     @Test func `A file that both sides have changed stops the merge before any change`() async throws {
         let bench = try Bench()
         try await bench.merge(["a": "1", "db": "empty"])
         try bench.write(["db": "rows"], in: bench.volume)
-        let error = await #expect(throws: ContainerError.self) { try await bench.merge(["a": "2", "db": "other rows"]) }
+        let error = await #expect(throws: ContainerError.self) {
+            try await bench.merge(["a": "2", "db": "other rows"])
+        }
         #expect(error?.reason.hasPrefix("db has changed both") == true)
         #expect(try bench.files() == ["a": "1", "db": "rows"])
         try await bench.merge(["a": "2"])

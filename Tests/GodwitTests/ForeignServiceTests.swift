@@ -136,7 +136,12 @@ struct ForeignServiceTests {
     private static let lan = "middlewares.lan.ipallowlist.sourcerange=10.1.0.7/24, 192.0.2.1"
 
     static let routed: [Case] = [
-        Case(traefik(#"routers.a.rule=Host("a.test") || Host("b.test")"#), "{host: a.test}", "{host: b.test}", "!differs"),
+        Case(
+            traefik(#"routers.a.rule=Host("a.test") || Host("b.test")"#),
+            "{host: a.test}",
+            "{host: b.test}",
+            "!differs"
+        ),
         Case(
             traefik(
                 rule + " && PathPrefix(`/api`)",

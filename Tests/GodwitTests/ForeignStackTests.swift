@@ -121,7 +121,8 @@ struct ForeignStackTests {
             """
         let result = try convert(compose(service), files: [".env": beside, "a.env": "F: ${A}$$\nG=$F#\nA=lost\n"])
         let expected = [
-            "A": "one", "B": "two\none $A", "C": "$A\nthree", "SHELL_WINS": "shell", "D": "one", "E": "one", "F": "one$",
+            "A": "one", "B": "two\none $A", "C": "$A\nthree", "SHELL_WINS": "shell", "D": "one", "E": "one",
+            "F": "one$",
             "G": "one$#",
         ]
         #expect(try variables(of: result.job("a")) == expected)
@@ -130,7 +131,9 @@ struct ForeignStackTests {
 
     @Test(arguments: ["A='hush", "A hush", "A=${hush", "A='a' hush"])
     func aBadLineIsRefusedWithoutItsValue(line: String) {
-        let error = #expect(throws: DocumentProblems.self) { try convert(compose("a: {image: a}"), files: [".env": line]) }
+        let error = #expect(throws: DocumentProblems.self) {
+            try convert(compose("a: {image: a}"), files: [".env": line])
+        }
         #expect(error?.description.contains(".env") == true)
         #expect(error?.description.contains("hush") == false)
     }
@@ -181,7 +184,8 @@ struct ForeignStackTests {
     }
 
     @Test func onlyAMissingVolumeOfTheProjectGetsAQuota() throws {
-        let file = compose("a: {image: a, volumes: ['new:/a', 'old:/b', 'own:/c']}") + "volumes: {own: {external: true}}\n"
+        let file =
+            compose("a: {image: a, volumes: ['new:/a', 'old:/b', 'own:/c']}") + "volumes: {own: {external: true}}\n"
         let result = try convert(file) { $0.volumeNames = ["shop-old"] }
         #expect(result.stack.volumes.map(\.quota) == [.gibibytes(10), nil])
         #expect(try result.job("a").volumes.map(\.name) == ["shop-new", "shop-old", "own"])
@@ -256,7 +260,9 @@ struct ForeignStackTests {
             volumes: [{name: v, persistentVolumeClaim: {claimName: data}}], \
             containers: [{name: a, image: a, volumeMounts: [{name: v, mountPath: /data}]}]
             """
-        let result = try convert(manifest("Deployment", pod: pod, beside: "kind: PersistentVolumeClaim, metadata: {" + claim))
+        let result = try convert(
+            manifest("Deployment", pod: pod, beside: "kind: PersistentVolumeClaim, metadata: {" + claim)
+        )
         #expect(try result.job("db").volumes.map(\.name) == ["lab-data"])
         #expect(result.stack.volumes.map(\.quota) == (isCreated ? [.gibibytes(2)] : []))
     }

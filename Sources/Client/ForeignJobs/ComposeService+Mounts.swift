@@ -58,7 +58,8 @@ extension ComposeService {
         }
         let type = field["type"]?.text
         let source = field["source"].flatMap(text)
-        guard let target = field["target"].flatMap(text), type == "volume" || type == "tmpfs" || type == "bind" && source != nil
+        guard let target = field["target"].flatMap(text),
+            type == "volume" || type == "tmpfs" || type == "bind" && source != nil
         else {
             field.remark(.volumes, RemarkText.volumes)
             return nil
@@ -88,7 +89,10 @@ extension ComposeService {
         let source = absolute(path, from: draft.submitter.fileFolder)
         guard !source.hasSuffix("/docker.sock") else {
             let advice = draft.isService ? "; Traefik's labels become routes without Traefik itself" : ""
-            return field.remark(.privileges, "no Docker daemon runs the containers, so its socket is not mounted" + advice)
+            return field.remark(
+                .privileges,
+                "no Docker daemon runs the containers, so its socket is not mounted" + advice
+            )
         }
         let isTimeZone = LocalMount.timeZoneFiles.contains(source)
         guard draft.isService, !written.hasPrefix("/") || isTimeZone else {

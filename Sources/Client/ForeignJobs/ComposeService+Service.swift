@@ -116,7 +116,8 @@ extension ComposeService {
         draft.addAlias(service.key, for: service)
         if let field = service["container_name"], let name = text(field) { draft.addAlias(name, for: field) }
         // Docker's DNS also knows a container's host name.
-        if let field = service["hostname"], let name = segments(field)?.text, ServiceSettings.isAlias(name.lowercased()) {
+        if let field = service["hostname"], let name = segments(field)?.text, ServiceSettings.isAlias(name.lowercased())
+        {
             draft.addAlias(name, for: field)
         }
         readLinks(of: service)
@@ -167,7 +168,9 @@ extension ComposeService {
             return first...last
         }
         guard kind ?? "tcp" == "tcp" else { return field.remark(.ports, RemarkText.udp) }
-        guard let targets = range(parts.popLast()) else { return field.remark(.ports, "it names no port of the container") }
+        guard let targets = range(parts.popLast()) else {
+            return field.remark(.ports, "it names no port of the container")
+        }
         draft.claimPort(targets.lowerBound, at: field.position)
         guard let published = range(parts.popLast()) else {
             return field.remark(nil, "no port is published; convert the file and add a route")

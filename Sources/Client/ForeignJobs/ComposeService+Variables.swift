@@ -95,7 +95,9 @@ extension ComposeService {
     func readVariablesBesideFile() {
         let path = absolute(".env", from: draft.submitter.fileFolder)
         // A folder of that name is a virtual environment of Python.
-        guard draft.submitter.files.modificationStamp(path) != nil, !draft.submitter.files.isFolder(path) else { return }
+        guard draft.submitter.files.modificationStamp(path) != nil, !draft.submitter.files.isFolder(path) else {
+            return
+        }
         guard let bytes = draft.submitter.readFile(path) else {
             return draft.refuse(.wholeFile, ".env", "the file cannot be read; check its permissions and its size")
         }
@@ -132,7 +134,11 @@ extension ComposeService {
                 guard let expanded = interpolate(&rest, origin, depth: 0, isUsed: true) else {
                     // The message does not quote the value, which may be a password.
                     let remedy = "write \(Self.syntax), or put the value into single quotes"
-                    draft.refuse(origin.position, origin.subject, "\(entry.name.prefix(60)) has an invalid $; \(remedy)")
+                    draft.refuse(
+                        origin.position,
+                        origin.subject,
+                        "\(entry.name.prefix(60)) has an invalid $; \(remedy)"
+                    )
                     continue
                 }
                 value = expanded.text

@@ -27,7 +27,12 @@ extension Draft {
         other.name = self.name
         let name = label(from: written)
         extraContainers.append(
-            DraftContainer(name: name == ExtraContainer.mainName ? name + "-2" : name, role: role, draft: other, position: position)
+            DraftContainer(
+                name: name == ExtraContainer.mainName ? name + "-2" : name,
+                role: role,
+                draft: other,
+                position: position
+            )
         )
         return other
     }

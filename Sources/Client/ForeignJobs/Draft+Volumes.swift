@@ -137,7 +137,9 @@ extension Draft {
     private func node(of volume: DraftVolume) -> DocumentNode {
         let place = SourcePosition(line: volume.line, column: 1)
         let name = volume.kind == .ofStack ? fullName(of: volume) : shortName(of: volume)
-        var pairs: [(String, DocumentNode)] = [("name", .text(name, at: place)), ("to", .text(volume.target, at: place))]
+        var pairs: [(String, DocumentNode)] = [
+            ("name", .text(name, at: place)), ("to", .text(volume.target, at: place)),
+        ]
         var isFilled = volume.isFilledFromImage && !volume.isReadOnly
         if case .rootFolder = submitter.image ?? (has("image") ? nil : submitter.defaultImage), isFilled {
             isFilled = false
@@ -181,7 +183,8 @@ extension [Draft] {
 
 extension Draft {
     fileprivate func check(_ volume: DraftVolume, namesakes: [DraftVolume], mountedParts: [String]) {
-        if namesakes.contains(where: { $0.source != volume.source || $0.part != volume.part || $0.kind != volume.kind }) {
+        if namesakes.contains(where: { $0.source != volume.source || $0.part != volume.part || $0.kind != volume.kind })
+        {
             let place = SourcePosition(line: volume.line, column: 1)
             refuse(place, volume.subject, "two volumes would be named '\(shortName(of: volume))'; rename one")
         }

@@ -23,7 +23,8 @@ final class Field {
         self.normalizesKeys = normalizesKeys
     }
 
-    private init(_ node: DocumentNode, key: String, path: String, line: Int, in parent: Field, for other: Draft? = nil) {
+    private init(_ node: DocumentNode, key: String, path: String, line: Int, in parent: Field, for other: Draft? = nil)
+    {
         self.key = key
         self.path = path
         self.line = line

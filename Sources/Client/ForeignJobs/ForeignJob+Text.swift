@@ -8,7 +8,8 @@ extension ForeignJob {
     /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit. With
     /// `usesCompatibleKeys`, keys get the names that agents of earlier releases know.
     package func text(named name: String, without keys: Set<String> = [], usesCompatibleKeys: Bool = false) -> String {
-        let lines = Self.header(kind, remarks) + body(named: name, without: keys, usesCompatibleKeys: usesCompatibleKeys)
+        let lines =
+            Self.header(kind, remarks) + body(named: name, without: keys, usesCompatibleKeys: usesCompatibleKeys)
         return lines.joined(separator: "\n") + "\n"
     }
 
@@ -105,7 +106,8 @@ extension [ForeignJob] {
             let size = bytes.flatMap { DocumentNode.memory($0, at: .wholeFile).scalar }.map { ", size: " + $0 } ?? ""
             lines.append("  - {name: \(ForeignJob.quoted(name))\(size)}")
         }
-        for (key, members) in [("services", filter { !$0.isStep }), ("steps", filter(\.isStep))] where !members.isEmpty {
+        for (key, members) in [("services", filter { !$0.isStep }), ("steps", filter(\.isStep))] where !members.isEmpty
+        {
             lines.append(key + ":")
             for member in members {
                 let body = member.body(named: member.name, without: [], usesCompatibleKeys: false)

@@ -39,7 +39,8 @@ struct IngressAnnotations {
             }
         }
         kind?.markHandled()
-        if ingress["spec"]?["tls"] == nil, let forced = entries.first(where: { $0.key.hasSuffix("/force-ssl-redirect") }),
+        if ingress["spec"]?["tls"] == nil,
+            let forced = entries.first(where: { $0.key.hasSuffix("/force-ssl-redirect") }),
             forced.node.scalar == "true"
         {
             forced.remark(.ports, "the route has only plain HTTP; add `tls`")
@@ -48,7 +49,9 @@ struct IngressAnnotations {
 
     /// Remarks on an annotation that is not converted; one that no known tool uses counts as a proxy setting.
     static func omit(_ entry: Field, from draft: Draft, appliesToService: Bool = true) {
-        guard !toolPrefixes.contains(where: entry.key.hasPrefix) else { return entry.remark(nil, RemarkText.bookkeeping) }
+        guard !toolPrefixes.contains(where: entry.key.hasPrefix) else {
+            return entry.remark(nil, RemarkText.bookkeeping)
+        }
         draft.omit(proxySetting: entry, named: entry.key, appliesToService: appliesToService)
     }
 

@@ -165,7 +165,9 @@ final class KubernetesData {
     }
 
     /// The bytes that a claim or its template requests.
-    private static func size(of claim: Field) -> Double? { claim["spec"]?["resources"]?["requests"]?["storage"]?.quantity }
+    private static func size(of claim: Field) -> Double? {
+        claim["spec"]?["resources"]?["requests"]?["storage"]?.quantity
+    }
 
     /// Whether a claim starts with existing files, which a new volume would lack.
     static func hasContent(_ claim: Field) -> Bool {

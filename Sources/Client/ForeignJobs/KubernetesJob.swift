@@ -50,7 +50,8 @@ struct KubernetesJob {
 
     static let notesByKind = [
         "Secret": "only its keys are read; no value gets into the job",
-        "PersistentVolumeClaim": "its class is left out; a volume is made only for a service of this file that mounts it",
+        "PersistentVolumeClaim":
+            "its class is left out; a volume is made only for a service of this file that mounts it",
     ]
 
     func read(_ documents: [Field]) {
@@ -58,7 +59,8 @@ struct KubernetesJob {
         guard let position = kinds.firstIndex(where: { $0 == "Job" || $0 == "CronJob" }) else {
             let message =
                 "only a Kubernetes Job or CronJob can be submitted, and this is '\(kinds[0].prefix(63))'"
-                + (kinds.contains(where: ["Deployment", "StatefulSet", "DaemonSet"].contains) ? "; use 'godwit service apply'" : "")
+                + (kinds.contains(where: ["Deployment", "StatefulSet", "DaemonSet"].contains)
+                    ? "; use 'godwit service apply'" : "")
             return draft.refuse(documents[0]["kind"]?.position ?? .wholeFile, "kind", message)
         }
         let root = documents[position]

@@ -41,7 +41,11 @@ struct KubernetesPod {
         for other in (initial + others).dropFirst(extra.count) { other.remark(.containers, RemarkText.containers) }
         for (index, container) in extra.enumerated() {
             let role = index < initial.count ? role(at: index, in: initial) : .sidecar
-            let own = draft.addContainer(named: container.node["name"]?.scalar ?? "", role: role, at: container.position)
+            let own = draft.addContainer(
+                named: container.node["name"]?.scalar ?? "",
+                role: role,
+                at: container.position
+            )
             if let value = draft.variable("JOB_COMPLETION_INDEX") { own.setVariable("JOB_COMPLETION_INDEX", value) }
             let field = container.transferred(to: own)
             read(field, into: own)
@@ -93,7 +97,8 @@ struct KubernetesPod {
     /// The `fieldRef` values that are known from the file alone, by `fieldPath`.
     private func fieldRefValues() -> [String: String] {
         var fieldRefValues: [String: String] = [:]
-        fieldRefValues["metadata.namespace"] = root.node["metadata"]?["namespace"]?.scalar ?? (draft.isService ? draft.stack : nil)
+        fieldRefValues["metadata.namespace"] =
+            root.node["metadata"]?["namespace"]?.scalar ?? (draft.isService ? draft.stack : nil)
         for kind in ["labels", "annotations"] {
             for (key, value) in spec.node["template"]?["metadata"]?[kind]?.pairs ?? [] {
                 fieldRefValues["metadata.\(kind)['\(key.text)']"] = value.scalar

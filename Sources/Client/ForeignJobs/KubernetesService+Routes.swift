@@ -71,7 +71,9 @@ extension KubernetesService {
         }
         // Some ingress controllers also take their settings from the Service.
         if type == "LoadBalancer" || !routedPorts.isEmpty {
-            for entry in service["metadata"]?["annotations"]?.entries ?? [] { IngressAnnotations.omit(entry, from: draft) }
+            for entry in service["metadata"]?["annotations"]?.entries ?? [] {
+                IngressAnnotations.omit(entry, from: draft)
+            }
         }
         if let affinity = service["spec"]?["sessionAffinity"], affinity.text != "None" {
             affinity.remark(.network, "a client's connections may reach different instances")
@@ -123,7 +125,9 @@ extension KubernetesService {
                 let type = entry["pathType"]
                 if type?.text == "Exact" { type?.remark(.ports, "paths below it are routed too") }
                 // Controllers let such a path as /admin protect /admin.php too, which another route would serve.
-                if options.isProtected, type?.text == "ImplementationSpecific", !path.hasSuffix("/"), !options.stripsPrefix {
+                if options.isProtected, type?.text == "ImplementationSpecific", !path.hasSuffix("/"),
+                    !options.stripsPrefix
+                {
                     draft.omit(accessRule: type ?? entry, appliesToService: applies)
                 }
                 guard let backend, known.contains(target) else {
@@ -145,7 +149,10 @@ extension KubernetesService {
     }
 
     /// The certificate for each host name or pattern.
-    private func certificates(of ingress: Field, _ annotations: IngressAnnotations) -> [String: ServiceRoute.Certificate] {
+    private func certificates(
+        of ingress: Field,
+        _ annotations: IngressAnnotations
+    ) -> [String: ServiceRoute.Certificate] {
         var certificates: [String: ServiceRoute.Certificate] = [:]
         for tls in ingress["spec"]?["tls"]?.elements ?? [] {
             guard let name = tls["secretName"]?.text else {
@@ -159,7 +166,9 @@ extension KubernetesService {
                 let remedy = "unless you store one with 'godwit secret set \(name.prefix(128))'"
                 draft.remark(tls.line, tls.path, nil, "the certificate comes from the cluster's ACME server, " + remedy)
             } else {
-                certificate = draft.secret(name, holding: "tls.crt and tls.key in one file", for: tls).map { .secret($0) }
+                certificate = draft.secret(name, holding: "tls.crt and tls.key in one file", for: tls).map {
+                    .secret($0)
+                }
             }
             let hosts = tls["hosts"]?.texts ?? []
             for host in hosts.isEmpty ? ["*"] : hosts { certificates[host.lowercased()] = certificate }

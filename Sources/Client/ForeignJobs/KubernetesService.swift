@@ -25,7 +25,11 @@ struct KubernetesService {
             ),
             UnsupportedKeys("hostAliases dnsConfig subdomain", .network, RemarkText.ownNames),
             UnsupportedKeys("podManagementPolicy", nil, "new instances start at the same time"),
-            UnsupportedKeys("persistentVolumeClaimRetentionPolicy", nil, "only 'godwit volume remove' deletes a volume"),
+            UnsupportedKeys(
+                "persistentVolumeClaimRetentionPolicy",
+                nil,
+                "only 'godwit volume remove' deletes a volume"
+            ),
             UnsupportedKeys("publishNotReadyAddresses", .network, "a name leads only to ready instances"),
             UnsupportedKeys("paused", .start, "the update is not paused"),
             UnsupportedKeys(
@@ -98,7 +102,8 @@ struct KubernetesService {
         root["metadata"]?["namespace"]?.markHandled()
         draft.stack = label(from: namespace)
         // A workload without a namespace has had this project since before stacks.
-        draft.project = "kubernetes/" + (root.node["metadata"]?["namespace"]?.scalar ?? draft.submitter.stackName ?? "default")
+        draft.project =
+            "kubernetes/" + (root.node["metadata"]?["namespace"]?.scalar ?? draft.submitter.stackName ?? "default")
     }
 
     private func remarkOnDocuments(except read: [Field]) {

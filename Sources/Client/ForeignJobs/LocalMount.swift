@@ -83,7 +83,12 @@ extension Draft {
         let changes =
             placement == .readOnly
             ? "apply again after a change" : "each apply adds its new and changed files to the volume, and deletes none"
-        remark(mount.line, mount.subject, isAllowed ? nil : .files, "\(mount.source) is sent to the cluster; \(changes)")
+        remark(
+            mount.line,
+            mount.subject,
+            isAllowed ? nil : .files,
+            "\(mount.source) is sent to the cluster; \(changes)"
+        )
         let paths = names?.prefix(32).map { "\(mount.source)/\($0)" } ?? [mount.source]
         for path in paths where path.contains(".conf") {
             guard let bytes = submitter.readFile(path), String(decoding: bytes, as: UTF8.self).contains("127.0.0.11")
@@ -138,7 +143,8 @@ extension [Draft] {
                     && !($0.mount.isReadOnly && mount.isReadOnly)
             }
             guard let outer else { continue }
-            let reason = "it is kept apart from \(outer.mount.source), so neither mount shows what is written to the other"
+            let reason =
+                "it is kept apart from \(outer.mount.source), so neither mount shows what is written to the other"
             draft.remark(mount.line, mount.subject, .volumes, reason + "; use a named volume for shared files")
         }
     }

@@ -17,10 +17,15 @@ struct MarathonGroup {
         }
         let group = absolute(root["id"]?.text ?? "", from: "/")
         let all = apps(in: root, id: group, inheriting: [])
-        guard let field = draft.chooseService(among: all.map(\.field)), let app = all.first(where: { $0.field === field })
+        guard let field = draft.chooseService(among: all.map(\.field)),
+            let app = all.first(where: { $0.field === field })
         else { return draft.refuse(root.position, "apps", "the group has no app; add one") }
         if !app.id.isContained(in: group) {
-            draft.refuse(field.position, field.path, "the app's ID is not in its group \(group.prefix(100)); correct it")
+            draft.refuse(
+                field.position,
+                field.path,
+                "the app's ID is not in its group \(group.prefix(100)); correct it"
+            )
         }
         func name(of id: String) -> String { label(from: String(id.dropFirst(group.count))) }
         draft.stack = draft.stack ?? (group == "/" ? "default" : label(from: group))
@@ -51,6 +56,7 @@ struct MarathonGroup {
         let own: [App] = (group["apps"]?.elements ?? []).map {
             App(field: $0, id: identifier(of: $0), dependencies: common + dependencies(of: $0))
         }
-        return own + (group["groups"]?.elements ?? []).flatMap { apps(in: $0, id: identifier(of: $0), inheriting: common) }
+        return own
+            + (group["groups"]?.elements ?? []).flatMap { apps(in: $0, id: identifier(of: $0), inheriting: common) }
     }
 }

@@ -42,8 +42,14 @@ extension MesosJob {
                 unavailable: unavailable
             )
         }
-        for (name, value) in draft.variables where [".marathon.mesos", ".marathon.l4lb."].contains(where: value.contains) {
-            draft.remark(0, name, .network, "the names of Mesos-DNS and virtual IPs do not resolve; use the service's name")
+        for (name, value) in draft.variables
+        where [".marathon.mesos", ".marathon.l4lb."].contains(where: value.contains) {
+            draft.remark(
+                0,
+                name,
+                .network,
+                "the names of Mesos-DNS and virtual IPs do not resolve; use the service's name"
+            )
         }
         let group = absolute("..", from: absolute(draft.name, from: "/"))
         for name in root["dependencies"]?.texts ?? [] { draft.waitForService(absolute(name, from: group)) }

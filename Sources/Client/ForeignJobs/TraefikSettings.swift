@@ -97,10 +97,13 @@ struct TraefikSettings {
             let issuer = certificate == .acme ? "the cluster's ACME server" : "the cluster's own CA"
             draft.remark(rule.field.line, rule.field.path, nil, "the certificate comes from \(issuer)")
             // Traefik does not serve such a router without TLS.
-            let isPlainToo = !hasTLS(router) && Self.list(router["entrypoints"]).contains(where: ["web", "http"].contains)
+            let isPlainToo =
+                !hasTLS(router) && Self.list(router["entrypoints"]).contains(where: ["web", "http"].contains)
             options.redirects = options.redirects || !isPlainToo
         } else if options.redirects {
-            if !hasHTTPS { rule.field.remark(.ports, "it only redirects to HTTPS, for which the service has no router") }
+            if !hasHTTPS {
+                rule.field.remark(.ports, "it only redirects to HTTPS, for which the service has no router")
+            }
             return
         }
         for (host, path) in targets {

@@ -142,7 +142,9 @@ struct VolumeFiller: Sendable {
                     throw conflict(at: entry.path)
                 }
                 guard !isFolder, let name = names.last else { continue }
-                try withExtendedLifetime(parent) { try FileSystem.move("\(draft)/\(index)", to: "\(parent.path)/\(name)", durably: false) }
+                try withExtendedLifetime(parent) {
+                    try FileSystem.move("\(draft)/\(index)", to: "\(parent.path)/\(name)", durably: false)
+                }
             }
         }
         try await synchronize()
@@ -194,7 +196,8 @@ struct VolumeFiller: Sendable {
         ContainerError(
             .settingInvalid,
             "\(path.dropFirst().prefix(200)) has changed both in volume '\(filling.name)' and in the uploaded folder.",
-            remedy: "Move it out of your folder to keep the volume's, or replace that with `godwit volume put --replace`."
+            remedy:
+                "Move it out of your folder to keep the volume's, or replace that with `godwit volume put --replace`."
         )
     }
 
