@@ -160,6 +160,7 @@ struct ServiceAdmission {
             within: specification.allowedSites
         )
         return (size.isEmpty ? [] : [size]) + (ingress.map { [$0] } ?? [])
+            + ClusterState.portWarnings(about: specification.service?.routes ?? [])
             + state.protectionWarnings(about: specification, at: submitHandler.now())
     }
 

@@ -9,6 +9,15 @@ extension ClusterState {
         nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
     }
 
+    /// Warns about TCP routes on the usual ports of the proxy itself; only each ingress node knows its own.
+    static func portWarnings(about routes: [ServiceRoute]) -> [String] {
+        routes.compactMap { route in
+            guard case .tcp(let port, _, _) = route, [80, 443].contains(port) else { return nil }
+            return "an ingress node that uses port \(port) for HTTP or HTTPS cannot serve the TCP route on that port; "
+                + "give the route a `host` instead, or another port"
+        }
+    }
+
     /// Warns about the gaps in the protection of a service's routes.
     func protectionWarnings(about specification: JobSpecification, at time: Timestamp) -> [String] {
         let options = specification.service?.routes.map(\.options).filter(\.isProtected) ?? []
