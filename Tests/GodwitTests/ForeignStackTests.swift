@@ -185,7 +185,8 @@ struct ForeignStackTests {
 
     @Test func onlyAMissingVolumeOfTheProjectGetsAQuota() throws {
         let file =
-            compose("a: {image: a, volumes: ['new:/a', 'old:/b', 'own:/c']}") + "volumes: {own: {external: true}}\n"
+            compose("a: {image: a, volumes: ['new:/a', 'old:/b', 'own:/c']}")
+            + "volumes: {own: {external: true}, new: {name: shop_new}}\n"
         let result = try convert(file) { $0.volumeNames = ["shop-old"] }
         #expect(result.stack.volumes.map(\.quota) == [.gibibytes(10), nil])
         #expect(try result.job("a").volumes.map(\.name) == ["shop-new", "shop-old", "own"])

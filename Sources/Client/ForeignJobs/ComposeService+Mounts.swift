@@ -120,7 +120,9 @@ extension ComposeService {
         let definition = root.node["services"] == nil ? nil : root["volumes"]?[name]
         let external = definition?["external"]
         let isExternal = external.map { $0.node.scalar == nil || $0.flag == true } ?? false
-        let ownName = (definition?["name"] ?? (external?.node.scalar == nil ? external?["name"] : nil)).flatMap(text)
+        var ownName = (definition?["name"] ?? (external?.node.scalar == nil ? external?["name"] : nil)).flatMap(text)
+        // `docker compose config` writes out the name that a volume of the project has anyway.
+        if !isExternal, ownName == "\(variable("COMPOSE_PROJECT_NAME") ?? "")_\(name)" { ownName = nil }
         var volume = DraftVolume(
             ownName ?? name,
             isExternal || ownName != nil ? .external : .created(size: nil),

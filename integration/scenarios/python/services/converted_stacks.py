@@ -81,7 +81,9 @@ def compose_mounts(cluster: Cluster) -> None:
     (folder / "start").chmod(0o755)
     cluster.service("site")
     web = cluster.service("site-web")
-    update = functools.partial(cluster.godwit, "service", "apply", folder / "compose.yaml", "--wait", "--timeout", "80s")
+    update = functools.partial(
+        cluster.godwit, "service", "apply", folder / "compose.yaml", "--wait", "--timeout", "80s"
+    )
     show = "id -u; cat /etc/site/* /data/* /app/code /app/db /app/modules/lib"
 
     update()
