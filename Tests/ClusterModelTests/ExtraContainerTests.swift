@@ -85,7 +85,7 @@ struct ExtraContainerTests {
                 ["name": "a", "image": "/i", "sharedFolders": [["name": "b", "to": "/b"]]], "needs `init` or `sidecars`"
             ),
             (plain.with("volumes", [["name": "v", "to": "/v", "perInstance": true]]), "only a service"),
-            (plain.with("volumes", [["name": "v", "to": "/v", "size": "1GiB"]]), "needs `perInstance: true`"),
+            (plain.with("volumes", [["name": "v", "to": "/v", "size": "1GiB"]]), "needs `volumes.perInstance: true`"),
             (Self.withInstanceVolumes.with("update", ["canaries": 1]), "`update.canaries`"),
             (Self.withInstanceVolumes.with("instances", "everyNode"), "everyNode"),
         ]

@@ -71,15 +71,32 @@ struct InstanceVolumeTests {
         #expect(throws: Refusal.self) { try world.state.checkInstanceVolumes(of: file, for: Self.user, at: world.now) }
     }
 
-    @Test func `No job may write an instance's volume, and no update may drop it`() throws {
+    @Test func `No job may write the volume of an instance`() {
         let world = running()
         var job = JobSpecification(name: "writer", kind: .batch, image: .rootFolder(path: "/i"))
         job.volumes = [VolumeMount(name: "shop-data-1", target: "/data")]
         #expect(throws: Refusal.self) { try world.state.admitVolumeWriter(job, of: Self.user) }
+    }
 
-        var file = try #require(world.service).record.specification
-        try world.state.checkInstanceVolumes(of: file, for: Self.user, at: world.now)
-        file.instanceVolumes = []
-        #expect(throws: Refusal.self) { try world.state.checkInstanceVolumes(of: file, for: Self.user, at: world.now) }
+    @Test(arguments: [false, true])
+    func `Updates drop the volumes and bring them back, and a paused one comes to rest`(pausesFirst: Bool) {
+        var world = running()
+        world.settings.update.rollsBack = false
+        for volumes in [[], world.volumes] {
+            world.volumes = volumes
+            if pausesFirst {
+                world.apply(.neverReady)
+                world.run(30)
+                let last = world.status.lastInstance
+                world.run(20)
+                #expect(world.status.update?.phase == .paused)
+                #expect(world.status.lastInstance == last)
+                #expect(world.serving.count == 2)
+            }
+            world.apply()
+            world.run(40)
+            #expect(world.serving == Array(repeating: world.status.target, count: 3))
+            #expect(mounted(world) == (volumes.isEmpty ? [] : ["shop-data-0", "shop-data-1", "shop-data-2"]))
+        }
     }
 }

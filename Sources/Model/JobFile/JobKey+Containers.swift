@@ -13,7 +13,7 @@ extension JobKey {
         JobKey("sidecars[].beforeInit", "`true` or `false`", default: "`false`")
             .help("starts the sidecar before `init`, so that the init containers can use it"),
         JobKey("sharedFolders", "a list of at most 64", default: "none").since(11)
-            .help("folders that start empty and end with the main container, like `emptyDir` in Kubernetes")
+            .help("folders that start empty and end with the main container, like an emptyDir in Kubernetes")
             .field(\.sharedFolders, read: { $0.sharedFolders($1) }, write: { .list($0.map(\.document)) }),
         JobKey("sharedFolders[].name", "1 to 63 of `a-z`, `0-9` and `-`")
             .help("containers that use the same name get the same folder"),
@@ -151,7 +151,7 @@ extension JobSpecificationParser {
         let asksForRestore = root["checkpoint"]?.value(at: "recovery") != nil && job.checkpoint.recovery == .restore
         let conflicts: [(key: String, isSet: Bool)] = [
             ("steps", root["steps"] != nil), ("nodes", job.gang != nil), ("build", job.build != nil),
-            ("batchScript", job.isMirrored), ("function.service", job.isWarm),
+            ("batchScript", job.isMirrored), ("service", job.isWarm),
             ("attended", job.container.isAttended == true), ("array.reuse", job.reusesContainer),
             ("nestedContainers", job.nestsContainers), ("objective.iterations", job.kind == .iterative),
             ("image: {rootfs: /}", job.runsOnNodeFiles && root["steps"] == nil && !invalidKeys.contains("image")),

@@ -22,9 +22,9 @@ extension JobKey {
         JobKey("volumes[].perInstance", "`true` or `false`", default: "`false`").since(11)
             .help("gives instance N of a service the volume `SERVICE-NAME-N`, which is created if it is missing"),
         JobKey("volumes[].size", "memory, at least `1MiB`", default: "`1GiB`").since(11)
-            .help("with `perInstance`: the quota of a new volume"),
+            .help("with `volumes.perInstance`: the quota of a new volume"),
         JobKey("volumes[].storage", "the name of a storage", default: "the only one").since(11)
-            .help("with `perInstance`: the storage of a new volume"),
+            .help("with `volumes.perInstance`: the storage of a new volume"),
     ]
 }
 
@@ -86,10 +86,10 @@ extension JobSpecificationParser {
 
     private mutating func instanceVolume(_ mapping: DocumentMapping) -> InstanceVolume? {
         guard let flag = mapping["perInstance"], reader.flag(flag, path: mapping.path("perInstance")) == true else {
-            refuse(mapping, keys: ["size", "storage"], "needs `perInstance: true`")
+            refuse(mapping, keys: ["size", "storage"], "needs `volumes.perInstance: true`")
             return nil
         }
-        refuse(mapping, keys: ["shared"], "contradicts `perInstance: true`")
+        refuse(mapping, keys: ["shared"], "contradicts `volumes.perInstance: true`")
         var volume = InstanceVolume()
         volume.size = mapping["size"].flatMap { memory($0, mapping.path("size")) }
         volume.storage = mapping["storage"].flatMap { reader.text($0, path: mapping.path("storage")) }
@@ -104,14 +104,18 @@ extension JobSpecificationParser {
         job.instanceVolumes = all.filter { $0.perInstance != nil }
         let place = (root["volumes"] ?? root["init"] ?? root["sidecars"])?.position ?? root.position
         guard let service = job.service else {
-            return reader.report(place, "volumes", "only a service has instances; remove `perInstance`")
+            return reader.report(place, "volumes", "only a service has instances; remove `volumes.perInstance`")
         }
         let conflicts: [(key: String, isSet: Bool)] = [
             ("instances: everyNode", service.instances == .everyNode), ("update.canaries", service.update.canaries > 0),
             ("onPartition: continue", job.onPartition == .continue), ("sleep.clones", service.sleep.clones),
         ]
         for (key, isSet) in conflicts where isSet {
-            reader.report(place, "volumes", "`perInstance` cannot be combined with `\(key)`; remove one of them")
+            reader.report(
+                place,
+                "volumes",
+                "`volumes.perInstance` cannot be combined with `\(key)`; remove one of them"
+            )
         }
     }
 }

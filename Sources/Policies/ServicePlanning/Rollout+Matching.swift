@@ -34,7 +34,7 @@ extension Rollout {
     func matchInstances() -> Matching {
         let candidates = service.instances.filter { $0.isDormant || $0.instance?.retirement == nil && !$0.isAsleep }
         let targetNodes = targetNodes(of: candidates)
-        let slots = service.hasOrdinals ? numberedSlots(candidates) : slots(at: targetNodes, candidates)
+        let slots = withOrdinals(slots(at: targetNodes, candidates), candidates)
         var freeSlots = slots.reduce(into: [Slot: Int]()) { $0[$1, default: 0] += 1 }
         var matching = Matching(requiredCount: targetNodes.count)
         for job in sortedByKeepPriority(candidates) {
@@ -56,7 +56,7 @@ extension Rollout {
             matching.emptySlots.append(slot)
         }
         matching.surplus.reverse()
-        if service.hasOrdinals {
+        if service.hasOrdinals, service.bounds != .everyNode {
             // As in a StatefulSet, an update begins with the highest ordinal. The first instance is the one to sleep.
             let surplus = matching.surplus.sorted { $0.instance?.ordinal ?? 0 < $1.instance?.ordinal ?? 0 }
             matching.misplaced = surplus.filter { $0.instance?.ordinal ?? 0 >= targetNodes.count }
@@ -126,33 +126,6 @@ extension Rollout {
             ? (zip(all, isStarted).filter(\.1) + zip(all, isStarted).filter { !$0.1 }).prefix(policy.canaries).map(\.0)
             : Array(repeating: Slot(version: status.target), count: policy.canaries)
         return targetNodes.map { Slot(version: stable, node: $0) } + canaries
-    }
-
-    /// One slot for each ordinal, in their order.
-    private func numberedSlots(_ candidates: [JobRecord]) -> [Slot] {
-        guard !service.isRemoving else { return [] }
-        let isPaused = status.update?.phase == .paused
-        // As with other services, an update of one that is scaled to zero tests the new version with one instance.
-        let count = isIdle && status.update != nil && !isPaused ? 1 : max(0, status.desired)
-        let updated = Set(candidates.filter { $0.instance?.version == status.target }.map(\.instance?.ordinal))
-        return (0..<count).map { ordinal in
-            let stable = isPaused && !updated.contains(ordinal) ? fallbackVersion : nil
-            return Slot(version: stable ?? status.target, ordinal: ordinal)
-        }
-    }
-
-    /// The empty slots whose instances can be added now.
-    ///
-    /// The state gives a new instance the lowest free ordinal, so the list ends before a slot that cannot be filled.
-    func fillableSlots(of matching: Matching) -> [Slot] {
-        guard service.hasOrdinals else { return matching.emptySlots }
-        let used = Set(service.instances.map(\.instance?.ordinal))
-        let free = matching.emptySlots.filter { !used.contains($0.ordinal) }.prefix(Self.batchLimit)
-        return Array(
-            free.prefix {
-                state.volumeRefusal(for: service, version: $0.version, ordinal: $0.ordinal ?? 0, at: now) == nil
-            }
-        )
     }
 
     /// The version that an update can fall back to.

@@ -174,7 +174,8 @@ struct Rollout {
 
     /// Wakes a sleeping instance, or cancels its retirement if it is not asleep yet.
     ///
-    /// The node of an instance that is being checkpointed is asked to abort. If that is too late, a later pass wakes it.
+    /// The node of an instance that is being checkpointed is asked to abort. If that is too late, a later pass
+    /// wakes it.
     private func wakeCommand(of job: JobRecord) -> ServiceCommand? {
         guard job.isDormant, let instance = job.instance else { return nil }
         let mayCancel =
@@ -212,7 +213,7 @@ struct Rollout {
     }
 
     /// The most instances of one service that a pass adds.
-    static let batchLimit = 64
+    private static let batchLimit = 64
 
     // MARK: Unresponsive, draining and reserved nodes
 

@@ -38,7 +38,7 @@ extension ServiceView {
     /// Describes why the next instance cannot get its own volumes; nil if it can, or if no instance is missing.
     package func volumeProblem(in state: ClusterState, now: Timestamp) -> Problem? {
         guard hasOrdinals, mayAddInstances, case let ordinal = lowestFreeOrdinal, ordinal < status.desired,
-            let refusal = state.volumeRefusal(for: self, version: status.target, ordinal: ordinal, at: now)
+            let refusal = state.volumeRefusal(for: record, version: status.target, ordinal: ordinal, at: now)
         else { return nil }
         let numbers = ["ready": Double(instances.count(where: \.isServing)), "desired": Double(status.desired)]
         return Problem(

@@ -22,8 +22,10 @@ extension ServiceView {
         return policy
     }
 
-    /// Whether each instance has volumes of its own, and so an ordinal.
-    var hasOrdinals: Bool { !record.specification.instanceVolumes.isEmpty }
+    /// Whether its present or its next instances have volumes of their own, and so ordinals.
+    var hasOrdinals: Bool {
+        !record.specification.instanceVolumes.isEmpty || instances.contains { $0.instance?.ordinal != nil }
+    }
 
     /// The warnings to show the owner about a newly applied version.
     package func updateWarnings(in state: ClusterState, now: Timestamp) -> [String] {

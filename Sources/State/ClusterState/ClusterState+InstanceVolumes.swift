@@ -5,13 +5,12 @@ extension ClusterState {
     /// Refuses a service whose instances could not all get their volumes now.
     package func checkInstanceVolumes(of job: JobSpecification, for user: UserID, at time: Timestamp) throws(Refusal) {
         guard let bounds = job.service?.instances else { return }
-        if let existing = conflictingJob(named: job.name, for: user), existing.service != nil,
-            existing.specification.instanceVolumes.isEmpty != job.instanceVolumes.isEmpty
+        if bounds == .everyNode, conflictingJob(named: job.name, for: user)?.specification.instanceVolumes.first != nil
         {
             throw Refusal(
                 .conflict,
-                "An update of service '\(job.name)' can neither add the first volume with `perInstance` nor remove the "
-                    + "last. Remove the service, which keeps its volumes, and apply the file again."
+                "Service '\(job.name)' has volumes with `volumes.perInstance`, so an update cannot put it on every node. Remove "
+                    + "the service, which keeps its volumes, and apply the file again."
             )
         }
         guard !job.instanceVolumes.isEmpty, case .range(_, let maximum) = bounds else { return }
@@ -20,10 +19,10 @@ extension ClusterState {
     }
 
     /// Why the instance of a service with this ordinal cannot get its volumes; nil if it can.
-    package func volumeRefusal(for service: ServiceView, version: Int, ordinal: Int, at time: Timestamp) -> Refusal? {
+    package func volumeRefusal(for service: JobRecord, version: Int, ordinal: Int, at time: Timestamp) -> Refusal? {
         guard let job = instanceSpecification(of: service, version: version) else { return nil }
         var trial = self
-        do { _ = try trial.provideVolumes(of: job, for: service.record.submitter, ordinal: ordinal, at: time) } catch {
+        do { _ = try trial.provideVolumes(of: job, for: service.submitter, ordinal: ordinal, at: time) } catch {
             return error
         }
         return nil
@@ -32,13 +31,15 @@ extension ClusterState {
     /// Applies `addInstance` with the lowest free ordinal; returns nil if the instance has no volumes of its own.
     mutating func addInstanceWithVolumes(_ command: ServiceCommand) throws(Refusal) -> Acceptance? {
         guard case .addInstance(let id, let index, let version, _, let time) = command,
-            job(id)?.specification.instanceVolumes.isEmpty == false, let service = service(id),
-            let template = instanceSpecification(of: service, version: version)
+            let template = job(id).flatMap({ instanceSpecification(of: $0, version: version) }),
+            let service = service(id)
         else { return nil }
         let ordinal = service.lowestFreeOrdinal
         let owner = service.record.submitter
         // Both steps can be refused, and neither may leave a change behind.
-        if let refusal = volumeRefusal(for: service, version: version, ordinal: ordinal, at: time) { throw refusal }
+        if let refusal = volumeRefusal(for: service.record, version: version, ordinal: ordinal, at: time) {
+            throw refusal
+        }
         var acceptance = try jobTable.apply(command, in: context)
         let bound = try provideVolumes(of: template, for: owner, ordinal: ordinal, at: time)
         // The service's sites decide which ingress nodes may carry the answers of its instances.
@@ -51,12 +52,11 @@ extension ClusterState {
     }
 
     /// The specification of a version under the service's name; nil unless it has volumes for each instance.
-    private func instanceSpecification(of service: ServiceView, version: Int) -> JobSpecification? {
-        guard var job = template(of: service, version: version)?.specification, !job.instanceVolumes.isEmpty else {
-            return nil
-        }
-        job.name = service.record.specification.name
-        return job
+    private func instanceSpecification(of service: JobRecord, version: Int) -> JobSpecification? {
+        let template = service.service?.versions.first { $0.number == version }.flatMap { job($0.template) }
+        guard var specification = template?.specification, !specification.instanceVolumes.isEmpty else { return nil }
+        specification.name = service.specification.name
+        return specification
     }
 
     /// Creates the missing volumes of one instance, and returns the service's specification with their mounts.

@@ -57,7 +57,7 @@ def order(cluster: Cluster) -> None:
     cluster.godwit("secret", "set", "word", text="hush")
     other = registry_of(cluster).push("other", layer({"mark": b"other\n"}))
     fetch = "until busybox wget -qO- http://127.0.0.1:8080/page; do sleep 0.1; done"
-    serve = f"httpd -p 8080 -h /work; trap 'echo stopped; exit' TERM; echo \"[$WORD$MAIN]\"; {FOREVER}"
+    serve = f"trap 'echo stopped; exit' TERM; echo \"[$WORD$MAIN]\"; httpd -p 8080 -h /work; {FOREVER}"
     submit(
         cluster,
         "ordered",
