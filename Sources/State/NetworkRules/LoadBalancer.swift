@@ -146,14 +146,11 @@ package struct LoadBalancer: Sendable, Equatable {
         let hide = "ip daddr set ct original ip daddr"
         return [
             nftChain(
-                "hide",
-                ["ct direction original \(hide)", "ct direction reply ct reply ip daddr \(settings.stableAddresses) \(hide)"]
-            ),
-            nftChain(
                 "bridged",
                 [
                     "type filter hook prerouting priority -99",
-                    "\(isTranslated) iifname \(bridge) fib daddr oifname \(bridge) goto hide",
+                    "ct direction original \(isTranslated) iifname \(bridge) fib daddr oifname \(bridge) \(hide)",
+                    "ct status snat ct direction reply ct reply ip daddr \(settings.stableAddresses) \(hide)",
                 ]
             ),
             nftChain(

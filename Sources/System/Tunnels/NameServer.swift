@@ -68,7 +68,10 @@ package actor Dnsmasq: NameServer {
         if resolver == nil { responder.take()?.stop() }
         if let resolver, responder == nil { responder = try DNSResponder(port: responderPort, resolve: resolver) }
         try write(hosts, to: hostsFile)
-        if upstreamPort != nil { try write(Self.localDomains(for: hosts), to: serversFile) }
+        if upstreamPort != nil {
+            try write(Self.localDomains(for: hosts), to: serversFile)
+            _ = unsafe truncate(logFile, 0)
+        }
         if let process { try Pidfd(of: process).signal(SIGHUP) } else { try await start(at: address, domainOption) }
         served = process.map { (hosts, address, $0) }
     }
@@ -76,7 +79,7 @@ package actor Dnsmasq: NameServer {
     package func stop() {
         responder.take()?.stop()
         if let process { bestEffort("stop dnsmasq") { try Pidfd(of: process).signal(SIGTERM) } }
-        for file in [addressFile, pidFile, hostsFile, hostsFile + ".next", serversFile] {
+        for file in [addressFile, pidFile, hostsFile, hostsFile + ".next", serversFile, logFile] {
             bestEffort("delete dnsmasq's files") { try FileSystem.removeAll(file) }
         }
         served = nil
@@ -101,6 +104,7 @@ package actor Dnsmasq: NameServer {
     }
 
     private var serversFile: String { hostsFile + ".servers" }
+    private var logFile: String { hostsFile + ".log" }
     private var pidFile: String { addressFile + ".pid" }
 
     /// The running server, recognised by its arguments because its PID may have been reused.
@@ -129,9 +133,10 @@ package actor Dnsmasq: NameServer {
             "--no-hosts", "--addn-hosts=\(hostsFile)", domainOption,
         ]
         if upstreamPort != nil {
-            // The log goes to the closed standard error, because it would list the private names at each change.
+            // The log lists private names at each change, so it is kept out of the system's log.
             arguments += [
-                "--no-resolv", "--cache-size=0", "--domain-needed", "--servers-file=\(serversFile)", "--log-facility=-",
+                "--no-resolv", "--cache-size=0", "--domain-needed", "--servers-file=\(serversFile)",
+                "--log-facility=\(logFile)",
             ]
         }
         // dnsmasq daemonises once it is listening.

@@ -305,7 +305,7 @@ actor AgentProcess {
             let names = (try? FileSystem.readText("/proc/\(pid)/cmdline"))?.firstMatch(of: /\/run\/godwit-names-[\w-]+/)
             kill(pid, SIGKILL)
             guard let names else { continue }
-            for suffix in ["", ".servers"] { try? FileSystem.removeAll(String(names.0) + suffix) }
+            for suffix in ["", ".servers", ".log"] { try? FileSystem.removeAll(String(names.0) + suffix) }
         }
         return found.count
     }
