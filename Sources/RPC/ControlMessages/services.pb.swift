@@ -172,6 +172,12 @@ package nonisolated struct WireService: @unchecked Sendable {
     set {_uniqueStorage()._steps = newValue}
   }
 
+  /// its stable address in the cluster network, if any; left out of lists
+  package var address: String {
+    get {_storage._address}
+    set {_uniqueStorage()._address = newValue}
+  }
+
   /// that serve its routes and keep its access log; left out of lists
   package var ingressNodes: [String] {
     get {_storage._ingressNodes}
@@ -692,7 +698,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Service"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}message\0\u{1}desired\0\u{1}ready\0\u{1}minimum\0\u{1}maximum\0\u{3}every_node\0\u{3}target_version\0\u{3}stable_version\0\u{3}guarantee_vcpus\0\u{1}routes\0\u{3}is_settled\0\u{3}scaling_limit\0\u{1}instances\0\u{1}versions\0\u{1}load\0\u{1}delivery\0\u{1}stack\0\u{3}is_stack\0\u{1}services\0\u{1}steps\0\u{4}\u{10}ingress_nodes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}message\0\u{1}desired\0\u{1}ready\0\u{1}minimum\0\u{1}maximum\0\u{3}every_node\0\u{3}target_version\0\u{3}stable_version\0\u{3}guarantee_vcpus\0\u{1}routes\0\u{3}is_settled\0\u{3}scaling_limit\0\u{1}instances\0\u{1}versions\0\u{1}load\0\u{1}delivery\0\u{1}stack\0\u{3}is_stack\0\u{1}services\0\u{1}steps\0\u{2}\u{6}address\0\u{4}\u{a}ingress_nodes\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -719,6 +725,7 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
     var _isStack: Bool = false
     var _services: [WireService] = []
     var _steps: [WireService.Step] = []
+    var _address: String = String()
     var _ingressNodes: [String] = []
 
       // This property is used as the initial default value for new instances of the type.
@@ -754,6 +761,7 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
       _isStack = source._isStack
       _services = source._services
       _steps = source._steps
+      _address = source._address
       _ingressNodes = source._ingressNodes
     }
   }
@@ -797,6 +805,7 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
         case 22: try { try decoder.decodeSingularBoolField(value: &_storage._isStack) }()
         case 23: try { try decoder.decodeRepeatedMessageField(value: &_storage._services) }()
         case 24: try { try decoder.decodeRepeatedMessageField(value: &_storage._steps) }()
+        case 30: try { try decoder.decodeSingularStringField(value: &_storage._address) }()
         case 40: try { try decoder.decodeRepeatedStringField(value: &_storage._ingressNodes) }()
         default: break
         }
@@ -882,6 +891,9 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
       if !_storage._steps.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._steps, fieldNumber: 24)
       }
+      if !_storage._address.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._address, fieldNumber: 30)
+      }
       if !_storage._ingressNodes.isEmpty {
         try visitor.visitRepeatedStringField(value: _storage._ingressNodes, fieldNumber: 40)
       }
@@ -918,6 +930,7 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
         if _storage._isStack != rhs_storage._isStack {return false}
         if _storage._services != rhs_storage._services {return false}
         if _storage._steps != rhs_storage._steps {return false}
+        if _storage._address != rhs_storage._address {return false}
         if _storage._ingressNodes != rhs_storage._ingressNodes {return false}
         return true
       }

@@ -117,6 +117,7 @@ extension Presentation {
         fields.add("instances", "\(service.ready) ready, \(service.desired) wanted; set to \(bounds(service))")
         if service.guaranteeVcpus > 0 { fields.add("guarantee", "\(vcpus(service.guaranteeVcpus)) vCPUs each") }
         fields.add("scaling", limit(service), .warning)
+        fields.add("address", service.address)
         fields.add("routes", service.routes.joined(separator: ", "))
         if service.hasLoad { fields.add("load", load(service.load)) }
         fields.add("user", service.user)

@@ -42,6 +42,7 @@ extension ServiceView {
 
     func wire(in state: ClusterState) -> WireService {
         var wire = wireSummary
+        wire.address = state.stableAddress(of: self)?.description ?? ""
         wire.instances = instances.map(\.wireInstance)
         if !settings.routes.isEmpty {
             wire.ingressNodes = state.ingressNodes(within: allowedSites).map(\.node.rawValue)
