@@ -62,7 +62,7 @@ struct NetworkViewTests {
         let peer = try cluster.start("peer", of: "ada", on: 4)
         cluster.cutOff = [own.node]
         try cluster.end(peer)
-        let successor = try cluster.start("next", of: user, on: 4)
+        let successor = try cluster.start("next", of: user, on: 4, at: peer.address)
         let unknown = try cluster.start("new", of: user, on: 5)
         #expect(successor.address == peer.address)
         #expect(try !cluster.passes(from: own, to: successor))
@@ -141,7 +141,10 @@ struct NetworkViewTests {
             guard label != "silent" else { throw CancellationError() }
             return state.networkNames(labelled: label)
         }
-        let reconciler = DNSReconciler(shared, isolated: isolated, lookup: lookup) { "of-\($0).godwit" }
+        let folder = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString)
+        defer { try? FileManager.default.removeItem(at: folder) }
+        let scoped = ScopedNameServers(file: folder.path + "/scopes") { _, _ in InMemoryNameServer() }
+        let reconciler = DNSReconciler(shared, isolated: isolated, scoped: scoped, lookup: lookup) { "of-\($0).godwit" }
         try await reconciler.reconcile(cluster.plan(of: nodes[5]), #require(cluster.views[nodes[5]]))
         func resolve(_ name: String, at server: InMemoryNameServer) async -> [IPv4Address]? {
             await server.resolver?(name.split(separator: ".").map(String.init))?.compactMap(\.ipv4)

@@ -64,10 +64,16 @@ struct ViewedNetwork {
 
     /// Starts a job with its own address, which is isolated unless it is the administrator's.
     @discardableResult
-    mutating func start(_ name: String, of user: String, on number: Int) throws -> PlacedAddress {
+    mutating func start(
+        _ name: String,
+        of user: String,
+        on number: Int,
+        at address: IPv4Address? = nil
+    ) throws -> PlacedAddress {
         var specification = JobSpecification(name: name, kind: .batch, image: .rootFolder(path: "/r"))
         specification.command = ["true"]
         specification.network = JobSpecification.Network()
+        specification.network?.address = address
         if user != Self.admin.rawValue { specification.container.isIsolated = true }
         let id = JobID(rawValue: String((name + "aaaaaaaaaaaa").prefix(12)))
         let owner = UserID(rawValue: user)
@@ -75,6 +81,44 @@ struct ViewedNetwork {
         try apply(.job(.assign(job: id, node: Self.nodes[number], reason: "It fits.", time: .epoch)))
         try apply(.job(.begin(job: id, node: Self.nodes[number], time: .epoch)))
         return try #require(state.job(id)?.placedAddress)
+    }
+
+    /// Applies an isolated service without instances.
+    mutating func applyService(
+        _ name: String,
+        of user: String,
+        _ change: (inout ServiceSettings) -> Void = { _ in }
+    ) throws -> ServiceView {
+        var settings = ServiceSettings()
+        change(&settings)
+        var specification = JobSpecification(name: name, kind: .batch, image: .rootFolder(path: "/r"))
+        specification.command = ["true"]
+        specification.network = JobSpecification.Network()
+        specification.container.isIsolated = true
+        specification.checkpoint.recovery = .restart
+        specification.service = settings
+        let id = JobID(rawValue: String(("\(name)\(state.jobs.count)" + "aaaaaaaaaaaa").prefix(12)))
+        let owner = UserID(rawValue: user)
+        try apply(
+            .service(.applyService(Submission(id: id, specification: specification, submitter: owner, time: .epoch)))
+        )
+        return try #require(
+            state.services.first { $0.record.specification.name == name && $0.record.submitter == owner }
+        )
+    }
+
+    /// Starts an instance of a service's newest version, and reports it as ready.
+    mutating func addInstance(of id: JobID, on number: Int) throws -> PlacedAddress {
+        let status = try #require(state.service(id)).status
+        let index = status.lastInstance + 1
+        let job = id.child(index)
+        let first = Incarnation(rawValue: 1)
+        try apply(.service(.addInstance(service: id, index: index, version: status.target, node: nil, time: .epoch)))
+        try apply(.job(.assign(job: job, node: Self.nodes[number], reason: "It fits.", time: .epoch)))
+        try apply(.job(.begin(job: job, node: Self.nodes[number], time: .epoch)))
+        try apply(.job(.started(job: job, incarnation: first, time: .epoch)))
+        try apply(.service(.reportHealth(job: job, incarnation: first, health: .ready, time: .epoch)))
+        return try #require(state.job(job)?.placedAddress)
     }
 
     mutating func end(_ container: PlacedAddress) throws {

@@ -16,6 +16,18 @@ struct TCPTableTests {
         #expect(TCPTable.connectionCount(to: 8080, in: table, ignoring: [IPv4Address(rawValue: 0x0A01_0001)]) == 0)
     }
 
+    @Test func `Connections to any listening port are counted, unless they come from inside`() {
+        let table = """
+            0: 00000000:0050 00000000:0000 0A 0
+            1: 0700010A:0050 0100010A:D2F0 01 0
+            2: 0700010A:0050 0700010A:D2F1 01 0
+            3: 0200007F:0050 0100007F:D2F2 01 0
+            4: 0700010A:C350 0800010A:0050 01 0
+            """
+        #expect(TCPTable.connectionCount(to: nil, in: table, ignoring: []) == 1)
+        #expect(TCPTable.connectionCount(to: 80, in: table, ignoring: []) == 3)
+    }
+
     @Test func `Listeners on a loopback address are told apart`() {
         let table = """
             0: 00000000:0050 00000000:0000 0A 0

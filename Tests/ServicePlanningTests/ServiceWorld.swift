@@ -31,6 +31,10 @@ struct ServiceWorld {
     var hasTraffic = true
     /// The connections that each instance has from clients that use no proxy.
     var directConnections = 0
+    /// Whether clients connect to the service's stable address.
+    var usesAddress = false
+    /// Whether nodes leave a checkpoint open once they have begun it.
+    var stallsCheckpoints = false
     /// What each serving instance reports.
     var usage: InstanceUsage?
     var failsCheckpoints = false
@@ -197,6 +201,7 @@ struct ServiceWorld {
 
     private mutating func checkpoint(_ job: JobRecord, on node: NodeID) {
         must(.checkpoint(.beginCheckpoint(job: job.id, incarnation: job.incarnation, time: now)))
+        if stallsCheckpoints { return }
         if failsCheckpoints {
             let generation = job.lastGeneration.next
             return must(
@@ -246,6 +251,7 @@ struct ServiceWorld {
         traffic.waiting = hasTraffic && !service.instances.contains(where: isReachable) ? 1 : 0
         var report = ServiceReport()
         report.period = Self.tick
+        report.usedAddresses = usesAddress ? state.stableAddress(of: service).map { [$0] } : nil
         report.proxy = Self.proxies.contains(proxy) ? [service.record.id: traffic] : nil
         for job in service.instances where job.node == proxy && job.instance?.retirement != nil {
             report.usage[job.id, default: InstanceUsage()].connections = directConnections

@@ -364,7 +364,7 @@ install_for() {
     case $1 in
         --all | TriggerServers | TESPipelines | FunctionsOfOSCAR | FunctionSites | DatasetContent) "$python/triggers/install" ;;&
         --all | WorkspacePrograms) "$python/web/tools" install-workspaces ;;&
-        --all | ServerImages | ServiceState | DatabaseFaults) agents/packaging/prerequisites servers ;;&
+        --all | ServerImages | ServiceState | DatabaseFaults | StableAddresses) agents/packaging/prerequisites servers ;;&
         --all | ConvertedStacks | ImagePulls | ImagesAcrossUpgrade) agents/packaging/prerequisites registry ;;&
         --all | ProjectRuns | PythonLibrary) agents/packaging/prerequisites registry && integration/harness/python/with-harness python3 -B "$python/projects/digits.py" ;;&
         --all | ACMECertificates) agents/packaging/prerequisites acme ;;&

@@ -38,7 +38,7 @@ let scenarios: [any Scenario.Type] = [
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
     Delivery.self, GitSources.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
-    RouteOptions.self,
+    RouteOptions.self, StableAddresses.self, StableAddressCost.self,
     ServerImages.self, ServiceGuards.self, ImagePulls.self, ImagesAcrossUpgrade.self, ImageBuilds.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self, ServiceState.self, DatabaseFaults.self,
     Stacks.self,

@@ -4,6 +4,7 @@ from cluster import Cluster, reachable
 from datasets.stored_files import own_files
 from isolation.tenants import Job, enrol
 from isolation.volumes import owners
+from services.addresses import stable_address
 from services.calls import containers, warm
 from services.private_work import MARKER, expect_hidden
 from services.sidecars import sidecar_answers
@@ -19,4 +20,15 @@ def privacy(cluster: Cluster) -> None:
     expect_hidden(cluster, job.id, MARKER)
 
 
-CHECKS = (reachable, containers, warm, rolling, ordered_update, owners, own_files, sidecar_answers, privacy)
+CHECKS = (
+    reachable,
+    containers,
+    warm,
+    rolling,
+    stable_address,
+    ordered_update,
+    owners,
+    own_files,
+    sidecar_answers,
+    privacy,
+)
