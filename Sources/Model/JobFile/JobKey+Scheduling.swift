@@ -69,7 +69,7 @@ extension JobKey {
         )
         .help(
             "gives the container its own address, in the overlay network or on its node's bridge; `automatic` "
-                + "picks the lowest free address in the range of the node where the job first starts"
+                + "picks a free address in the range of the node where the job first starts"
         ),
     ]
 

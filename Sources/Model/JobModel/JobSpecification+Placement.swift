@@ -47,7 +47,7 @@ extension JobSpecification {
 
     /// A request for an IPv4 address that the job keeps until it ends, even if it changes nodes.
     package struct Network: Sendable, Codable, Equatable {
-        /// The requested address; nil takes the lowest free one in the range of the node where the job first starts.
+        /// The requested address; nil takes a free one in the range of the node where the job first starts.
         package var address: IPv4Address?
         /// The required prefix length of the subnet; nil accepts the node's.
         package var prefixLength: Int?
