@@ -29,7 +29,8 @@ package struct ServicePlanner: Sendable {
             let address = state.stableAddress(of: service)
             // Keep one instance of a service that no request could wake from zero instances. One without a port may
             // be a worker that nobody connects to.
-            if !hasRoutes, address == nil || service.settings.port == nil, service.settings.workspace == nil, case .range(0, let maximum) = service.bounds, maximum > 0,
+            if !hasRoutes, address == nil || service.settings.port == nil, service.settings.workspace == nil,
+                case .range(0, let maximum) = service.bounds, maximum > 0,
                 !called.contains(service.record.id)
             {
                 service.status.scaledTo = .range(minimum: 1, maximum: maximum)

@@ -37,7 +37,12 @@ extension ClusterState {
         stable.holdsConnections =
             !service.isRemoving && record.lock == nil && service.bounds != .range(minimum: 0, maximum: 0)
         stable.reportsUse = service.maySleep
-        var owner = PlacedAddress(address: address, node: NodeID(rawValue: ""), job: record.id, name: record.networkName)
+        var owner = PlacedAddress(
+            address: address,
+            node: NodeID(rawValue: ""),
+            job: record.id,
+            name: record.networkName
+        )
         owner.owner = record.submitter
         owner.account = record.shareAccount
         owner.isIsolated = record.specification.isIsolated

@@ -100,7 +100,9 @@ package struct LoadBalancer: Sendable, Equatable {
     /// Matches the packets of a translated connection, in both directions.
     private var isTranslated: String { "ct status dnat ct original ip daddr \(settings.stableAddresses)" }
 
-    /// Chooses an instance at random for each connection. An instance that calls its own service reaches itself.
+    /// Chooses an instance at random for each connection.
+    ///
+    /// An instance that calls its own service reaches itself.
     private var translationChains: [String] {
         let withPorts = "meta l4proto { tcp, udp } dnat ip to"
         let counts = Set(services.map(\.targets.count)).union(1...Self.usualTargetCount).subtracting([0])

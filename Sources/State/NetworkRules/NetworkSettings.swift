@@ -37,7 +37,9 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
     /// ``stableAddresses`` as networks, for sets that must not include ``gateway``.
     package var stableAddressPrefixes: [IPPrefix] {
         (stableAddressBlock.length + 1...31).map { length in
-            IPPrefix(IPv4Prefix(IPv4Address(rawValue: range.address.rawValue + (1 << UInt32(32 - length))), length: length))
+            IPPrefix(
+                IPv4Prefix(IPv4Address(rawValue: range.address.rawValue + (1 << UInt32(32 - length))), length: length)
+            )
         }
     }
 

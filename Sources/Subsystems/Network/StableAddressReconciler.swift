@@ -51,7 +51,8 @@ package actor StableAddressReconciler: NetworkReconciler {
         }
         mayHaveTable = true
         if let lastApplied { try await filter.replace(lastApplied.table) }
-        let released = waiting.take { address in plan.services.contains { $0.address == address && !$0.targets.isEmpty } }
+        let released = waiting.take { address in plan.services.contains { $0.address == address && !$0.targets.isEmpty }
+        }
         if !released.isEmpty { try await traffic.resend(released) }
     }
 

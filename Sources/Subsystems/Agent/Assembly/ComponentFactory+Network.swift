@@ -44,7 +44,8 @@ extension ComponentFactory {
             lookup: NameLookup(directory: base.directory, peers: dependencies.link),
             domain: dependencies.userDomain
         )
-        let stableAddresses = StableAddressReconciler(filter: dependencies.filter, traffic: dependencies.serviceTraffic) {
+        let stableAddresses = StableAddressReconciler(filter: dependencies.filter, traffic: dependencies.serviceTraffic)
+        {
             [uses = dependencies.addressUses] in uses.add($0)
         }
         let service = NetworkService(

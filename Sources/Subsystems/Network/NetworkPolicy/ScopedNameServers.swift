@@ -28,7 +28,8 @@ package actor ScopedNameServers {
     private let file: String
     private let makeServer: Factory
     private var entries: [NameScope: Entry] = [:]
-    private var lastPort = NetworkSettings.scopedDNSPorts.upperBound
+    /// Ports are taken in turn, because the firewall may still send containers to one that has just become free.
+    private var lastPort: UInt16 = 0
     private var failure: (error: any Error, until: ContinuousClock.Instant)?
 
     /// Adopts the servers that `file` lists.
@@ -41,6 +42,7 @@ package actor ScopedNameServers {
             let stack = fields[2].isEmpty ? nil : fields[2]
             let scope = NameScope(owner: UserID(rawValue: fields[3]), stack: stack, isIsolated: isIsolated)
             entries[scope] = Entry(port: port, server: makeServer(port, scope.upstreamPort))
+            lastPort = max(lastPort, port)
         }
     }
 

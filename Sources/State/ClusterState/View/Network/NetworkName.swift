@@ -118,7 +118,8 @@ extension ClusterState {
         let listed = Set(networkView.all { if case .name(let name) = $0 { name } else { nil } })
         return NetworkNameList(
             members: networkMembers,
-            jobs: listed.sorted { $0.address < $1.address } + names(of: activeJobs.filter { $0.address == nil }, and: [])
+            jobs: listed.sorted { $0.address < $1.address }
+                + names(of: activeJobs.filter { $0.address == nil }, and: [])
         )
     }
 
