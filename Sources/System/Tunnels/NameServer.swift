@@ -85,7 +85,7 @@ package actor Dnsmasq: NameServer {
         served = nil
     }
 
-    /// The lines of `--servers-file` that keep the server from asking others for the IPv6 address of a name without one.
+    /// The lines of `--servers-file` that keep the server from asking others for a name's missing IPv6 address.
     ///
     /// A name of one label is left out, since it would hide a top-level domain. `--domain-needed` covers those.
     static func localDomains(for hosts: String) -> String {
