@@ -90,7 +90,7 @@ struct BuildContext {
 
     /// Reads a small text file in any of the encodings that editors and shells write.
     ///
-    /// With `isVerbatim`, unusual spaces and lone carriage returns are kept, since commands and file names may have them.
+    /// With `isVerbatim`, unusual spaces and lone carriage returns are kept: commands and file names may have them.
     func text(
         of path: String,
         isVerbatim: Bool = false,
