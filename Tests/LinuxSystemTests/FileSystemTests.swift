@@ -100,6 +100,28 @@ import Testing
         #expect(try FileSystem.list(folder.path).isEmpty)
     }
 
+    @Test func `a tree becomes storable without losing a file`() throws {
+        try FileSystem.createFolder(folder("tree/caf%E9"))
+        let root = try OwnedDescriptor(opening: folder("tree"), O_RDONLY)
+        let number = root.rawValue
+        let latin = Array("caf".utf8CString.dropLast()) + [CChar(truncatingIfNeeded: 0xE9)]
+        let long = [CChar](repeating: CChar(truncatingIfNeeded: 0xFF), count: 250) + ".csv".utf8CString
+        let inner = latin + "/pipe".utf8CString
+        let failures = unsafe [
+            mkdirat(number, latin + [0], 0o700), mkfifoat(number, inner, 0o600), symlinkat("..", number, long),
+        ]
+        try #require(failures == [0, 0, 0])
+        let shortened = "F" + String(repeating: "%FF", count: 65) + ".csv"
+
+        let changes = StorableTree(changing: folder("tree"))
+        #expect(Set(changes.renamed) == ["_caf%E9", shortened])
+        #expect(changes.removed == ["_caf%E9/pipe"])
+        #expect(
+            try Set(FileSystem.tree(at: folder("tree")).map(\.path)) == ["", "/caf%E9", "/_caf%E9", "/\(shortened)"]
+        )
+        #expect(StorableTree(changing: folder("tree")).renamed.isEmpty)
+    }
+
     @Test func `creating refuses to replace`() throws {
         let file = try FileSystem.create(folder("f"), mode: 0o640)
         try file.write([1, 2])

@@ -29,10 +29,10 @@ extension AgentConnection {
             guard let known = job?.name ?? record?.name else {
                 throw RPCFailure(.notFound, "there is no job '\(name.prefix(100))'; see `godwit job list --all`")
             }
-            throw RPCFailure(
-                .notFound,
-                "job \(known) has no results: it wrote none, or had neither --fetch nor `output.dataset`"
-            )
+            // The job's own messages say whether its program has run, and where output that was not stored is.
+            let causes = [job?.outputWarning, job?.state == "completed" ? nil : job?.message].compactMap(\.self)
+            let cause = causes.first { !$0.isEmpty } ?? "It wrote none, or had neither --fetch nor `output.dataset`."
+            throw RPCFailure(.notFound, "job \(known) has no results. \(cause)")
         }
         return .with {
             $0.job = record.id
@@ -42,7 +42,8 @@ extension AgentConnection {
         }
     }
 
-    private func unlessNotFound<Value>(_ body: () async throws -> Value) async throws -> Value? {
+    /// Returns nil instead of throwing `notFound`.
+    func unlessNotFound<Value>(_ body: () async throws -> Value) async throws -> Value? {
         do { return try await body() } catch let failure as any AgentFailure where failure.rpcFailure.code == .notFound
         {
             return nil

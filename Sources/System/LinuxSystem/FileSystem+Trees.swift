@@ -86,7 +86,7 @@ extension FileSystem {
     }
 
     /// The entries of an open folder as C strings.
-    private static func rawNames(in folder: Int32, below root: String) throws(SystemError) -> [[CChar]] {
+    static func rawNames(in folder: Int32, below root: String) throws(SystemError) -> [[CChar]] {
         let copy = try retrying("list", root) { fcntl(folder, F_DUPFD_CLOEXEC, 0) }
         guard let stream = unsafe fdopendir(copy) else {
             defer { close(copy) }

@@ -134,6 +134,8 @@ package struct KeptOutputs: Sendable {
         let id = order.id
         let path = try folder(of: order.id)
         guard FileSystem.exists(path) else { throw RPCFailure(.notFound, "the output \(id) is not kept here") }
+        // Releases up to 0.5.0 kept output with names that are not UTF-8, which cannot be sent.
+        _ = await onThread { StorableTree(changing: path) }
         for entry in try await tryOnThread({ try FileSystem.tree(at: path) })
         where order.onlyPath.isEmpty || order.onlyPath == id + entry.path {
             var piece = WireKeptOutputPiece()

@@ -100,6 +100,23 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         staged = all
     }
 
+    /// Changes what would keep the collected files in `folder` from being stored, and warns of it.
+    ///
+    /// Otherwise one socket or one name in Latin-1 would cost the user all results.
+    package mutating func makeStorable(_ folder: String) {
+        let tree = StorableTree(changing: folder)
+        if let first = tree.renamed.first {
+            warnings.append(
+                "Names that are not UTF-8 are escaped, as in \(first.prefix(200)) (\(tree.renamed.count) in all)."
+            )
+        }
+        if let first = tree.removed.first {
+            warnings.append(
+                "Pipes and sockets are left out, such as \(first.prefix(200)) (\(tree.removed.count) in all)."
+            )
+        }
+    }
+
     /// Returns the sorted relative paths that match a glob pattern.
     ///
     /// It does not follow symlinks, and does not descend into a folder that itself matches.

@@ -14,6 +14,7 @@ DOCKERFILE = """
     RUN echo 40 > /answer && echo installed the answer
 """
 PROGRAM = "mkdir -p out/models; expr $(cat /answer) + ADDED > out/models/sum; ls -A; exit $1"
+ODD_FILES = "mkdir odd; echo kept > odd/$(printf 'caf\\351'); mkfifo odd/pipe"
 
 
 def project(cluster: Cluster) -> None:
@@ -34,6 +35,10 @@ def project(cluster: Cluster) -> None:
 
     folder.godwit("job", "fetch", "first", "earlier")
     expect_equal("the first job's result", folder.read("earlier/out/models/sum"), "41\n")
+
+    errors = folder.run("--fetch", "odd", "--", "sh", "-c", ODD_FILES)[1]
+    expect_equal("a result with a name in Latin-1, beside a pipe", folder.read("odd/caf%E9"), "kept\n")
+    expect("renamed, left out" in errors, f"no warning: {errors}")
 
 
 CHECKS = (project,)

@@ -17,7 +17,8 @@ extension SystemContainerHost {
         let mirrored = mirrorFolder(of: key, for: job)
         let container = id(key)
         return try await tryOnThread { [runtime] in
-            try mirrored?.copyOut(paths, withholding: secrets, to: target)
+            var plan =
+                try mirrored?.copyOut(paths, withholding: secrets, to: target)
                 ?? runtime.output(of: container).moveFiles(
                     paths,
                     prefix: job.specification.outputPrefix,
@@ -25,6 +26,8 @@ extension SystemContainerHost {
                     to: target,
                     staging: job.specification.files.stageOut
                 )
+            plan.makeStorable(target)
+            return plan
         }
     }
 
