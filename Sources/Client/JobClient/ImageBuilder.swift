@@ -48,6 +48,7 @@ final class ImageBuilder {
         let plan = try await RPCFailure.ofLocalFiles { try await self.plan(build) }
         var job = try await image(for: plan)
         if job == nil {
+            if let output { try await requireNoOtherData(in: output) }
             let origin = try await RPCFailure.ofLocalFiles(plan.origin)
             // Another submission's build may have ended during the upload.
             job = try await image(for: plan)
@@ -103,6 +104,16 @@ final class ImageBuilder {
                 $0.version = image.id
             }
         }
+    }
+
+    /// Refuses a data set of other files, whose readers would get the image as its newest version.
+    private func requireNoOtherData(in dataset: DatasetID) async throws {
+        let newest = try await submission.withConnection { agent in
+            try await agent.unlessNotFound { try await agent.call(.datasetShow, .with { $0.name = dataset.rawValue }) }?
+                .dataset.versions.first { $0.state == "valid" }
+        }
+        guard let newest, !newest.hasImage else { return }
+        throw RPCFailure(.conflict, "the data set \(newest.id) holds no image; choose another name for the image")
     }
 
     private func submit(_ build: ImageBuild, from origin: String, _ plan: Plan) async throws -> WireImageBuildJob {

@@ -58,6 +58,9 @@ def schedule(cluster: Cluster) -> None:
     for word in "aba":
         folder.godwit("image", "build", "timed", "--name", "named", "--target", "plain", "--build-arg", f"WORD={word}")
         expect_equal("the named image's text", folder.godwit("run", "dataset://named")[0], f"one {word}\n")
+    folder.godwit("dataset", "create", "tables", "timed")
+    errors = folder.godwit("image", "build", "timed", "--name", "tables", status=1)[1]
+    expect("holds no image" in errors, f"an image went into a data set of other files: {errors}")
 
 
 def service(cluster: Cluster) -> None:
