@@ -50,7 +50,11 @@ struct PythonProject {
         except ImportError:
             from pip._vendor import tomli as tomllib
         with open(sys.argv[1], encoding="utf-8") as file:
-            print("\\n".join(tomllib.loads(file.read())["project"].get("dependencies", [])))
+            try:
+                project = tomllib.loads(file.read()).get("project", {})
+            except tomllib.TOMLDecodeError as error:
+                sys.exit(f"pyproject.toml is not valid TOML: {error}")
+        print("\\n".join(project.get("dependencies", [])))
 
         """
 }

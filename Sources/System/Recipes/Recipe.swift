@@ -81,7 +81,7 @@ package struct Recipe: Sendable {
             readsAllFiles = generated.readsAllFiles
             files = generated.files
             let origins = generated.origins
-            summary = origins.isEmpty ? "no file that lists dependencies" : origins.joined(separator: " and ")
+            summary = origins.isEmpty ? "the base image alone" : origins.joined(separator: " and ")
             warnings = generated.warnings
         }
         // A test may read any file.
