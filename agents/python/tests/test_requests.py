@@ -40,6 +40,23 @@ class RequestTests(Case):
         with self.assertRaisesRegex(APIError, "too large"):
             Client(self.script(), "secret", retry_seconds=0).volume("home").put("a", bytes(1 << 25))
 
+    def test_a_stream_gives_its_last_event_or_its_problem(self) -> None:
+        streams = (
+            b':\n\ndata: {"version": 2}\n\n:\n\nevent: end\ndata: {}\n\n',
+            b'event: problem\ndata: {"detail": "full"}\n\n',
+        )
+        client = Client(self.script(*(reply(one, 200, "Content-Type: text/event-stream\r\n") for one in streams)), "a")
+        self.assertEqual(client.request("POST", "/volumes/home/save", {"dataset": "a"}), {"version": 2})
+        with self.assertRaisesRegex(APIError, "full"):
+            client.request("POST", "/volumes/home/save", {"dataset": "a"})
+
+    def test_a_file_keeps_its_name_in_a_folder_of_a_volume(self) -> None:
+        volume = Client(self.script({}), "secret").volume("home")
+        volume.put("inputs/", self.write({"a.csv": ""}) / "a.csv")
+        self.assertEqual(self.requests[0].path, "/volumes/home/files/inputs/a.csv")
+        with self.assertRaisesRegex(Error, "is a folder"):
+            volume.put("inputs/", b"")
+
     def test_a_redirect_is_not_followed(self) -> None:
         elsewhere = self.script({})
         client = Client(self.script(reply(b"", 302, f"Location: {elsewhere}/\r\n")), "secret")

@@ -8,6 +8,7 @@ import os
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from typing import NoReturn
 
 from . import __version__, _login, _run, _ssh
 from ._client import Client
@@ -16,6 +17,14 @@ from ._errors import APIError, Error, Unreachable, printable
 
 OPEN_STATES = "queued starting restoring running checkpointing migrating suspended stopping"
 EXIT_CODES = {401: 6, 403: 6, 404: 3, 502: 5, 503: 5, 504: 7}
+
+
+class _Parser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        # The server's messages may advise a command that this package lacks.
+        if message.startswith("argument COMMAND: invalid choice"):
+            message += ". The Linux CLI and the web page have the other commands"
+        super().error(message)
 
 
 def _client(options: argparse.Namespace) -> Client:
@@ -53,7 +62,7 @@ def _cancel(options: argparse.Namespace) -> None:
 
 
 def _parser() -> argparse.ArgumentParser:
-    top = argparse.ArgumentParser(
+    top: argparse.ArgumentParser = _Parser(
         prog="godwit",
         description="The commands of Godwit's Python package, which use the cluster's HTTP API.",
         epilog="The Linux CLI and the web page have all the others. See using/python.md in the manual.",

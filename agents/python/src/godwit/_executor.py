@@ -152,7 +152,12 @@ class Executor(concurrent.futures.Executor):
                     return None
         if summary["state"] != "completed":
             raise JobFailed(_explained(job, summary))
-        results = job.results()
+        try:
+            results = job.results()
+        except APIError as error:
+            if error.status != 404:
+                raise
+            raise JobFailed(f"job {job.name} exited before the function returned") from error
         outcome = results.read(path)
         # A user's versions are limited, and nobody reads this one again. If it stays, the cluster prunes it later.
         with contextlib.suppress(APIError):

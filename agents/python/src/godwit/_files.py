@@ -84,7 +84,11 @@ class Volume(_Store):
         super().__init__(connection, "volumes", name)
 
     def put(self, path: str, content: bytes | StrPath, *, replace: bool = False) -> None:
-        """Stores bytes or a local file."""
+        """Stores bytes or a local file. A path that ends with a slash is a folder, in which the file keeps its name."""
+        if not path or path.endswith("/"):
+            if isinstance(content, bytes):
+                raise Error(f"{path!r} is a folder; add a name for the file")
+            path += Path(content).name
         body = joined([part(content)])
         query = {"replace": replace, "executable": not isinstance(content, bytes) and is_executable(Path(content))}
         self._connection.json("PUT", f"{self._path}/files/{segment(path)}", body, **query)

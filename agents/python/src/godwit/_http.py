@@ -1,6 +1,7 @@
 """Requests to godwit-web, with retries."""
 
 import contextlib
+import functools
 import http.client
 import ipaddress
 import json
@@ -155,6 +156,12 @@ class Connection:
 
     def json_once(self, verb: str, path: str, body: Body | JSON | None = None, key: str = "", /, **query: Any) -> JSON:
         with self._open(verb, path, body, key, query) as response, self._network():
+            kind = response.headers.get_content_type()
+            # Slow operations answer with a stream, to keep the connection alive. Its last event is the result.
+            if kind == "text/event-stream":
+                return functools.reduce(lambda last, event: event or last, self._read_events(response), JSON())
+            if kind in ("application/zip", "application/x-tar", "application/octet-stream"):
+                raise Error(f"{path} answers with a file, and not with JSON")
             return self._parsed(response.read())
 
     def download(self, path: str, receive: Callable[[Read], T], /, **query: Any) -> T:
@@ -181,20 +188,23 @@ class Connection:
 
     def _events(self, path: str, query: JSON) -> Generator[JSON, None, None]:
         with self._open("GET", path, None, "", query) as response, self._network():
-            name = b""
-            for line in response:
-                if not line.endswith(b"\n"):
-                    break
-                if line.startswith(b"event:"):
-                    name = line[6:].strip()
-                elif line.startswith(b":"):
-                    yield {}
-                elif line.startswith(b"data:"):
-                    if name == b"end":
-                        return
-                    if name == b"problem":
-                        raise APIError(self._parsed(line[5:]))
-                    yield self._parsed(line[5:])
+            yield from self._read_events(response)
+
+    def _read_events(self, response: http.client.HTTPResponse) -> Iterator[JSON]:
+        name = b""
+        for line in response:
+            if not line.endswith(b"\n"):
+                break
+            if line.startswith(b"event:"):
+                name = line[6:].strip()
+            elif line.startswith(b":"):
+                yield {}
+            elif line.startswith(b"data:"):
+                if name == b"end":
+                    return
+                if name == b"problem":
+                    raise APIError(self._parsed(line[5:]))
+                yield self._parsed(line[5:])
         raise Unreachable(f"the connection to {self.url} was lost")
 
     def _open(self, verb: str, path: str, body: Body | JSON | None, key: str, query: JSON) -> http.client.HTTPResponse:
