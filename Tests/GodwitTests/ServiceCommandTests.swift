@@ -53,6 +53,19 @@ struct ServiceCommandTests {
         #expect(agent.requests(WireServiceApplyRequest.self).map(\.stack) == ["blue"])
     }
 
+    @Test func `A protected route is marked, and a wait fails while an ingress node has not confirmed it`() async {
+        var service = Self.service("running", target: 2)
+        service.routes = ["https://a.test/", "tcp:7"]
+        service.protections = ["https://a.test/": "login"]
+        service.protectionWarning = "the ingress node b has not confirmed it"
+        service.isSettled = false
+        let run = await apply(endingAs: service)
+        #expect(run.status == .failure && run.diagnostics.contains("is running, but the ingress node b"))
+        let agent = ScriptedAgent().answer(WireServiceReply.with { $0.service = service })
+        let shown = await execute("service", "show", "shop", agent: agent)
+        #expect(shown.output.contains("https://a.test/ (login), tcp:7"))
+    }
+
     @Test func `A removal is over when the service is gone`() async {
         let agent = ScriptedAgent().answer(WireServiceReply.with { $0.service = Self.service("removing", target: 2) })
             .fail(nil, nil, CommandFailure(.notFound, "there is no service"))

@@ -184,6 +184,18 @@ package nonisolated struct WireService: @unchecked Sendable {
     set {_uniqueStorage()._ingressNodes = newValue}
   }
 
+  /// "login", "allow" or "login, allow" for each of `routes` that has one
+  package var protections: Dictionary<String,String> {
+    get {_storage._protections}
+    set {_uniqueStorage()._protections = newValue}
+  }
+
+  /// set while an ingress node has not confirmed them; left out of lists
+  package var protectionWarning: String {
+    get {_storage._protectionWarning}
+    set {_uniqueStorage()._protectionWarning = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated struct Instance: Sendable {
@@ -588,6 +600,37 @@ package nonisolated struct WireRouteLoginReply: Sendable {
   package init() {}
 }
 
+package nonisolated struct WireIngressStatusRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// one for each protected route that the caller asks about
+  package var protections: [String] = []
+
+  package var lineage: UInt64 = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireIngressStatusReply: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// on which the proxy serves HTTP and HTTPS
+  package var ownPorts: [UInt32] = []
+
+  /// the proxy has loaded all those protections
+  package var isApplied: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
 package nonisolated struct WireRouteSession: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -698,7 +741,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Service"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}message\0\u{1}desired\0\u{1}ready\0\u{1}minimum\0\u{1}maximum\0\u{3}every_node\0\u{3}target_version\0\u{3}stable_version\0\u{3}guarantee_vcpus\0\u{1}routes\0\u{3}is_settled\0\u{3}scaling_limit\0\u{1}instances\0\u{1}versions\0\u{1}load\0\u{1}delivery\0\u{1}stack\0\u{3}is_stack\0\u{1}services\0\u{1}steps\0\u{2}\u{6}address\0\u{4}\u{a}ingress_nodes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}message\0\u{1}desired\0\u{1}ready\0\u{1}minimum\0\u{1}maximum\0\u{3}every_node\0\u{3}target_version\0\u{3}stable_version\0\u{3}guarantee_vcpus\0\u{1}routes\0\u{3}is_settled\0\u{3}scaling_limit\0\u{1}instances\0\u{1}versions\0\u{1}load\0\u{1}delivery\0\u{1}stack\0\u{3}is_stack\0\u{1}services\0\u{1}steps\0\u{2}\u{6}address\0\u{4}\u{a}ingress_nodes\0\u{1}protections\0\u{3}protection_warning\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -727,6 +770,8 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
     var _steps: [WireService.Step] = []
     var _address: String = String()
     var _ingressNodes: [String] = []
+    var _protections: Dictionary<String,String> = [:]
+    var _protectionWarning: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -763,6 +808,8 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
       _steps = source._steps
       _address = source._address
       _ingressNodes = source._ingressNodes
+      _protections = source._protections
+      _protectionWarning = source._protectionWarning
     }
   }
 
@@ -807,6 +854,8 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
         case 24: try { try decoder.decodeRepeatedMessageField(value: &_storage._steps) }()
         case 30: try { try decoder.decodeSingularStringField(value: &_storage._address) }()
         case 40: try { try decoder.decodeRepeatedStringField(value: &_storage._ingressNodes) }()
+        case 41: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &_storage._protections) }()
+        case 42: try { try decoder.decodeSingularStringField(value: &_storage._protectionWarning) }()
         default: break
         }
       }
@@ -897,6 +946,12 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
       if !_storage._ingressNodes.isEmpty {
         try visitor.visitRepeatedStringField(value: _storage._ingressNodes, fieldNumber: 40)
       }
+      if !_storage._protections.isEmpty {
+        try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: _storage._protections, fieldNumber: 41)
+      }
+      if !_storage._protectionWarning.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._protectionWarning, fieldNumber: 42)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -932,6 +987,8 @@ nonisolated extension WireService: SwiftProtobuf.Message, SwiftProtobuf._Message
         if _storage._steps != rhs_storage._steps {return false}
         if _storage._address != rhs_storage._address {return false}
         if _storage._ingressNodes != rhs_storage._ingressNodes {return false}
+        if _storage._protections != rhs_storage._protections {return false}
+        if _storage._protectionWarning != rhs_storage._protectionWarning {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -1710,6 +1767,76 @@ nonisolated extension WireRouteLoginReply: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.user != rhs.user {return false}
     if lhs.owner != rhs.owner {return false}
     if lhs.paths != rhs.paths {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireIngressStatusRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".IngressStatusRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}protections\0\u{1}lineage\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedStringField(value: &self.protections) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.lineage) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.protections.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.protections, fieldNumber: 1)
+    }
+    if self.lineage != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lineage, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireIngressStatusRequest, rhs: WireIngressStatusRequest) -> Bool {
+    if lhs.protections != rhs.protections {return false}
+    if lhs.lineage != rhs.lineage {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireIngressStatusReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".IngressStatusReply"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}own_ports\0\u{3}is_applied\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedUInt32Field(value: &self.ownPorts) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.isApplied) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.ownPorts.isEmpty {
+      try visitor.visitPackedUInt32Field(value: self.ownPorts, fieldNumber: 1)
+    }
+    if self.isApplied != false {
+      try visitor.visitSingularBoolField(value: self.isApplied, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireIngressStatusReply, rhs: WireIngressStatusReply) -> Bool {
+    if lhs.ownPorts != rhs.ownPorts {return false}
+    if lhs.isApplied != rhs.isApplied {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

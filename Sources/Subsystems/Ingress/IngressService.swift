@@ -12,6 +12,8 @@ import Synchronization
 package actor IngressService: Service, ProxyTrafficSource {
     package nonisolated let reportRequests: AsyncStream<Void>
     package nonisolated let proxy: ProxyProcess
+    /// The ports on which the proxy serves HTTP and HTTPS.
+    package nonisolated let ownPorts: [Int]
 
     private let node: NodeID
     private let isEnabled: Bool
@@ -22,6 +24,8 @@ package actor IngressService: Service, ProxyTrafficSource {
     private let signals: Signals
     /// The configuration that was last sent to the proxy, or is being sent now.
     private var configuration = ProxyConfiguration()
+    /// The protections of the routes that the proxy is known to have loaded.
+    private var loadedProtections: Set<String> = []
     private var problemLines: [String] = []
     /// The host names whose certificates the proxy refuses.
     private var refusedHosts: [String] = []
@@ -51,6 +55,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         self.hub = hub
         self.logger = logger
         isEnabled = settings.isEnabled
+        ownPorts = [settings.httpPort, settings.httpsPort].filter { $0 != 0 }
         certificates = RouteCertificates(isEnabled: settings.httpsPort != 0, now: now, fetch: fetch)
         let signals = Signals()
         self.signals = signals
@@ -88,6 +93,9 @@ package actor IngressService: Service, ProxyTrafficSource {
 
     /// Stops the proxy; called when the node has left the cluster.
     package func remove() async { await proxy.stop() }
+
+    /// Whether the proxy enforces all of these, which `ServiceRoute.protection(in:)` gives.
+    package func hasLoaded(_ protections: [String]) -> Bool { loadedProtections.isSuperset(of: protections) }
 
     package func takeTraffic() async -> [JobID: ProxyTraffic]? {
         guard isEnabled else { return nil }
@@ -161,7 +169,11 @@ package actor IngressService: Service, ProxyTrafficSource {
             timer?.cancel()
             configuration = newConfiguration
             isRetryDue = false
+            let protections = Set(services.flatMap { one in one.routes.compactMap { $0.protection(in: one.id) } })
+            // During a reload, and after one that has failed, the proxy may have either configuration.
+            loadedProtections.formIntersection(protections)
             let result = await proxy.apply(newConfiguration)
+            if result.isLoaded { loadedProtections = protections }
             for problem in result.problems where !problemLines.contains(problem) {
                 logger.error("ingress.problem", metadata: ["reason": "\(problem)"])
             }

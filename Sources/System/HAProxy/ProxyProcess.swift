@@ -25,6 +25,8 @@ package actor ProxyProcess {
         package var refusedHosts: [String] = []
         /// False if the caller should apply the configuration again.
         package var isFullyApplied = true
+        /// Whether the proxy has the configuration's routes and policies, even if a port or a server is missing.
+        package var isLoaded = false
     }
 
     private let settings: ProxySettings
@@ -79,6 +81,7 @@ package actor ProxyProcess {
             }
             guard let master else { return outcome }
             watch(master)
+            outcome.isLoaded = loadedStructure == configuration.structure
             // Update the servers even after a failed reload, so that the old worker stops using removed servers.
             let isDone = try await tryOnThread { [sockets, configuration] in
                 let commands = configuration.commands(from: try sockets.servers())

@@ -83,6 +83,15 @@ package enum ServiceRoute: Sendable, Equatable {
         case .tcp(let port, _, _): "port \(port)"
         }
     }
+
+    /// A text by which agents compare what a proxy enforces for this route of a service; nil if the route is open.
+    ///
+    /// It lacks the names in a login, because the proxy asks its agent about those.
+    package func protection(in service: JobID) -> String? {
+        guard options.isProtected else { return nil }
+        let rules = (options.login == nil ? [] : ["login"]) + (options.allowed ?? []).map { "\($0)" }
+        return "\(service) \(claim) \(rules.joined(separator: " "))"
+    }
 }
 
 extension ServiceRoute: Codable {

@@ -16,6 +16,9 @@ struct ServiceWait: ParsableArguments {
     )
     var wait = false
 
+    /// How often, a second apart, the ingress nodes are asked to confirm the protection of a route.
+    private static let confirmationLimit = 10
+
     /// Sends a change, waits if that was asked for, and prints the service.
     func send(
         _ change: WireServiceChangeRequest.OneOf_Change,
@@ -33,6 +36,8 @@ struct ServiceWait: ParsableArguments {
             let before = reply.service
             reply.service = try await waitForChange(before, since: context.now(), options: options, in: context)
             if before.state != "removing" { failure = Self.failure(of: reply.service, version: before.targetVersion) }
+        } else if !reply.service.protectionWarning.isEmpty {
+            context.diagnostics.write("godwit: warning: \(oneLine(reply.service.protectionWarning))\n")
         }
         try options.print(reply, in: context) { failure == nil ? [$0.serviceLine(reply.service)] : [] }
         if let failure { throw failure }
@@ -54,6 +59,7 @@ struct ServiceWait: ParsableArguments {
         let version = version ?? first.targetVersion
         var attempts = 0
         var reportedMessages = Set<String>()
+        var unconfirmedCount = 0
         func isFinished() -> Bool {
             first.state != "removing"
                 && (service.isSettled && service.targetVersion == version
@@ -66,6 +72,11 @@ struct ServiceWait: ParsableArguments {
                     let detail = service.message.isEmpty ? "" : " (\(withoutFinalPeriod(service.message)))"
                     throw CommandFailure(.timedOut, "\(first.noun) \(first.name) is still \(service.state)\(detail)")
                 }
+                unconfirmedCount = service.protectionWarning.isEmpty ? 0 : unconfirmedCount + 1
+                guard unconfirmedCount <= Self.confirmationLimit else {
+                    let subject = "\(first.noun) \(first.name) is \(service.state)"
+                    throw CommandFailure(.failure, "\(subject), but \(service.protectionWarning)")
+                }
                 // Report the reason for a delay only after a few seconds.
                 for message in [service.message] + (service.delivery.isAwaited ? service.delivery.notes : [])
                 where waitedSeconds > 5 && !message.isEmpty && reportedMessages.count < 100 {
@@ -73,7 +84,8 @@ struct ServiceWait: ParsableArguments {
                         context.diagnostics.write("godwit: \(oneLine(message))\n")
                     }
                 }
-                try await context.sleep(attempts > 0 ? .seconds(1) : .milliseconds(waitedSeconds < 10 ? 100 : 500))
+                let isRetry = attempts > 0 || unconfirmedCount > 0
+                try await context.sleep(isRetry ? .seconds(1) : .milliseconds(waitedSeconds < 10 ? 100 : 500))
                 do {
                     service = try await options.service(first.id, in: context).service
                     attempts = 0

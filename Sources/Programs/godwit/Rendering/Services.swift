@@ -10,6 +10,11 @@ extension WireService {
     ///
     /// A paused service with no stable version is shown as "failing", because its instances keep restarting.
     fileprivate var stateText: String { state == "paused" && stableVersion == 0 ? "failing" : state }
+
+    /// The routes, each with the keys that protect it.
+    fileprivate var routesText: String {
+        routes.map { route in protections[route].map { "\(route) (\($0))" } ?? route }.joined(separator: ", ")
+    }
 }
 
 extension Presentation {
@@ -58,7 +63,7 @@ extension Presentation {
             [
                 .init(service.name, .strong), .init(service.stateText, tone(of: service)),
                 .init("\(service.ready)/\(service.desired)"), .init(bounds(service)), .init(version(service)),
-                .init(service.user), .init(service.routes.joined(separator: ", ")),
+                .init(service.user), .init(service.routesText),
             ]
         }
         return table.lines(self)
@@ -118,7 +123,7 @@ extension Presentation {
         if service.guaranteeVcpus > 0 { fields.add("guarantee", "\(vcpus(service.guaranteeVcpus)) vCPUs each") }
         fields.add("scaling", limit(service), .warning)
         fields.add("address", service.address)
-        fields.add("routes", service.routes.joined(separator: ", "))
+        fields.add("routes", service.routesText)
         if service.hasLoad { fields.add("load", load(service.load)) }
         fields.add("user", service.user)
         fields.add("id", service.id)

@@ -1,4 +1,5 @@
 import Ingress
+import IngressAccess
 import Monitoring
 import SubsystemCore
 import Certificates
@@ -103,6 +104,7 @@ struct Assembly: Sendable {
             hub: base.hub
         )
         let acme = parts.acme()
+        let ingressInquiry = IngressInquiry(node: base.node, ingress: ingress, link: dependencies.link)
         let auditor = RequestAuditor(node: base.node, replica: base.replica, logger: base.logger, now: base.now)
         let coreSubsystems: [Subsystem?] = [
             // Services come before jobs, so that a service instance that wakes from sleep is placed in the same
@@ -180,12 +182,14 @@ struct Assembly: Sendable {
             parts.containerListeners(),
             ingress.map(Subsystem.ingress),
             parts.ingressAccess(ingress),
+            .ingressStatus(ingressInquiry),
             .monitoring(base.registry, replica: base.replica),
             .nodeLogs(base.recentLines, of: base.node, replica: base.replica),
         ]
         var serviceSources = ServiceHandlerDependencies()
         serviceSources.load = { await serviceLoads.current }
         serviceSources.recordActivity = { await serviceLoads.recordActivity(of: $0) }
+        serviceSources.askIngress = { await ingressInquiry.ask($0, $1) }
         serviceSources.acmePlan = { acme.plan }
         serviceSources.pinImage = { try await files.pinned($0, for: $1, of: $2) }
         serviceSources.listBranch = { try await triggers.commit(of: $0, for: $1) }

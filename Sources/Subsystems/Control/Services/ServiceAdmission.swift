@@ -50,6 +50,9 @@ struct ServiceAdmission {
         if let existing, !existing.isRemoving {
             try Self.requireSameStorage(in: file, as: existing.record.specification)
         }
+        // This comes first, so that nobody is told to ask an administrator for a port that cannot be served.
+        var file = file
+        var remarks = try await handler.ingressChecks(in: state).admit(&file, replacing: existing)
         try handler.requireAllowedRoutes(file.service?.routes ?? [], of: owner, call, state)
         var entry: AdmissionChain.Entry = isPlan ? .plan : .submission
         if file.stack != nil { entry.stateWithVolumes = state }
@@ -58,7 +61,7 @@ struct ServiceAdmission {
             entry,
             call
         )
-        var remarks = try await handler.certificateChecks(in: state).admit(specification.service, of: owner)
+        remarks += try await handler.certificateChecks(in: state).admit(specification.service, of: owner)
         remarks += try await handler.deliveries.builds.check(
             specification,
             replacing: existing?.record,
@@ -160,7 +163,6 @@ struct ServiceAdmission {
             within: specification.allowedSites
         )
         return (size.isEmpty ? [] : [size]) + (ingress.map { [$0] } ?? [])
-            + ClusterState.portWarnings(about: specification.service?.routes ?? [])
             + state.protectionWarnings(about: specification, at: submitHandler.now())
     }
 

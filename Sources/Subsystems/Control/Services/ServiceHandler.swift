@@ -1,6 +1,6 @@
 package import Certificates
 package import ClusterState
-import ControlMessages
+package import ControlMessages
 import JobFile
 package import JobModel
 import Methods
@@ -15,7 +15,11 @@ import Transport
 package struct ServiceHandlerDependencies: Sendable {
     /// Finds the commit that a git source names, with the rights of a build job.
     package typealias BranchLister = @Sendable (GitSource, JobRecord) async throws -> String
+    /// Asks an ingress node about its proxy; returns nil if it does not answer.
+    package typealias IngressAsker = @Sendable (NodeID, WireIngressStatusRequest) async -> WireIngressStatusReply?
 
+    /// Finds out what the proxies have loaded.
+    package var askIngress: IngressAsker = { _, _ in nil }
     /// Lists the branches that services and functions follow.
     package var listBranch: BranchLister = { _, _ in throw RPCFailure(.conflict, "this agent lists no branches") }
     /// The request load that the nodes have reported; nil unless this agent is the leader.
@@ -45,9 +49,11 @@ struct ServiceHandler: Sendable {
 
     var routes: [Route] {
         [
-            Route(.serviceApply) { try await apply($0, $1, isPlan: false) },
+            Route(.serviceApply) { try await confirmed(apply($0, $1, isPlan: false)) },
             Route(.servicePlan) { try await apply($0, $1, isPlan: true) },
-            Route(.serviceList, list), Route(.serviceShow, show), Route(.serviceChange, change),
+            Route(.serviceList, list),
+            Route(.serviceShow) { try await confirmed(show($0, $1)) },
+            Route(.serviceChange) { try await confirmed(change($0, $1)) },
             Route(.serviceNotify, notify),
         ] + WorkspaceHandler(services: self).routes
     }
@@ -133,6 +139,25 @@ struct ServiceHandler: Sendable {
             state: state,
             now: submitHandler.now()
         )
+    }
+
+    func ingressChecks(in state: ClusterState) -> IngressChecks {
+        IngressChecks(ask: dependencies.askIngress, state: state)
+    }
+
+    private func confirmed(_ reply: WireServiceReply) async -> WireServiceReply {
+        var reply = reply
+        reply.service = await ingressChecks(in: replica.state).confirmed(reply.service)
+        return reply
+    }
+
+    private func confirmed(_ reply: WireServiceApplyReply) async -> WireServiceApplyReply {
+        var reply = reply
+        reply.service = await ingressChecks(in: replica.state).confirmed(reply.service)
+        let warning = reply.service.protectionWarning
+        let given = reply.warnings + reply.parts.flatMap(\.warnings)
+        if !warning.isEmpty, !given.contains(where: { $0.hasSuffix(warning) }) { reply.warnings.append(warning) }
+        return reply
     }
 
     // MARK: Reading

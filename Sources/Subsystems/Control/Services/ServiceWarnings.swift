@@ -9,15 +9,6 @@ extension ClusterState {
         nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
     }
 
-    /// Warns about TCP routes on the usual ports of the proxy itself; only each ingress node knows its own.
-    static func portWarnings(about routes: [ServiceRoute]) -> [String] {
-        routes.compactMap { route in
-            guard case .tcp(let port, _, _) = route, [80, 443].contains(port) else { return nil }
-            return "an ingress node that uses port \(port) for HTTP or HTTPS cannot serve the TCP route on that port; "
-                + "give the route a `host` instead, or another port"
-        }
-    }
-
     /// Warns about the gaps in the protection of a service's routes.
     func protectionWarnings(about specification: JobSpecification, at time: Timestamp) -> [String] {
         let options = specification.service?.routes.map(\.options).filter(\.isProtected) ?? []
@@ -38,14 +29,6 @@ extension ClusterState {
             warnings.append(
                 "the service is not isolated, so other users' jobs can connect to its instances without passing "
                     + "`login` or `allow`; an administrator can block that with `godwit site firewall`"
-            )
-        }
-        if !options.isEmpty,
-            let lost = ingressNodes(within: specification.allowedSites).first(where: { $0.state == .lost })
-        {
-            warnings.append(
-                "the ingress node \(lost.node) is lost; if its HAProxy still runs, it keeps the routes that it had, "
-                    + "without this `login` or `allow`. Ask an administrator to start its agent or to stop that HAProxy"
             )
         }
         return warnings

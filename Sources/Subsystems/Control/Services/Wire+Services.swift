@@ -30,12 +30,16 @@ extension ServiceView {
         wire.stableVersion = UInt32(clamping: status.stable ?? 0)
         wire.guaranteeVcpus = status.guarantee.rawValue
         wire.scalingLimit = status.limit?.rawValue ?? ""
-        wire.routes = settings.routes.map { route in
-            switch route {
-            case .http(let host, let path, let certificate, _):
-                "\(certificate == nil ? "http" : "https")://\(host)\(path)"
-            case .tcp(let port, _, _): "tcp:\(port)"
-            }
+        for route in servedRoutes {
+            let text =
+                switch route {
+                case .http(let host, let path, let certificate, _):
+                    "\(certificate == nil ? "http" : "https")://\(host)\(path)"
+                case .tcp(let port, _, _): "tcp:\(port)"
+                }
+            wire.routes.append(text)
+            let keys = (route.options.login == nil ? [] : ["login"]) + (route.options.allowed == nil ? [] : ["allow"])
+            if !keys.isEmpty { wire.protections[text] = keys.joined(separator: ", ") }
         }
         return wire
     }

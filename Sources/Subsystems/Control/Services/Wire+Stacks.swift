@@ -21,6 +21,7 @@ extension StackView {
         wire.targetVersion = UInt32(clamping: status.target)
         wire.stableVersion = UInt32(clamping: status.stable ?? 0)
         wire.routes = members.flatMap(\.routes)
+        wire.protections = members.reduce(into: [:]) { $0.merge($1.protections) { first, _ in first } }
         return wire
     }
 
