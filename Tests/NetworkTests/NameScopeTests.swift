@@ -84,8 +84,8 @@ struct NameScopeTests {
         #expect(try await ports(starting: scopes.reversed()) == first)
     }
 
-    @Test func `Only dotted names without an IPv6 address become local domains`() {
+    @Test func `Only dotted names without an IPv6 address are local, and the names below them are not`() {
         let hosts = "10.0.0.1 app app.godwit\n10.0.0.2 job.godwit\nfd00::2 job.godwit\n"
-        #expect(Dnsmasq.localDomains(for: hosts) == "server=/app.godwit/\n")
+        #expect(Dnsmasq.localDomains(for: hosts) == "server=/app.godwit/\nserver=/*.app.godwit/#\n")
     }
 }

@@ -87,12 +87,13 @@ package actor Dnsmasq: NameServer {
 
     /// The lines of `--servers-file` that keep the server from asking others for a name's missing IPv6 address.
     ///
-    /// A name of one label is left out, since it would hide a top-level domain. `--domain-needed` covers those.
+    /// Each name gets a second line that still passes on the names below it: the service `web` of a stack `app` must
+    /// not hide `example.web.app`. `--domain-needed` covers the names of one label.
     static func localDomains(for hosts: String) -> String {
         let lines = hosts.split(separator: "\n").map { $0.split(separator: " ") }
         let withIPv6 = Set(lines.filter { $0.first?.contains(":") == true }.joined())
         let names = Set(lines.flatMap { $0.dropFirst() }).subtracting(withIPv6).filter { $0.contains(".") }
-        return names.sorted().map { "server=/\($0)/\n" }.joined()
+        return names.sorted().map { "server=/\($0)/\nserver=/*.\($0)/#\n" }.joined()
     }
 
     /// Writes a file that only the server's user can read, because the names of jobs are private.
