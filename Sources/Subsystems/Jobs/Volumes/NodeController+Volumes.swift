@@ -90,7 +90,8 @@ extension NodeController {
         var mounts: [(container: ContainerID, target: String)] = []
         for key in writers(of: id).compactMap({ $0.container?.key }) {
             let own = state.job(key.job)?.specification.volumes.filter { $0.name == id.name } ?? []
-            mounts += own.map { (host.id(key), $0.target) }
+            let main = host.id(key)
+            for mount in own { mounts.append((mount.container.map(main.extra) ?? main, mount.target)) }
         }
         return await host.runtime.deletedBytes(in: mounts)
     }

@@ -39,8 +39,10 @@ extension ContainerRuntime {
         await onThread { [self] in
             var deleted = DeletedFiles()
             for (id, target) in mounts {
+                // In the job's other containers the target is no mount point, but a path that they control.
+                let own: (any ProcessGroup)? = target.isEmpty ? nil : mainCgroup(of: id)
                 guard let container = try? folder(of: id), let specification = try? container.readSpecification(),
-                    let processes = try? group(of: id).processes()
+                    let processes = try? (own ?? group(of: id)).processes()
                 else { continue }
                 if !specification.nestsContainers {
                     deleted.add(heldBy: processes, in: target)
