@@ -9,7 +9,9 @@ package struct ConnectionEnds: Sendable, Hashable {
 
     package var source: IPv4Address
     package var destination: IPv4Address
+    /// The port of the sender, in host byte order.
     package var sourcePort: UInt16
+    /// The port of the receiver, in host byte order.
     package var destinationPort: UInt16
 
     package init(from source: IPv4Address, _ sourcePort: UInt16, to destination: IPv4Address, _ destinationPort: UInt16)
@@ -74,6 +76,7 @@ package struct ConnectionTable {
 
     private let socket: NetlinkSocket
 
+    /// Opens a netlink socket; its requests need CAP_NET_ADMIN.
     package init() throws(SystemError) { socket = try NetlinkSocket(.netfilter) }
 
     /// The TCP connection that has these ends in either direction; nil unless it is translated.

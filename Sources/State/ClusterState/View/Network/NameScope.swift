@@ -8,6 +8,7 @@ package struct NameScope: Sendable, Hashable {
     private static let kubernetesServer = "kube-dns.kube-system.svc.cluster.local"
 
     package let owner: UserID
+    /// The name of the stack; nil outside any stack.
     package let stack: String?
     /// Whether other names come from the server for isolated containers.
     package let isIsolated: Bool
