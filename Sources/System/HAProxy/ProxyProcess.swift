@@ -26,7 +26,7 @@ package actor ProxyProcess {
         /// False if the caller should apply the configuration again.
         package var isFullyApplied = true
         /// Whether the proxy has the configuration's routes and policies, even if a port or a server is missing.
-        package var isLoaded = false
+        package var isLoaded = true
     }
 
     private let settings: ProxySettings
@@ -64,7 +64,7 @@ package actor ProxyProcess {
     /// Makes the proxy serve a configuration: servers change at run time, and anything else by a reload.
     package func apply(_ desired: ProxyConfiguration) async -> Outcome {
         var configuration = desired.sanitized
-        var outcome = Outcome()
+        var outcome = Outcome(isLoaded: false)
         do {
             try prepare()
             outcome.refusedHosts = try await dropUnusableCertificates(&configuration)
