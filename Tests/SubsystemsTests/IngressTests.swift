@@ -87,6 +87,32 @@ struct IngressTests {
         #expect(pools.map { $0.servers.map(\.port) } == [[1000, 2000], [3000]])
     }
 
+    @Test func `No route of a new version leads around the protection of an old instance`() {
+        var options = ServiceRoute.Options()
+        options.login = .init(users: [UserID(rawValue: "u")])
+        var target = ServiceSettings()
+        target.port = 8080
+        var earlier = target
+        let page = ServiceRoute.http(host: "a.org", path: "/", certificate: .cluster)
+        earlier.routes = [page, .http(host: "a.org", path: "/admin", certificate: .cluster, options: options)]
+        target.routes = [page, .http(host: "b.org", path: "/", certificate: nil)]
+        var old = instance("old", .running, isReady: true)
+        old.specification.service = earlier
+        var new = instance("new", .running, isReady: true)
+        new.specification.service = target
+        let view = ServiceView(
+            record: record("shop"),
+            settings: target,
+            status: ServiceStatus(),
+            instances: [old, new]
+        )
+        let proxy = ProxyConfiguration([ServiceEndpoints(view, secrets: SecretTable())], certificates: [:])
+        let pools = proxy.routes.map { route in proxy.pools.first { $0.variant == route.variant } }
+        #expect(proxy.routes.map { $0.host + $0.path } == ["a.org/", "b.org/", "a.org/admin"])
+        #expect(pools.map { $0?.servers.map(\.name) } == [["old", "new"], ["new"], ["old", "new"]])
+        #expect(pools.map { $0?.policy.needsLogin } == [false, false, true])
+    }
+
     @Test(arguments: [(Migration.Phase.preparing, true), (.prepared, false), (.handedOver, false), (.running, true)])
     func `Requests wait while a migration freezes an instance`(phase: Migration.Phase, isEnabled: Bool) {
         var moving = instance("x", .migrating, isReady: true)

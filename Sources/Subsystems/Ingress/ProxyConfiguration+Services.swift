@@ -37,8 +37,8 @@ extension ProxyConfiguration.Pool {
             // An instance of another version listens as that version says. If it lacks the route, it is used only for
             // plain HTTP/1.1 or TCP on its main port.
             let own = (instance.routes ?? service.routes).first { $0.claim == route.claim }?.options
-            guard own != nil || options.port == nil && !options.usesHTTP2, let address = instance.address,
-                let port = own?.port ?? instance.port
+            guard own != nil || options.port == nil && !options.usesHTTP2, !instance.isClosed(to: route),
+                let address = instance.address, let port = own?.port ?? instance.port
             else { return nil }
             // Disable an instance while a migration freezes it, so that requests queue. Otherwise the proxy's health
             // check would fail the requests already sent to it.
@@ -64,13 +64,22 @@ extension ProxyConfiguration.Pool {
     }
 }
 
+extension ServiceEndpoints.Instance {
+    /// Whether its version lacks the route and protects another one, which this route would then bypass.
+    fileprivate func isClosed(to route: ServiceRoute) -> Bool {
+        guard let routes else { return false }
+        return routes.contains(where: \.options.isProtected) && !routes.contains { $0.claim == route.claim }
+    }
+}
+
 extension ServiceEndpoints {
-    /// The name of an HTTP route's own pool; nil if it has no options in any running version, and so shares one.
+    /// The name of an HTTP route's own pool; nil if it is plain in every running version, and so shares one.
     ///
     /// The name is a hash of the host and the path (FNV-1a), so it is the same on every node and in every version.
     package func poolVariant(of route: ServiceRoute) -> String? {
         let versions = [route] + instances.compactMap { $0.routes?.first { $0.claim == route.claim } }
-        guard versions.contains(where: { $0.options != ServiceRoute.Options() }) else { return nil }
+        let hasOptions = versions.contains { $0.options != ServiceRoute.Options() }
+        guard hasOptions || instances.contains(where: { $0.isClosed(to: route) }) else { return nil }
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in route.claim.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
         return String(hash, radix: 36)

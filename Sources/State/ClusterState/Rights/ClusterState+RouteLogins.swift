@@ -19,12 +19,16 @@ extension ServiceView {
     /// The routes that the proxies serve.
     ///
     /// They are those of the target version. But a route keeps its login or its list of addresses while an instance
-    /// exists whose version has them, so that an update or a rollback does not expose that instance.
+    /// exists whose version has them, so that an update or a rollback does not expose that instance. A protected route
+    /// that the target lacks stays for that time too, if its requests would go to the route of a shorter path.
     package var servedRoutes: [ServiceRoute] {
         var routes = settings.routes
         for instance in instances {
             for old in instance.specification.service?.routes ?? [] where old.options.isProtected {
-                guard let index = routes.firstIndex(where: { $0.claim == old.claim }) else { continue }
+                guard let index = routes.firstIndex(where: { $0.claim == old.claim }) else {
+                    if settings.routes.contains(where: old.isBelow) { routes.append(old) }
+                    continue
+                }
                 var options = routes[index].options
                 options.allowed = options.allowed ?? old.options.allowed
                 options.login = options.login ?? old.options.login
@@ -32,6 +36,12 @@ extension ServiceView {
             }
         }
         return routes
+    }
+}
+
+extension ServiceRoute {
+    fileprivate func isBelow(_ other: ServiceRoute) -> Bool {
+        host != nil && claim.hasPrefix(other.claim.hasSuffix("/") ? other.claim : other.claim + "/")
     }
 }
 
