@@ -7,7 +7,7 @@ from typing import Any
 from cluster import Cluster, Service
 from expectations import Failure, eventually, expect, expect_equal
 from isolation.tenants import enrol
-from services.routes import access_log, get, login_server, own_address, sign_in
+from services.routes import access_log, get, login_server, own_address, sign_in, status
 from services.server_images import image
 from triggers.peers import Orthanc
 from web.server import create_token
@@ -44,13 +44,6 @@ def prepare(cluster: Cluster) -> None:
     cluster.admin("access", "ports", "add", DICOM_PORT)
     cluster.admin("account", "set", "radiology", "--add-member", "ada")
     enrol(cluster, "eve")
-
-
-def status(pacs: Service, path: str, headers: dict[str, str]) -> int:
-    try:
-        return get(pacs, path, headers).status
-    except OSError as error:
-        raise Failure(f"{pacs.endpoint.host} does not answer: {error}") from error
 
 
 def read(pacs: Service, path: str, headers: dict[str, str]) -> Any:

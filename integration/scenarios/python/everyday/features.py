@@ -7,6 +7,7 @@ from isolation.volumes import owners
 from services.addresses import stable_address
 from services.calls import containers, warm
 from services.private_work import MARKER, expect_hidden
+from services.routes import named_user
 from services.sidecars import sidecar_answers
 from services.stacks import ordered_update
 from services.updates import rolling
@@ -27,6 +28,7 @@ CHECKS = (
     rolling,
     stable_address,
     ordered_update,
+    named_user,
     owners,
     own_files,
     sidecar_answers,

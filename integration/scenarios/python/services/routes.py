@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from cluster import Cluster, Service, python_root
-from expectations import eventually, expect, expect_equal, expect_in_time
+from expectations import Failure, eventually, expect, expect_equal, expect_in_time
 from isolation.tenants import enrol
 from paths import WORKLOADS
 from web.server import Client, Reply, create_token, free_port, make_certificate, shared_server
@@ -42,13 +42,7 @@ def echo(cluster: Cluster, name: str, *routes: dict[str, Any], **keys: Any) -> S
     service = cluster.service(name, route=[one if "tcp" in one else host | one for one in routes], **keys)
     service.document |= echo_keys(cluster)
     service.apply()
-
-    def has_certificate() -> bool:
-        with contextlib.suppress(OSError):
-            return bool(get(service, "/unknown-to-the-checks"))
-        return False
-
-    eventually(f"the certificate of {name}", has_certificate)
+    eventually(f"the certificate of {name}", lambda: status(service, "/unknown-to-the-checks", {}))
     return service
 
 
@@ -71,6 +65,14 @@ def request(
 def get(service: Service, path: str = "/", headers: dict[str, str] | None = None, *, secure: bool = True) -> Reply:
     with request(service, path, headers, secure=secure) as response:
         return Reply(response.status, response.headers, response.read())
+
+
+def status(service: Service, path: str, headers: dict[str, str]) -> int:
+    """Fails while the proxy has no certificate for the service."""
+    try:
+        return get(service, path, headers).status
+    except OSError as error:
+        raise Failure(f"{service.endpoint.host} does not answer: {error}") from error
 
 
 def cookie(reply: Reply) -> dict[str, str]:
@@ -230,4 +232,41 @@ def login(cluster: Cluster) -> None:
         eventually("the same session at the next agent", lambda: get(pacs, "/", owner).status == 200)
 
 
-CHECKS = [addresses, options, grpc, login]
+def named_user(cluster: Cluster) -> None:
+    """A route with a login answers a named user's program, and refuses a stranger."""
+    host = "chart.example.org"
+    chart = cluster.service("chart", route={"host": host, "tls": "cluster", "login": {"users": ["ada"]}})
+    chart.apply()
+    expect(f"https://{host}/ (login)" in chart.command("show"), "`service show` does not mark the route")
+    with shared_server(cluster) as web:
+        ada = program_cookie(web, create_token(cluster, "ada")["secret"], host)
+    eventually("an answer for ada", lambda: status(chart, "/", ada) == 200)
+    expect_equal("the status of a stranger", status(chart, "/", {"X-Godwit-User": "ada"}), 401)
+
+
+def own_port(cluster: Cluster) -> None:
+    """A TCP route on the proxy's own port is refused, and left out of a converted file."""
+    plain = cluster.service("plain", route={"tcp": 80})
+    refused = cluster.attempt("service", "apply", "-", text=json.dumps(plain.document))
+    expect(refused.returncode and "use port 80 for HTTP" in " ".join(refused.stderr.split()), refused.stderr)
+    document = json.dumps(plain.document | {"labels": {"godwit.project": "compose/plain"}})
+    done = cluster.attempt("service", "apply", "-", text=document)
+    expect(done.returncode == 0 and "port 80 is not published" in done.stderr, done.stdout + done.stderr)
+    expect_equal("the routes", plain.show().get("routes", []), [])
+
+
+def absent_agent(cluster: Cluster) -> None:
+    """A protection that a proxy cannot apply, because its agent is down, is no success until the agent is back."""
+    late = cluster.service("late").begin()
+    eventually("three voters", lambda: not cluster.ask("status").get("problems"))
+    cluster.ingress.kill()
+    eventually("another leader", lambda: cluster.leader() is not cluster.ingress)
+    late.document["route"]["allow"] = "198.51.100.0/24"
+    printed = late.apply(status=1)
+    expect(f"but the ingress node {cluster.ingress.name} has not confirmed" in printed, printed)
+    cluster.ingress.start()
+    eventually("the end of the warning", lambda: not late.show().get("protectionWarning"))
+    expect_equal("the status of a client", late.endpoint.ask().status, 403)
+
+
+CHECKS = [addresses, options, grpc, login, own_port, absent_agent]
