@@ -2,12 +2,6 @@ import JobModel
 
 // Converts `volumes` and `tmpfs`.
 extension ComposeService {
-    /// The `VOLUME` of Docker's official database images, for which Docker makes a volume that the file does not show.
-    private static let databaseFolders = [
-        "postgres": "/var/lib/postgresql", "mysql": "/var/lib/mysql", "mariadb": "/var/lib/mysql", "mongo": "/data/db",
-        "redis": "/data",
-    ]
-
     /// One entry of `volumes`.
     private struct Mount {
         /// Nil for an anonymous volume.
@@ -37,8 +31,9 @@ extension ComposeService {
         }
         if root.node["services"] != nil { root["volumes"]?.markHandled() }
         guard draft.isService, !draft.isStep else { return }
-        keepDatabase(of: service)
-        let reason = "unlike in Docker, files outside of volumes are lost when a container restarts, also in a VOLUME"
+        let reason =
+            "unlike in Docker, files outside of volumes are lost when a container restarts; 'godwit service show' "
+            + "warns if that concerns an image's VOLUME"
         draft.remark(0, "", nil, reason)
     }
 
@@ -155,20 +150,5 @@ extension ComposeService {
             : DraftVolume(draft.name + path, .created(size: nil), at: path, for: field)
         volume.isFilledFromImage = mount.isFilledFromImage
         draft.add(volume)
-    }
-
-    private func keepDatabase(of service: Field) {
-        guard let field = service["image"], let image = draft.text(of: "image") else { return }
-        let name = String(image.trimmingPrefix("docker.io/").trimmingPrefix("library/").prefix { !":@".contains($0) })
-        let targets =
-            draft.volumes.map(\.target) + draft.localMounts.map(\.target) + draft.mounts.map(\.target)
-            + draft.containerFiles.map(\.target)
-        guard let folder = Self.databaseFolders[name],
-            case let data = name == "postgres" ? draft.variable("PGDATA") ?? folder + "/data" : folder,
-            !targets.contains(where: { data.isContained(in: absolute($0, from: "/")) })
-        else { return }
-        let reason = "this image keeps its data in \(folder), which gets a volume unless you list it in `tmpfs`"
-        draft.remark(field.line, field.path, nil, reason)
-        mountAnonymous(Mount(target: folder), for: field)
     }
 }

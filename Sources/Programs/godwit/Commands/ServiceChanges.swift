@@ -102,6 +102,11 @@ struct ServiceWait: ParsableArguments {
                     attempts += 1
                 }
             }
+            // Some warnings arise only when an instance starts.
+            for member in service.isStack ? service.services : [service]
+            where member.isSettled && member.state != "canary" && !reportedMessages.contains(member.message) {
+                context.warn(member.message)
+            }
             return service
         }
     }

@@ -1,5 +1,6 @@
 import JobModel
 import ClusterState
+import Containers
 import Replication
 
 /// Decrypts the job's environment, and adds the variables of its array, schedule, workflow or service.
@@ -47,6 +48,12 @@ struct ImageHook: JobHook {
         guard record.specification.hasContainer else { return }
         plan.array = record.arrayID
         plan.image = try await host.image(for: plan)
+        // Only the node knows every kind of image.
+        guard record.isReplaceable,
+            let warning = plan.specification.warning(aboutImageVolumes: plan.image?.volumes ?? []),
+            !record.warnings.contains(warning)
+        else { return }
+        await context.warnAboutFiles(warning)
     }
 }
 

@@ -16,6 +16,7 @@ extension ImageUnpacker {
         if let image = await cache.stored(key) { return image }
         var image = describe(found.configuration.config, key: key, root: "")
         image.healthCheck = (layout.dockerSettings ?? found.configuration.config)?.healthCheck?.readiness
+        image.volumes = found.volumes.isEmpty ? nil : found.volumes
         image.blobs = found.manifest.layers.map(\.digest)
         if isStackable(found) {
             do { return try await stack(found, of: layout, as: image, owner: owner) } catch {

@@ -84,6 +84,8 @@ package struct PreparedImage: Sendable, Codable, Equatable {
     var hasLauncher: Bool?
     /// The `HEALTHCHECK` that came with its files; see ``ImageCache/healthCheck(of:from:)``.
     package var healthCheck: HealthCheck?
+    /// The folders that it declares with `VOLUME`; nil if there are none.
+    package var volumes: [String]?
     /// The IDs of its layers in the ``LayerStore``, lowest first; nil if it is one folder.
     var layers: [String]?
     /// The digests of the blobs that it was unpacked from.
@@ -93,7 +95,7 @@ package struct PreparedImage: Sendable, Codable, Equatable {
 
     private enum CodingKeys: String, CodingKey {
         case key, rootFolder, entryPoint, command, environment, workingDirectory, user, stopSignal, size
-        case registryDigest, hasLauncher, healthCheck, layers, blobs
+        case registryDigest, hasLauncher, healthCheck, volumes, layers, blobs
     }
 
     /// The pin with which a job or checkpoint refers to this image.
