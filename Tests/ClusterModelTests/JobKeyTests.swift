@@ -64,6 +64,7 @@ struct JobKeyTests {
         ],
         ["name": "a", "image": "/i", "secrets": [["name": "word", "mode": "0444"]]],
         ["service": "a", "image": "/i", "port": 1, "health": ["http": "/", "headers": ["Host": "a.test"]]],
+        ["service": "a", "image": "/i", "restart": "onFailure"],
         ["service": "a", "image": "/i", "aliases": ["b", "my_c"]],
         ["service": "a", "image": "/i", "portAliases": [["port": 80, "to": 8080]]],
         ["service": "a", "image": "/i", "port": 1, "liveness": ["http": "/", "headers": ["Host": "a.test"]]],

@@ -75,6 +75,9 @@ struct ServiceFileTests {
             ("route", ["host": "a", "tls": true], "tls: cluster"), ("checkpoint", ["recovery": "fail"], "replaced"),
         ]
         for (key, value, words) in cases { #expect(problems(Self.plain.with(key, value)).contains(words), "\(words)") }
+        #expect(problems(Self.plain.with("restart", "no")).contains("always or onFailure"))
+        let once = Self.plain.with("restart", "onFailure")
+        #expect(problems(once.with("instances", "everyNode")).contains("always restarted"))
         #expect(problems(["service": "a", "image": "/i", "route": ["tcp": 1]]).contains("port: 8080"))
         #expect(problems(["service": "a", "image": "/i", "health": ["http": "/"]]).contains("no port to check"))
         #expect(problems(["name": "a", "image": "/i", "port": 80]).contains("only a service"))

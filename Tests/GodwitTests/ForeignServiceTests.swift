@@ -249,7 +249,6 @@ struct ForeignServiceTests {
         Case(ForeignJobTests.kubernetes(), "a Job or CronJob runs to completion", "godwit job submit"),
         Case(ForeignJobTests.nomad(), "a batch job runs to completion"),
         Case("services:\n  a: {image: x, depends_on: [b]}\n  b: {image: x, depends_on: [a]}\n", "in a cycle (a, b)"),
-        Case("services:\n  seed: {image: x, restart: 'no'}\n", "run to completion"),
         Case("services:\n  a: {image: x, volumes: ['a-b:/a', 'a_b:/b']}\n", "two volumes would be named 'a-b'"),
         Case(
             kubernetes(beside: service).replacing("shop-v2}", with: "a, namespace: x}")

@@ -76,16 +76,20 @@ struct ForeignStackTests {
     }
 
     @Test(arguments: [
-        ("loader: {image: a, command: load}", false, true), ("seed: {image: a}", false, true),
-        ("loader: {image: a, command: load, restart: 'no'}", true, false),
-        ("worker: {image: a, command: work, restart: always}", false, false),
-        ("api: {image: a, command: serve, restart: 'no', expose: [80]}", false, false),
-        ("cache: {image: a, command: serve}", false, false),
+        ("command: load", false), ("restart: 'no'", false), ("restart: 'on-failure:3'", false),
+        ("deploy: {restart_policy: {condition: none}}", false), ("restart: always", true),
+        ("restart: unless-stopped", true), ("deploy: {restart_policy: {delay: 1s}}", true),
+        ("deploy: {mode: global}", true),
     ])
-    func aServiceThatMayEndIsNeverRepeatedSilently(service: String, isStep: Bool, differs: Bool) throws {
-        let result = try convert(compose("web: {image: a, environment: {CACHE: 'cache:6379'}}", service))
-        #expect(result.stack.members.contains { $0.specification.service == nil } == isStep)
-        #expect(result.differences == (differs ? [.service] : []))
+    func onlyTheRestartPolicyRepeatsAServiceThatHasSucceeded(keys: String, repeats: Bool) throws {
+        let result = try convert(compose("a: {image: a, \(keys)}"))
+        #expect(try result.job("a").service?.restartsOnlyOnFailure == (repeats ? nil : true))
+        #expect(result.differences == [])
+    }
+
+    @Test(arguments: ["deploy: {replicas: 2}, volumes: [/a]", "deploy: {mode: global}, restart: 'no'"])
+    func aServiceThatMustBeRepeatedDiffers(keys: String) throws {
+        #expect(try convert(compose("a: {image: a, \(keys)}")).differences == [.service])
     }
 
     @Test func aSecondNameGivesOtherServicesAndVolumes() throws {
@@ -175,12 +179,14 @@ struct ForeignStackTests {
     }
 
     @Test(arguments: [
-        ("image: 'postgres:17'", ["/var/lib/postgresql"]), ("image: mongo, tmpfs: /data/db", []),
-        ("image: postgres, volumes: ['d:/var/lib/postgresql/data']", ["/var/lib/postgresql/data"]),
-        ("image: lab/postgres", []),
+        ("tmpfs: /data", false), ("volumes: ['d:/data']", false), ("volumes: [/data/db]", false),
+        ("volumes: ['/srv/db:/data/db']", false), ("volumes: ['d:/data/db/part', 'e:/data/d']", true),
+        ("expose: [1]", true),
     ])
-    func aDatabaseWithoutAVolumeGetsOne(keys: String, targets: [String]) throws {
-        #expect(try convert(compose("db: {\(keys)}")).job("db").volumes.map(\.target) == targets)
+    func anImagesVolumeThatIsNotKeptGetsAWarning(keys: String, warns: Bool) throws {
+        let warning = try convert(compose("db: {image: a, \(keys)}")).job("db").warning(aboutImageVolumes: ["/data/db/"]
+        )
+        #expect(warning?.hasSuffix(": /data/db/.") == (warns ? true : nil))
     }
 
     @Test func onlyAMissingVolumeOfTheProjectGetsAQuota() throws {

@@ -152,7 +152,7 @@ struct RemedyTests {
     /// Values and file names that have the form of a key.
     private static let lookLikeKeys = [
         "batch.kubernetes", "everyNode", "shop.example.org", "https.crt", "https.key", "byInput", "hostPath",
-        "environment.yml", "pyproject.toml", "requirements.txt",
+        "environment.yml", "pyproject.toml", "requirements.txt", "onFailure",
     ]
 
     /// Whether the agent's configuration or a job document has the key.

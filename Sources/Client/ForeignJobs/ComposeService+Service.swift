@@ -6,15 +6,14 @@ extension ComposeService {
         UnsupportedKeys("networks links", nil, "all services share the cluster's network, and find each other by name"),
         UnsupportedKeys("network_mode ipv4_address ipv6_address", .network, RemarkText.ownAddress),
         UnsupportedKeys("domainname extra_hosts dns dns_search external_links", .network, RemarkText.ownNames),
-        UnsupportedKeys("restart_policy", nil, RemarkText.restarts),
+        UnsupportedKeys(
+            "restart_policy",
+            nil,
+            "only its condition is read; restarts have Godwit's backoff and no limit"
+        ),
         UnsupportedKeys("update_config rollback_config", nil, RemarkText.updates),
         UnsupportedKeys("start_interval app_protocol ports.name ports.mode", nil, RemarkText.bookkeeping),
     ]
-
-    /// Words in the names of services that usually do one task and end.
-    private static let oneTimeWords = """
-        migrate migration migrations migrator seed seeder init initdb setup bootstrap fixtures createbuckets collectstatic
-        """.fields
 
     /// The name that Compose gives the project.
     func projectName(of root: Field) -> String {
@@ -39,31 +38,11 @@ extension ComposeService {
 
     // MARK: Services that end
 
-    /// Whether the file shows that a service runs to completion.
-    func runsOnce(_ service: Field, among services: [Field]) -> Bool {
-        let conditions = services.compactMap { $0.node["depends_on"]?[service.key]?["condition"]?.scalar }
-        return conditions.contains("service_completed_successfully")
-            || ["no", "false", "none"].contains(restartPolicy(of: service)) && mayEnd(service, among: services)
-    }
-
-    private func restartPolicy(of service: Field) -> String? {
-        service["restart"].flatMap(segments)?.text ?? service.node["deploy"]?["restart_policy"]?["condition"]?.scalar
-    }
-
-    /// Whether a service looks like a task: it serves nothing, and has a command that nobody uses, or a task's name.
-    private func mayEnd(_ service: Field, among services: [Field]) -> Bool {
-        func words(_ text: String, joinedBy extra: String) -> [String] {
-            text.split { !$0.isLetter && !$0.isNumber && !extra.contains($0) }.map(String.init)
+    /// Whether another service waits for the completion of this one.
+    func isAwaited(_ service: Field, by services: [Field]) -> Bool {
+        services.contains {
+            $0.node["depends_on"]?[service.key]?["condition"]?.scalar == "service_completed_successfully"
         }
-        guard ["ports", "expose", "healthcheck"].allSatisfy({ service.node[$0] == nil }),
-            service.node["labels"]?.jsonText.contains("traefik.") != true
-        else { return false }
-        if words(service.key.lowercased(), joinedBy: "").contains(where: Self.oneTimeWords.contains) { return true }
-        let isUsed = services.contains { other in
-            let texts = ["depends_on", "links", "environment"].compactMap { other.node[$0]?.jsonText }
-            return other !== service && texts.contains { words($0, joinedBy: "_-").contains(service.key) }
-        }
-        return !isUsed && (service.node["command"] ?? service.node["entrypoint"]) != nil
     }
 
     func read(step: Field) {
@@ -83,23 +62,28 @@ extension ComposeService {
         readLinks(of: step)
     }
 
-    private func readRestart(of service: Field, among services: [Field]) {
-        let restart = service["restart"]
-        guard !["always", "unless-stopped", "any"].contains(restartPolicy(of: service)) else { return }
-        let reason = "an instance is restarted whenever it ends, also with exit code 0"
-        guard mayEnd(service, among: services) else {
-            return draft.remark(0, "restart", nil, reason + "; a service that is to run once needs restart: \"no\"")
+    /// Reads the restart policy; the instances and the mounts must have been read.
+    func readRestart(of service: Field) {
+        // Swarm's default is to restart after any exit.
+        let swarmPolicy = service.node["deploy"]?["restart_policy"].map { $0["condition"]?.scalar ?? "any" }
+        let policy = service["restart"].flatMap(segments)?.text ?? swarmPolicy
+        let isGlobal = draft.text(of: "instances") == "everyNode"
+        guard !["always", "unless-stopped", "any"].contains(policy), policy != nil || !isGlobal else { return }
+        guard !isGlobal, !draft.volumes.contains(where: \.isPerInstance) else {
+            let reason =
+                "on every node, or with several replicas and an anonymous volume, an instance is restarted also after "
+                + "exit code 0; write restart: always"
+            return draft.remark(service.line, service.path, .service, reason)
         }
-        let remedy = "write restart: \"no\" if it is to run once before each update, and restart: always otherwise"
-        draft.remark((restart ?? service).line, (restart ?? service).path, .service, "\(reason); \(remedy)")
+        draft.set("restart", .unquoted("onFailure"))
+        draft.remark(0, "restart", nil, "a service that fails is always restarted, without a limit")
     }
 
     // MARK: Names and ports
 
-    func read(service: Field, among services: [Field], root: Field) {
+    func read(service: Field, root: Field) {
         draft.setInstances(service["deploy"]?["replicas"] ?? service["scale"])
         if service["deploy"]?["mode"]?.text == "global" { draft.set("instances", .unquoted("everyNode")) }
-        readRestart(of: service, among: services)
         readNames(of: service)
         readNetworks(of: service, root: root)
         for port in service["ports"]?.elements ?? [] { read(port: port) }

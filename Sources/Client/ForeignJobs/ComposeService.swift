@@ -47,7 +47,7 @@ struct ComposeService {
         let project = projectName(of: root)
         draft.project = "compose/" + project
         draft.stack = label(from: project)
-        draft.isStep = draft.isService && runsOnce(service, among: services)
+        draft.isStep = draft.isService && isAwaited(service, by: services)
         for (key, path) in [("image", "image"), ("working_dir", "workingDirectory"), ("user", "user")] {
             if let field = service[key], let text = text(field) { draft.set(path, .text(text, at: field.position)) }
         }
@@ -72,11 +72,12 @@ struct ComposeService {
         if draft.isService {
             let disabled = Set(all.map(\.key)).subtracting(services.map(\.key))
             if let others = service["depends_on"] { read(dependencies: others, disabled: disabled) }
-            if draft.isStep { read(step: service) } else { read(service: service, among: services, root: root) }
+            if draft.isStep { read(step: service) } else { read(service: service, root: root) }
         } else {
             read(job: service)
         }
         readMounts(of: service, root: root)
+        if draft.isService, !draft.isStep { readRestart(of: service) }
         readResources(service)
         readContainer(service)
         let serviceKeys = draft.isService ? Self.unsupportedServiceKeys : []

@@ -25,7 +25,7 @@ extension Draft {
     /// Publishes the instances' port `target` as `port` of the ingress nodes.
     func route(tcp port: Int, to target: Int, allowing networks: [IPPrefix]? = nil, for field: Field) {
         var reason = "port \(port) is opened on the ingress nodes, not on the instance's node"
-        if port == 80 || port == 443 { reason += "; if they serve host names on it, publish another port" }
+        if port == 80 || port == 443 { reason += "; it is left out if they serve host names on it" }
         remark(field.line, field.path, nil, reason)
         claimPort(target, at: field.position)
         var options = ServiceRoute.Options()

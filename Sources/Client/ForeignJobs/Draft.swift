@@ -79,8 +79,8 @@ final class Draft {
     /// The order of the top-level keys: the most important first, and the long script last.
     private static let keyOrder = JobKey.topLevelNames(
         startingWith: """
-            name function service image trigger output port portAliases aliases instances health liveness route \
-            objective update after pull registryLogin user workingDirectory hostname capabilities mounts volumes \
+            name function service image trigger output port portAliases aliases instances restart health liveness \
+            route objective update after pull registryLogin user workingDirectory hostname capabilities mounts volumes \
             sharedFolders files secrets resources ulimits timeLimit stop failOnOOM logFile retries checkpoint array \
             schedule notify constraints labels env expandCommand command arguments
             """

@@ -1,8 +1,10 @@
 package import JobModel
 
 extension ForeignJob {
-    /// The service file keys that agents of version 0.5.0 do not support.
-    package static let newerServiceKeys: Set = ["secrets.mode", "health.headers", "liveness.headers"]
+    /// The service file keys that agents of version 0.5.0 do not support, and without which that release ran the file.
+    package static let newerServiceKeys: Set = [
+        "secrets.mode", "health.headers", "liveness.headers", "restart", "aliases",
+    ]
 
     /// The maximum number of services in one file.
     private static let serviceLimit = 64
@@ -41,9 +43,6 @@ extension ForeignJob {
                 throw problem("two services would be named '\(service.name)'; rename one")
             }
             unsortedServices.append((service, draft.serviceDependencies))
-        }
-        guard drafts.contains(where: { !$0.isStep }) else {
-            throw problem("all its services run to completion; use 'godwit job submit', or give one `restart: always`")
         }
         var ordered: [ForeignJob] = []
         while !unsortedServices.isEmpty {

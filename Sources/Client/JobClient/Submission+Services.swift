@@ -111,7 +111,8 @@ extension Submission {
                         throw error
                     }
                     let note =
-                        "until all nodes are upgraded, secret files have mode 0400 and health checks send no headers"
+                        "until all nodes are upgraded, a service has no aliases and is restarted also after exit code 0, "
+                        + "secret files have mode 0400, and health checks send no headers"
                     report(.remarks([Remark(note: note)]))
                     try receive(await perform(with: compatibleDocument, attaching: extent, send))
                 }
@@ -151,7 +152,9 @@ extension Submission {
 
     private static func refusesNewerKeys(_ error: any Error) -> Bool {
         if case SubmissionFailure.invalidDocument(_, let failure) = error {
-            return failure.problems.contains { $0.path.hasSuffix(".mode") || $0.path.hasSuffix(".headers") }
+            return failure.problems.contains {
+                ForeignJob.newerServiceKeys.contains($0.path) || $0.path.hasSuffix(".mode")
+            }
         }
         return (error as? any AgentFailure)?.rpcFailure.reason.code == .upgradeNeeded
     }

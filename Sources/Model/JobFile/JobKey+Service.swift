@@ -30,6 +30,13 @@ extension JobKey {
         JobKey("instances.min", "0 to 1000", default: "1")
             .help("the minimum; with 0 an idle service sleeps, and a connection, a request or a call wakes it"),
         JobKey("instances.max", "1 to 1000", default: "`min`, at least 1").help("the maximum"),
+        JobKey("restart", "`always` or `onFailure`", default: "`always`")
+            .help("with `onFailure`, an instance that exits with code 0 does not run again until the next version")
+            .optionalSetting(
+                \.restartsOnlyOnFailure,
+                ValueFormat<Bool>(read: { $0.restartsOnlyOnFailure($1, $2) }, write: { _ in .plain("onFailure") })
+            )
+            .since(11),
         JobKey("sleep.after", "duration, `1s` to `365d`", default: "`5m`")
             .help("with a minimum of 0, the idle time after which the last instance is checkpointed and stopped")
             .setting(\.sleep.after, .duration(.seconds(1) ... .seconds(365 * 86400))),

@@ -166,7 +166,7 @@ package struct JobKey: Sendable {
         "frame": "objective.deadline", "time": "timeLimit", "timeout": "timeLimit", "walltime": "timeLimit",
         "partition": "queue",
         "nodeselector": "constraints.labels", "nodelist": "constraints.node",
-        "backofflimit": "retries.limit", "restart": "retries", "retry": "retries", "count": "retries.limit",
+        "backofflimit": "retries.limit", "retry": "retries", "count": "retries.limit",
         "attempts": "retries.limit", "limits": "resources.memory", "requests": "resources.cpus",
         "destination": "mounts[].target", "dst": "mounts[].target", "mountpath": "mounts[].target",
         "src": "mounts[].source", "hostpath": "mounts[].source",

@@ -8,7 +8,7 @@ extension JobSpecificationParser {
     /// Keys of a job that a service cannot have, with what to do instead.
     private static let jobOnlyKeys: KeyValuePairs = [
         "name": "`service` names it", "array": "use `instances`", "schedule": "a service always runs",
-        "retries": "an instance is always restarted", "timeLimit": "an instance runs until it is replaced",
+        "retries": "a failed instance is always restarted", "timeLimit": "an instance runs until it is replaced",
         "output": "read it with `godwit service logs`", "notify": "a service does not end",
         "attended": "use `godwit job exec` on an instance", "policy": "it applies to deadlines",
         "maxOverprogress": "it applies to deadlines", "progress": "a service does not end",
@@ -61,6 +61,14 @@ extension JobSpecificationParser {
         let counts = max(1, minimum)...Self.instanceCountRange.upperBound
         let maximum = mapping["max"].flatMap { reader.integer($0, path: "\(path).max", in: counts) }
         return .range(minimum: minimum, maximum: maximum ?? counts.lowerBound)
+    }
+
+    /// Reads `restart`; the default is stored as nil.
+    mutating func restartsOnlyOnFailure(_ node: DocumentNode, _ path: String) -> Bool? {
+        guard let text = reader.text(node, path: path), text != "always" else { return nil }
+        if text == "onFailure" { return true }
+        reader.report(node.position, path, "write always or onFailure")
+        return nil
     }
 
     // MARK: Checks
@@ -193,6 +201,14 @@ extension JobSpecificationParser {
         let lacksPort = !service.routes.isEmpty && service.port == nil && !invalidKeys.contains("port")
         report("route", if: lacksPort, "a route needs the port that the program listens on; add for example port: 8080")
         let update = service.update
+        // Completed instances are only counted, so any instance must be able to stand for any other.
+        let hasOwnVolumes = (job.volumes + job.instanceVolumes).contains { $0.perInstance != nil }
+        let hasDistinctInstances = service.instances == .everyNode || hasOwnVolumes || update.canaries > 0
+        report(
+            "restart",
+            if: service.restartsOnlyOnFailure == true && hasDistinctInstances,
+            "with `instances: everyNode`, `volumes.perInstance` or canaries, an instance is always restarted; remove it"
+        )
         report(
             "update",
             if: update.surge + update.unavailable == 0,

@@ -62,6 +62,7 @@ extension JobSpecification {
         if nestsContainers || build != nil { return 11 }
         if service?.routes.contains(where: { $0.options != ServiceRoute.Options() }) == true { return 11 }
         if service?.aliases != nil || service?.portAliases != nil { return 11 }
+        if service?.restartsOnlyOnFailure != nil { return 11 }
         if service?.acmeHosts.isEmpty == false { return 11 }
         if service?.readiness?.headers != nil || service?.liveness?.headers != nil { return 11 }
         if files.secrets?.contains(where: { $0.mode != nil }) == true { return 11 }

@@ -36,7 +36,7 @@ extension Rollout {
         let targetNodes = targetNodes(of: candidates)
         let slots = withOrdinals(slots(at: targetNodes, candidates), candidates)
         var freeSlots = slots.reduce(into: [Slot: Int]()) { $0[$1, default: 0] += 1 }
-        var matching = Matching(requiredCount: targetNodes.count)
+        var matching = Matching(requiredCount: max(0, targetNodes.count - status.completed.count))
         for job in sortedByKeepPriority(candidates) {
             let slot = Slot(
                 version: job.instance?.version ?? 0,
@@ -50,6 +50,10 @@ extension Rollout {
             } else if !job.isDormant {
                 matching.surplus.append(job)
             }
+        }
+        // A completed instance keeps its slot.
+        for version in status.versions {
+            freeSlots[Slot(version: version.number)]? -= version.completed?.count ?? 0
         }
         for slot in slots where freeSlots[slot, default: 0] > 0 {
             freeSlots[slot, default: 0] -= 1

@@ -26,7 +26,7 @@ extension Rollout {
             else { return nil }
             return .promoteService(service: id, version: version, by: nil, time: now)
         // If there is no earlier version to return to, a paused update still finishes once its instances are available.
-        case .paused where fallbackVersion != nil || new.isEmpty: return nil
+        case .paused where fallbackVersion != nil || new.isEmpty && status.completed.isEmpty: return nil
         case .rolling, .paused:
             let isReplaced = service.instances.allSatisfy {
                 $0.instance?.version == version || $0.isAsleep || $0.instance?.isStopping == true

@@ -47,7 +47,7 @@ package nonisolated struct WireService: @unchecked Sendable {
     set {_uniqueStorage()._user = newValue}
   }
 
-  /// waiting, starting, running, updating, canary, paused, asleep, stopped, removing
+  /// waiting, starting, running, updating, canary, paused, asleep, stopped, completed, removing
   package var state: String {
     get {_storage._state}
     set {_uniqueStorage()._state = newValue}
@@ -214,7 +214,7 @@ package nonisolated struct WireService: @unchecked Sendable {
 
     package var address: String = String()
 
-    /// queued, starting, ready, notReady, retiring, asleep
+    /// queued, starting, ready, notReady, retiring, asleep, completed
     package var state: String = String()
 
     package var restarts: UInt32 = 0

@@ -35,6 +35,10 @@ package struct ServiceSettings: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var portAliases: [PortAlias]?
+    /// True if an instance whose program exits with code 0 is neither restarted nor replaced.
+    ///
+    /// Stored since state format 11.
+    package var restartsOnlyOnFailure: Bool?
 
     package init() {}
 }

@@ -206,6 +206,9 @@ extension JobRecord {
         {
             flow?.service?.update?.progressed = max(progressed, ready)
         }
+        if let instance = child.instance, instance.hasCompleted == true, let index = child.index {
+            flow?.service?.recordCompletion(of: index, version: instance.version)
+        }
         inheritWarnings(of: child)
         if child.state.isFinal, child.role.isSummarizedByParent { addPeak(child.peakUsage) }
         if child.state.isFinal, let warning = child.outputWarning {

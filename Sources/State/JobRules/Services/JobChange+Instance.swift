@@ -49,9 +49,18 @@ extension JobChange {
 
     // MARK: Restarts
 
-    /// Restarts an instance after any exit of its container; `cause` replaces the exit's explanation in messages.
+    /// Restarts an instance whose container has exited, unless that completes it.
+    ///
+    /// `cause` replaces the exit's explanation in messages.
     mutating func restartInstance(after exit: ContainerExit, ran: Duration?, cause: String?) {
         guard let instance = record.instance else { return }
+        // Many programs also exit with code 0 when they are stopped for a failed liveness check.
+        if record.specification.service?.restartsOnlyOnFailure == true, record.isReplaceable, exit.isSuccess,
+            !instance.isNotAlive
+        {
+            record.flow?.instance?.hasCompleted = true
+            return finish(.completed(record, after: ran ?? .zero))
+        }
         trigger = trigger ?? exit.reason(on: record.node)
         let exitMessage = exit.isSuccess ? "Its program exited with code 0." : ExitDiagnosis(exit, of: record).message
         let why = cause ?? (instance.isNotAlive ? instance.lastFailure : nil) ?? exitMessage

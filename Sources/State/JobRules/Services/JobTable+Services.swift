@@ -166,8 +166,9 @@ extension JobTable {
         }
         if instances.contains(where: { $0.instance?.sleepFailed == time }) { change.record.flow?.service?.desired = 1 }
         // A service that is scaled to zero counts as ready. It wakes only at a request, and a job that waits for its
-        // readiness would never send that request.
-        let isReady = status.desired == 0 && status.stable != nil || instances.contains(where: \.isServing)
+        // readiness would never send that request. So does one whose instances have all completed.
+        let needsNoInstance = status.desired <= status.completed.count && status.stable != nil
+        let isReady = needsNoInstance || instances.contains(where: \.isServing)
         change.record.flow?.service?.isReady = isReady
         if status.versions.count > ServiceStatus.versionLimit {
             var usedVersions = Set(instances.map(\.instance?.version) + [status.target, status.stable])

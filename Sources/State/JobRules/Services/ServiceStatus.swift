@@ -24,6 +24,10 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
         package var created: Timestamp
         /// Why the update to this version failed; nil if it did not fail.
         package var failure: UpdateFailure?
+        /// The indexes of the instances that have exited with code 0 under `restart: onFailure`; none is replaced.
+        ///
+        /// Stored since state format 11.
+        package var completed: [Int]?
     }
 
     /// A rollout, which replaces the instances of other versions with instances of ``ServiceStatus/target``.
@@ -72,7 +76,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     package var limit: ScalingLimit?
     /// The index of the newest instance.
     package var lastInstance = 0
-    /// Whether an instance is ready or the service is asleep.
+    /// Whether an instance is ready, or the service is asleep or has completed.
     ///
     /// Dependencies with `on: ready` wait for this.
     package var isReady = false
@@ -81,7 +85,18 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     /// Stored since state format 11.
     package var addressIndex: Int?
 
+    /// The indexes of the target version's instances that have completed.
+    package var completed: [Int] { versions.last { $0.number == target }?.completed ?? [] }
+
     package init() {}
+
+    /// Records that an instance has completed; a repeated call changes nothing.
+    mutating func recordCompletion(of index: Int, version: Int) {
+        guard let position = versions.firstIndex(where: { $0.number == version }),
+            case let known = versions[position].completed ?? [], !known.contains(index)
+        else { return }
+        versions[position].completed = known + [index]
+    }
 }
 
 /// Why the update to a version failed.
@@ -143,6 +158,10 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var cancelsSleep: Bool?
+    /// True if it has ended because its program exited with code 0 under `restart: onFailure`.
+    ///
+    /// Stored since state format 11.
+    package var hasCompleted: Bool?
 
     /// Whether it has ever been ready.
     package var wasReady: Bool { firstReady != nil }
@@ -165,6 +184,8 @@ package struct ServiceView: Sendable, Equatable {
     package var maySleep: Bool { record.maySleep }
     /// Whether the service is being removed, and will end when its last instance has stopped.
     package var isRemoving: Bool { record.request != nil }
+    /// Whether all instances have exited with code 0, and none is going to replace them.
+    package var hasCompleted: Bool { instances.isEmpty && status.completed.count >= max(1, status.desired) }
     /// The ordinal that the next instance with volumes of its own gets.
     package var lowestFreeOrdinal: Int {
         let used = Set(instances.compactMap(\.instance?.ordinal))

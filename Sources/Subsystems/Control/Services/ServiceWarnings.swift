@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 import Replication
 
-// Warnings about a missing ingress node or secret, which can affect a service even if its instances are ready.
+// Warnings about what can affect a service even if its instances are ready, such as a missing ingress node or secret.
 extension ClusterState {
     /// The nodes that serve the routes of a service whose data is restricted to these sites.
     func ingressNodes(within sites: [SiteID]?) -> [NodeRecord] {
@@ -54,11 +54,17 @@ extension ClusterState {
 
     func warnings(about service: ServiceView) -> [String] {
         guard !service.isRemoving else { return [] }
-        let problems = [
+        let name = service.record.specification.name
+        var problems = [
             missingIngressMessage(for: service.settings.routes, within: service.allowedSites),
             missingSecretMessage(for: service.record),
         ]
-        return problems.compactMap(\.self).map { "Service '\(service.record.specification.name)': \($0)." }
+        if service.hasCompleted, service.settings.port != nil {
+            problems.append("it has exited with code 0, so its port is closed until `godwit service restart \(name)`")
+        }
+        // The instances of a version usually have the same warnings.
+        let ofFiles = service.instances.last { $0.fileWarnings != nil && $0.instance?.retirement == nil }?.fileWarnings
+        return (problems.compactMap(\.self).map { $0 + "." } + (ofFiles ?? [])).map { "Service '\(name)': \($0)" }
     }
 
     /// The warnings about the caller's visible services, for `godwit status`.

@@ -47,7 +47,9 @@ extension ServiceView {
     func wire(in state: ClusterState) -> WireService {
         var wire = wireSummary
         wire.address = state.stableAddress(of: self)?.description ?? ""
-        wire.instances = instances.map(\.wireInstance)
+        // The completed instances are listed until they are archived, so that `service logs` finds their output.
+        let completed = status.completed.compactMap { state.job(record.id.child($0)) }
+        wire.instances = (completed + instances).map(\.wireInstance)
         if !settings.routes.isEmpty {
             wire.ingressNodes = state.ingressNodes(within: allowedSites).map(\.node.rawValue)
         }
@@ -92,7 +94,8 @@ extension ServiceView {
     private var readyCount: Int { instances.count(where: \.isServing) }
 
     private var desiredCount: Int {
-        bounds == .everyNode ? instances.count { $0.instance?.retirement == nil } : status.desired
+        guard bounds == .everyNode else { return max(0, status.desired - status.completed.count) }
+        return instances.count { $0.instance?.retirement == nil }
     }
 
     private var displayState: String {
@@ -105,6 +108,7 @@ extension ServiceView {
         case _ where status.stable == nil: return "starting"
         case .canary: return "canary"
         case .rolling: return "updating"
+        case nil where hasCompleted: return "completed"
         case nil: return desiredCount == 0 && readyCount == 0 && bounds != .everyNode ? "asleep" : "running"
         }
     }
@@ -165,7 +169,9 @@ extension JobRecord {
             wire.restarts = UInt32(clamping: instance?.restarts ?? 0)
             wire.lastFailure = instance?.lastFailure ?? ""
             wire.state =
-                if isAsleep { "asleep" } else if instance?.retirement != nil { "retiring" } else if isServing {
+                if instance?.hasCompleted == true { "completed" } else if isAsleep {
+                    "asleep"
+                } else if instance?.retirement != nil { "retiring" } else if isServing {
                     "ready"
                 } else if state == .queued { "queued" } else if instance?.wasReady == true && state == .running {
                     "notReady"

@@ -19,6 +19,15 @@ services:
 volumes: {data: {}}
 """
 
+SEEDED = """
+name: seeded
+services:
+  load: {image: IMAGE, command: [sh, -c, "echo loaded >>/rows/all; echo finished"], volumes: ["rows:/rows"]}
+  reader: {image: IMAGE, command: [sleep, "9999"], volumes: ["rows:/rows"], tmpfs: /state, depends_on: [load]}
+  forgetful: {image: IMAGE, command: [sleep, "9999"]}
+volumes: {rows: {}}
+"""
+
 STATEFUL_SET = """
 apiVersion: apps/v1
 kind: StatefulSet
@@ -102,6 +111,26 @@ def compose_mounts(cluster: Cluster) -> None:
     expect_equal("the files after a conflict", shell(web, show), updated)
 
 
+def runs_once(cluster: Cluster) -> None:
+    """A service without `restart` loads its rows once. A VOLUME that is not kept gets a warning."""
+    add_storage(cluster)
+    cluster.service("seeded")
+    load, reader = cluster.service("seeded-load"), cluster.service("seeded-reader")
+    text = SEEDED.replace("IMAGE", registry_of(cluster).push("stateful", Volumes={"/state": {}}))
+    done = cluster.attempt("service", "apply", "-", "--wait", "--timeout", "80s", text=text)
+    expect_equal(f"the exit status after {done.stderr}", done.returncode, 0)
+    warned = [line for line in done.stderr.splitlines() if "warning" in line and "VOLUME" in line and "/state" in line]
+    expect(any("seeded-forgetful" in line for line in warned), f"the VOLUME is not named: {done.stderr}")
+    expect(not any("seeded-reader" in line for line in warned), f"a tmpfs got the warning: {done.stderr}")
+    eventually("its end", lambda: load.show()["state"] == "completed")
+    expect("finished" in load.command("logs"), "its output is missing")
+    # A second run would begin at once, so it would be over when this restart is.
+    reader.command("restart", "--wait", "--timeout", "80s")
+    expect_equal("the rows", shell(reader, "cat /rows/all"), ["loaded"])
+    load.command("restart", "--wait", "--timeout", "80s")
+    eventually("the rows of a second run", lambda: shell(reader, "cat /rows/all") == ["loaded"] * 2)
+
+
 def mounted_upload_sleeps(cluster: Cluster) -> None:
     """A service with a read-only file and folder is restored with its memory."""
     folder = cluster.folder / "settings"
@@ -140,4 +169,4 @@ def marathon_group(cluster: Cluster) -> None:
     expect_reaches(service, "back", 8080)
 
 
-CHECKS = (reachable, compose_mounts, mounted_upload_sleeps, stateful_set, marathon_group)
+CHECKS = (reachable, compose_mounts, runs_once, mounted_upload_sleeps, stateful_set, marathon_group)
