@@ -10,6 +10,7 @@ import Transport
 
 @testable import Agent
 @testable import AgentTestSupport
+@testable import Control
 
 /// Which services a stack file updates, and what users are told.
 @Suite(.timeLimit(.minutes(5)))
@@ -107,6 +108,24 @@ struct StackRequestTests {
             let refusal = await failure { _ = try await agent.ask(.serviceApply, Self.file(other, in: "/b")) }
             #expect(refusal?.message.contains("--stack shop") == true)
             #expect(try await agent.ask(.serviceApply, Self.file(other, named: "shop", in: "/b")).change == "updated")
+        }
+    }
+
+    @Test func `A converted file puts no volume over the folder that holds a service's data`() throws {
+        func specification(_ keys: String) throws -> JobSpecification {
+            try DocumentReader().service(Self.file(Self.service("db", keys)).document)
+        }
+        let folder = "mounts: [{source: /srv/db, target: /data/}]"
+        let volume = "volumes: [{name: db, to: /data}]"
+        let running = try specification(folder)
+        let converted = try specification("\(volume), \(Self.project)")
+        let refusal = #expect(throws: RPCFailure.self) {
+            try ServiceAdmission.requireSameStorage(in: converted, as: running)
+        }
+        #expect(refusal?.message.contains("/srv/db") == true)
+        // The author of a hand-written file has asked for the volume.
+        for keys in [volume, "\(folder), volumes: [{name: logs, to: /logs}], \(Self.project)"] {
+            try ServiceAdmission.requireSameStorage(in: specification(keys), as: running)
         }
     }
 

@@ -143,11 +143,11 @@ struct ServiceAdmission {
     }
 
     /// Refuses a converted file that has a volume where its service has a folder of the node, which holds its data.
-    private static func requireSameStorage(in file: JobSpecification, as running: JobSpecification) throws {
-        let targets = (file.volumes + file.instanceVolumes).map(\.target)
-        guard file.project != nil, let mount = running.mounts.first(where: { targets.contains($0.target) }) else {
-            return
-        }
+    static func requireSameStorage(in file: JobSpecification, as running: JobSpecification) throws {
+        let targets = (file.volumes + file.instanceVolumes).map { $0.target.split(separator: "/") }
+        guard file.project != nil,
+            let mount = running.mounts.first(where: { targets.contains($0.target.split(separator: "/")) })
+        else { return }
         throw RPCFailure(
             .conflict,
             "service '\(file.name)' has the node's folder \(mount.source) at \(mount.target), and this file would put a "
