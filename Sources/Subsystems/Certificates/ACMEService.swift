@@ -17,6 +17,7 @@ package final class ACMEService: Service {
         let decrypt: @Sendable (_ name: String) async throws -> [UInt8]
         let encrypt: @Sendable (_ value: [UInt8], _ name: String) async throws -> StoredSecret
 
+        /// `decrypt` reads the secret with a name, and `encrypt` prepares a value for being stored under one.
         package init(
             decrypt: @escaping @Sendable (_ name: String) async throws -> [UInt8],
             encrypt: @escaping @Sendable (_ value: [UInt8], _ name: String) async throws -> StoredSecret
