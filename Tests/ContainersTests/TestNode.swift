@@ -172,6 +172,7 @@ enum ProbeProgram {
         #include <stdlib.h>
         #include <string.h>
         #include <sys/inotify.h>
+        #include <sys/mman.h>
         #include <sys/resource.h>
         #include <sys/socket.h>
         #include <sys/stat.h>
@@ -337,6 +338,17 @@ enum ProbeProgram {
                     fflush(stdout);
                     if (!strcmp(thing, "output")) dprintf(fd, "count %d\n", value);
                 }
+            }
+            if (!strcmp(what, "remap")) {
+                /* Maps a file for reading, and once /out/remap is there, for writing at the same address. */
+                int fd = open("/data/mapped", O_RDWR | O_CREAT, 0600);
+                if (ftruncate(fd, 4096)) return 4;
+                int *count = mmap(NULL, 4096, PROT_READ, MAP_SHARED, open("/data/mapped", O_RDONLY), 0);
+                puts("mapped");
+                fflush(stdout);
+                while (access("/out/remap", F_OK)) usleep(5000);
+                mmap(count, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, fd, 0);
+                for (;; usleep(20000)) { printf("count %d\n", (*count)++); fflush(stdout); }
             }
             if (!strcmp(what, "listen")) {
                 /* Accepts nothing. */

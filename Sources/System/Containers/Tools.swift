@@ -32,9 +32,10 @@ struct Tool: Sendable {
     /// Runs the program to completion; the caller checks the exit status.
     ///
     /// `forContainers` sets umask 022. The agent's umask could otherwise hide implicitly created folders from a
-    /// container's users.
+    /// container's users. `launcher` is a command that executes the program.
     func run(
         _ arguments: [String],
+        through launcher: [String] = [],
         environment: [String] = ProcessRunner.toolEnvironment,
         input: String = "",
         forContainers: Bool = false,
@@ -42,7 +43,8 @@ struct Tool: Sendable {
         mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil,
         timeout: Duration
     ) async throws -> ProgramResult {
-        let command = ProgramCommand(path, arguments, environment: environment)
+        let words = launcher + [path] + arguments
+        let command = ProgramCommand(words[0], Array(words.dropFirst()), environment: environment)
         let result: ProgramResult
         do {
             result = try await ProcessRunner.run(

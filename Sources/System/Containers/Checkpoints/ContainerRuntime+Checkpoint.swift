@@ -300,6 +300,7 @@ extension ContainerRuntime {
         }
         let result = try await runc.run(
             arguments + [id.rawValue],
+            through: FreshProc.launcher,
             environment: criuEnvironment + jobUserVariables(of: id),
             timeout: configuration.checkpointTimeout
         )

@@ -205,7 +205,7 @@ extension ContainerRuntime {
         let cgroup = try cgroup(of: id)
         // runc requires a page server address. This one is a dummy, because CRIU uses the inherited socket instead.
         let command =
-            [runc.path] + arguments
+            await FreshProc.launcher + [runc.path] + arguments
             + ["--lazy-pages", "--page-server", "127.0.0.1:1", "--status-fd", "4", id.rawValue]
         let program = command[0]
         let environment = criuEnvironment + jobUserVariables(of: id)
