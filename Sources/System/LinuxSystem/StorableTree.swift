@@ -44,7 +44,9 @@ package struct StorableTree: Sendable {
         return kind == S_IFDIR ? path + name : nil
     }
 
-    /// Writes the bytes outside ASCII as `%E9`. A name that grows too long keeps its end, which has the extension.
+    /// Writes the bytes outside ASCII as `%E9`.
+    ///
+    /// A name that grows too long keeps its end, which has the extension.
     private static func escaped(_ bytes: [UInt8]) -> String {
         let parts = bytes.map { $0 < 0x80 ? String(Unicode.Scalar($0)) : "%" + String($0, radix: 16, uppercase: true) }
         return String(decoding: parts.joined().utf8.suffix(200), as: UTF8.self)
