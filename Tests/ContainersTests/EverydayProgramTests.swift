@@ -43,26 +43,20 @@ import Testing
 
     @Test func `A writable mapping in the place of a read-only one is restored`() async throws {
         try await TestNode.run { node in
-            let out = "\(node.folder)/out"
-            try FileSystem.createFolder(out)
-            let request = node.request("a-1", ["/probe", "remap"]) {
-                $0.mounts = [.init(source: out, target: "/out", isReadOnly: false)]
-            }
-            let first = try await node.runtime.start(request)
+            let first = try await node.runtime.start(node.request("a-1", ["/probe", "remap"]))
             _ = try await node.line(of: first.id) { $0 == "mapped" }
-            // This makes the node's /proc cache the mode of each mapping.
-            #expect(try !FileSystem.list("/proc/\(first.process.pid)/map_files").isEmpty)
+            // This dump reads the mode of the read-only mapping, which the kernel then caches.
             let folder = try node.memoryFolder()
             _ = try await node.runtime.checkpoint(first.id, CheckpointOptions(folder: folder))
-            try FileSystem.createFolder("\(out)/remap")
-            _ = try await node.line(of: first.id) { $0 == "count 5" }
+            kill(first.process.pid, SIGUSR1)
+            try #require(try await node.line(of: first.id) { $0.hasPrefix("count") } == "count 1")
             _ = try await node.runtime.checkpoint(first.id, CheckpointOptions(folder: folder, postDumpAction: .kill))
 
             let second = try await node.runtime.restore(
                 Containers.RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)
             )
-            let next = try #require(count(try await node.line(of: second.id) { $0.hasPrefix("count") }))
-            #expect(next > 5)
+            kill(second.process.pid, SIGUSR1)
+            #expect(try await node.line(of: second.id) { $0.hasPrefix("count") } == "count 2")
         }
     }
 

@@ -340,15 +340,20 @@ enum ProbeProgram {
                 }
             }
             if (!strcmp(what, "remap")) {
-                /* Maps a file for reading, and once /out/remap is there, for writing at the same address. */
-                int fd = open("/data/mapped", O_RDWR | O_CREAT, 0600);
+                /* Maps a file for reading. At each SIGUSR1, maps it for writing at the same address, and counts in it. */
+                int received, fd = open("/data/mapped", O_RDWR | O_CREAT, 0600);
                 if (ftruncate(fd, 4096)) return 4;
                 int *count = mmap(NULL, 4096, PROT_READ, MAP_SHARED, open("/data/mapped", O_RDONLY), 0);
+                sigset_t signals;
+                sigemptyset(&signals);
+                sigaddset(&signals, SIGUSR1);
+                sigprocmask(SIG_BLOCK, &signals, NULL);
                 puts("mapped");
-                fflush(stdout);
-                while (access("/out/remap", F_OK)) usleep(5000);
-                mmap(count, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, fd, 0);
-                for (;; usleep(20000)) { printf("count %d\n", (*count)++); fflush(stdout); }
+                while (!fflush(stdout) && !sigwait(&signals, &received)) {
+                    mmap(count, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, fd, 0);
+                    printf("count %d\n", ++*count);
+                }
+                return 5;
             }
             if (!strcmp(what, "listen")) {
                 /* Accepts nothing. */
