@@ -23,9 +23,9 @@ extension SystemContainerHost: CallHost {
             throw ContainerError(.settingInvalid, "It wrote nothing at \(path), which is required.", remedy: "")
         }
         let result = paths.isEmpty ? "\(folder)/\(FunctionCall.outputFolder.split(separator: "/").last ?? "")" : folder
-        // The plan's own warnings name files, which may be sensitive.
-        let changes = plan.warnings.isEmpty ? [] : ["Some files were renamed or left out; their names are withheld."]
-        return try await changes + supplier.storeResult(result, of: call.id)
+        var report = OutputReport()
+        report.warnings = plan.warnings
+        return try await report.redactingPaths.warnings + supplier.storeResult(result, of: call.id)
     }
 
     package func callService(for call: JobRecord) async throws -> [String] {
