@@ -51,7 +51,9 @@ struct PythonProject {
             from pip._vendor import tomli as tomllib
         with open(sys.argv[1], encoding="utf-8") as file:
             try:
-                project = tomllib.loads(file.read()).get("project", {})
+                project = tomllib.loads(file.read())["project"]
+            except KeyError:
+                sys.exit("pyproject.toml has no [project] table; list the dependencies there, or in requirements.txt")
             except tomllib.TOMLDecodeError as error:
                 sys.exit(f"pyproject.toml is not valid TOML: {error}")
         print("\\n".join(project.get("dependencies", [])))
