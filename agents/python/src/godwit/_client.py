@@ -52,7 +52,7 @@ class Client:
         self.url = self._connection.url
 
     def request(self, verb: str, path: str, body: JSON | None = None, /, **query: Any) -> JSON:
-        """Calls any route below /api/v1 that answers with JSON. Of a stream, it returns the last event."""
+        """Calls any route below /api/v1 that answers with JSON. For a stream, it returns the last event."""
         return self._connection.json(verb, "/" + path.lstrip("/"), body, **query)
 
     @functools.cached_property
