@@ -53,6 +53,7 @@ let layers: [[Target]] = [
             module("JobModel", ["ClusterModel"]),
             module("JobFile", ["JobModel"]),
             module("AgentConfiguration", ["ClusterModel"]),
+            module("ClusterFile", ["ClusterModel", "AgentConfiguration"]),
             module("ResourceSamples", ["ClusterModel"]),
         ]
     ),
@@ -291,6 +292,13 @@ let layers: [[Target]] = [
                 ["OpenID", "TLS", "Transport", "ControlMessages", "Methods", "ControlAPI", nio, protobuf]
             ),
             module(
+                "ClusterSetup",
+                [
+                    "ClusterFile", "Waiting", "LinuxSystem", "Digests", "YAML", "HTTPClient", "Providers", "TLS",
+                    "ControlMessages", protobuf,
+                ]
+            ),
+            module(
                 "WebAPI",
                 [
                     "JobModel", "LinuxSystem", "Digests", "DatasetFiles", "HTTPClient", "TLS", "RPCMessages",
@@ -311,7 +319,7 @@ let layers: [[Target]] = [
                     "ClusterModel", "JobModel", "JobFile", "LinuxSystem", "DatasetFiles", "YAML", "TLS", "Transport",
                     "ControlMessages",
                     "Methods", "Joining", "SlurmCLI", "ForeignJobs", "Reports", "JobClient", "ControlAPI",
-                    "LoginClient", "Waiting", argumentParser, nio, protobuf,
+                    "LoginClient", "ClusterFile", "ClusterSetup", "Waiting", argumentParser, nio, protobuf,
                 ]
             ),
             program(
@@ -391,6 +399,7 @@ let layers: [[Target]] = [
         tests("SubsystemsTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["Ignore"]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
         tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["StoredSchema.txt"]),
+        tests("ClusterSetupTests", ["ClusterSetup", protobuf]),
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),
         tests(
             "GodwitTests",

@@ -1,0 +1,85 @@
+package import ClusterModel
+
+/// A whole cluster as its administrator describes it: sites, machines, and what its users need.
+///
+/// Defaults are filled in, references are checked, and paths on the administrator's computer are absolute.
+package struct ClusterFile: Sendable, Equatable {
+    /// Where Godwit's package comes from.
+    package enum Package: Sendable, Equatable {
+        /// A file on the administrator's computer.
+        case file(String)
+        /// A download, with its SHA-256 in hexadecimal digits.
+        case url(String, sha256: String)
+    }
+
+    /// How `ssh` is called; what is nil is left to its own configuration.
+    package struct SSH: Sendable, Equatable {
+        package var user: String?
+        package var port: Int?
+        /// The file of a private key.
+        package var key: String?
+        /// A file in place of `~/.ssh/config`.
+        package var config: String?
+        /// A file in place of `~/.ssh/known_hosts`.
+        package var knownHosts: String?
+        /// Whether the key of an unknown host is stored; a changed key is always refused.
+        package var acceptsNewKeys = false
+
+        package init() {}
+    }
+
+    /// The shared web server.
+    package struct Web: Sendable, Equatable {
+        /// Where the server's certificate comes from.
+        package enum Certificate: Sendable, Equatable {
+            /// Two files on the administrator's computer.
+            case files(certificate: String, key: String)
+            case acme(server: String, email: String)
+            /// None, because the server listens on the loopback, behind a proxy or a tunnel.
+            case none
+        }
+
+        package var url: String
+        package var node: NodeID
+        /// The `ADDRESS:PORT` to listen on.
+        package var listen: String
+        package var certificate: Certificate
+        package var workspaceDomain: String?
+    }
+
+    /// A template for work spaces.
+    package enum Workspace: Sendable, Equatable {
+        /// One that comes with the package, by name.
+        case packaged(String)
+        /// A file on the administrator's computer.
+        case file(String)
+    }
+
+    package var name: ClusterID
+    /// The folder of the file, against which relative paths in a provider's settings are resolved.
+    package var folder: String
+    /// Nil if the machines have Godwit already.
+    package var package: Package?
+    package var administrator = UserID(rawValue: "admin")
+    /// The word that is shown after amounts; nothing is converted.
+    package var currency = ""
+    package var ssh = SSH()
+    /// At least one, and the first has a node.
+    package var sites: [Site] = []
+    /// The options of `godwit network enable`; nil leaves the cluster network as it is.
+    package var network: [String]? = []
+    package var web: Web?
+    package var logins: [Login] = []
+    package var storages: [Storage] = []
+    package var workspaces: [Workspace] = []
+    package var accounts: [Account] = []
+
+    /// The permanent nodes of all sites.
+    package var nodes: [Node] { sites.flatMap(\.nodes) }
+
+    /// The node that founds the cluster and holds its certificate authority.
+    package var firstNode: Node { sites[0].nodes[0] }
+
+    /// The machine classes of all sites.
+    package var classes: [MachineClass] { sites.flatMap(\.classes) }
+}
