@@ -31,6 +31,8 @@ extension ClusterFile {
         package var role = NodeRole.worker
         /// How an existing machine is reached; nil in a cloud.
         package var ssh: SSHDestination?
+        /// The machine's public host key as `TYPE BASE64`, in place of those that ssh knows.
+        package var hostKey: String?
         /// The `HOST[:PORT]` at which users and other sites reach the agent, if not at the host of `ssh`.
         package var address: String?
         package var labels: [String: String] = [:]

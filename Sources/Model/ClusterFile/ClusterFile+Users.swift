@@ -30,6 +30,8 @@ extension ClusterFile {
             case node(NodeID)
             /// All nodes of the site mount one file system there.
             case site(SiteID)
+            /// One node has it, and exports it over NFS to the other permanent nodes of its site.
+            case exported(by: NodeID, to: SiteID)
         }
 
         package var name: String

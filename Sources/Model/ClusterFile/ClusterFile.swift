@@ -35,14 +35,17 @@ package struct ClusterFile: Sendable, Equatable {
             /// Two files on the administrator's computer.
             case files(certificate: String, key: String)
             case acme(server: String, email: String)
+            /// One that the node makes for itself, and about which browsers warn.
+            case selfSigned
             /// None, because the server listens on the loopback, behind a proxy or a tunnel.
             case none
         }
 
-        package var url: String
+        /// Nil means HTTPS at the node's address, which a cloud chooses later.
+        package var url: String?
         package var node: NodeID
-        /// The `ADDRESS:PORT` to listen on.
-        package var listen: String
+        /// The port to listen on: at the loopback without a certificate, and otherwise at all addresses.
+        package var port: Int
         package var certificate: Certificate
         package var workspaceDomain: String?
     }

@@ -35,7 +35,7 @@ struct CommandKey: Sendable {
     /// The keys for `godwit scale set`.
     static let machineClass: [Self] = [
         Self("cpus", .vcpus), Self("memory", .bytes), Self("gpus", .count), Self("gpuModel", .text),
-        Self("gpuMemory", .bytes, isRemovable: true), Self("role", .choice(["worker", "gateway"])),
+        Self("gpuMemory", .bytes, isRemovable: true),
         Self("minimum", .count), Self("maximum", .count), Self("spare", .count), Self("spareCpus", .number),
         Self("idle", .duration, isRemovable: true), Self("suspend", .flag), Self("boot", .duration),
         Self("bootLimit", .duration, isRemovable: true), Self("price", .number),
@@ -46,7 +46,7 @@ struct CommandKey: Sendable {
     static let account: [Self] = [
         Self("weight", .number), Self("cpus", .vcpus, isRemovable: true), Self("memory", .bytes, isRemovable: true),
         Self("gpus", .number, isRemovable: true), Self("jobs", .count, isRemovable: true),
-        Self("timeLimit", .duration, isRemovable: true), Self("highestPriority", .count),
+        Self("timeLimit", .duration, isRemovable: true), Self("highestPriority", .count), Self("shareWork", .flag),
     ]
 
     /// The keys for `godwit access login set`.
@@ -63,7 +63,7 @@ struct CommandKey: Sendable {
     ]
 
     /// The keys for `godwit volume storage set`.
-    static let storage: [Self] = [Self("home", .bytes, isRemovable: true), Self("userLimit", .bytes, isRemovable: true)]
+    static let storage: [Self] = [Self("home", .bytes), Self("userLimit", .bytes)]
 
     /// The keys for `godwit network enable`.
     static let network: [Self] = [Self("range", .text), Self("mtu", .count)]

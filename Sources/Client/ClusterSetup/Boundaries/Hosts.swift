@@ -33,6 +33,9 @@ package protocol Hosts: Sendable {
     /// Creates a folder with its parents, unless it exists.
     func makeFolder(_ path: String, on host: Host) async throws(SetupFailure)
 
+    /// Exports a folder over NFS to these machines alone, and mounts it there at the same path, also after a boot.
+    func shareFolder(_ path: String, of server: Host, with clients: [Host]) async throws(SetupFailure)
+
     /// Sets up `godwit-web` as a service, restarts it if something has changed, and fails if it does not stay up.
     func serveWeb(_ web: WebSetup, on host: Host) async throws(SetupFailure)
 
@@ -114,6 +117,8 @@ package struct WebSetup: Sendable, Equatable {
     package var arguments: [String]
     /// Its certificate and key, if they are files; the cluster's CA certificate is taken from the node.
     package var files: [HostFile] = []
+    /// The host name or IP address for which the node makes a certificate, unless it has one.
+    package var selfSignedName: String?
     /// Whether the server needs lego.
     package var usesACME = false
 
