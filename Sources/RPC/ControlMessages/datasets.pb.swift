@@ -192,11 +192,35 @@ package nonisolated struct WireDatasetVersion: @unchecked Sendable {
   /// Clears the value of `image`. Subsequent reads from it will return its default value.
   package mutating func clearImage() {_uniqueStorage()._image = nil}
 
+  /// at the sites that its owner has named
+  package var copies: [WireDatasetCopy] {
+    get {_storage._copies}
+    set {_uniqueStorage()._copies = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+package nonisolated struct WireDatasetCopy: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var site: String = String()
+
+  /// complete | copying | waiting (no node there could fetch it; it is retried)
+  package var state: String = String()
+
+  /// that has or fetches it
+  package var node: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
 }
 
 package nonisolated struct WireImageFacts: Sendable {
@@ -340,7 +364,7 @@ package nonisolated struct WireDatasetReply: Sendable {
   /// Clears the value of `dataset`. Subsequent reads from it will return its default value.
   package mutating func clearDataset() {self._dataset = nil}
 
-  /// the first 1000 versions that the request withdrew, made invalid or released
+  /// the first 1000 versions that the request withdrew, made invalid, released or copies
   package var affected: [WireDatasetVersion] = []
 
   package var stoppedJobs: UInt32 = 0
@@ -401,6 +425,23 @@ package nonisolated struct WireDatasetReleaseRequest: Sendable {
   // methods supported on all messages.
 
   package var name: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireDatasetCopyRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// NAME@VERSION; NAME means the newest version, and with remove all versions
+  package var name: String = String()
+
+  package var site: String = String()
+
+  package var remove: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -669,7 +710,7 @@ nonisolated extension WireDatasetGrant: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".DatasetVersion"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}number\0\u{1}owner\0\u{1}state\0\u{1}message\0\u{1}manifest\0\u{3}size_bytes\0\u{3}file_count\0\u{1}source\0\u{1}creator\0\u{3}created_unix_seconds\0\u{1}job\0\u{1}inputs\0\u{1}sites\0\u{3}restricted_by\0\u{1}holders\0\u{3}invalid_since_unix_seconds\0\u{1}image\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}number\0\u{1}owner\0\u{1}state\0\u{1}message\0\u{1}manifest\0\u{3}size_bytes\0\u{3}file_count\0\u{1}source\0\u{1}creator\0\u{3}created_unix_seconds\0\u{1}job\0\u{1}inputs\0\u{1}sites\0\u{3}restricted_by\0\u{1}holders\0\u{3}invalid_since_unix_seconds\0\u{1}image\0\u{1}copies\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -690,6 +731,7 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
     var _holders: [String] = []
     var _invalidSinceUnixSeconds: Double = 0
     var _image: WireImageFacts? = nil
+    var _copies: [WireDatasetCopy] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -718,6 +760,7 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
       _holders = source._holders
       _invalidSinceUnixSeconds = source._invalidSinceUnixSeconds
       _image = source._image
+      _copies = source._copies
     }
   }
 
@@ -754,6 +797,7 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
         case 16: try { try decoder.decodeRepeatedStringField(value: &_storage._holders) }()
         case 17: try { try decoder.decodeSingularDoubleField(value: &_storage._invalidSinceUnixSeconds) }()
         case 18: try { try decoder.decodeSingularMessageField(value: &_storage._image) }()
+        case 19: try { try decoder.decodeRepeatedMessageField(value: &_storage._copies) }()
         default: break
         }
       }
@@ -820,6 +864,9 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
       try { if let v = _storage._image {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 18)
       } }()
+      if !_storage._copies.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._copies, fieldNumber: 19)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -847,10 +894,51 @@ nonisolated extension WireDatasetVersion: SwiftProtobuf.Message, SwiftProtobuf._
         if _storage._holders != rhs_storage._holders {return false}
         if _storage._invalidSinceUnixSeconds != rhs_storage._invalidSinceUnixSeconds {return false}
         if _storage._image != rhs_storage._image {return false}
+        if _storage._copies != rhs_storage._copies {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireDatasetCopy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".DatasetCopy"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}site\0\u{1}state\0\u{1}node\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.site) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.state) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.node) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.site.isEmpty {
+      try visitor.visitSingularStringField(value: self.site, fieldNumber: 1)
+    }
+    if !self.state.isEmpty {
+      try visitor.visitSingularStringField(value: self.state, fieldNumber: 2)
+    }
+    if !self.node.isEmpty {
+      try visitor.visitSingularStringField(value: self.node, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireDatasetCopy, rhs: WireDatasetCopy) -> Bool {
+    if lhs.site != rhs.site {return false}
+    if lhs.state != rhs.state {return false}
+    if lhs.node != rhs.node {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1284,6 +1372,46 @@ nonisolated extension WireDatasetReleaseRequest: SwiftProtobuf.Message, SwiftPro
 
   package static func ==(lhs: WireDatasetReleaseRequest, rhs: WireDatasetReleaseRequest) -> Bool {
     if lhs.name != rhs.name {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireDatasetCopyRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".DatasetCopyRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}site\0\u{1}remove\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.site) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.remove) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if !self.site.isEmpty {
+      try visitor.visitSingularStringField(value: self.site, fieldNumber: 2)
+    }
+    if self.remove != false {
+      try visitor.visitSingularBoolField(value: self.remove, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireDatasetCopyRequest, rhs: WireDatasetCopyRequest) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.site != rhs.site {return false}
+    if lhs.remove != rhs.remove {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

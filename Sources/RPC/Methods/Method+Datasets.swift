@@ -53,6 +53,17 @@ extension Method<WireDatasetRevokeRequest, WireDatasetReply> {
     )
 }
 
+extension Method<WireDatasetCopyRequest, WireDatasetReply> {
+    /// Keeps a copy of a version at a site, or gives it up.
+    package static let datasetCopy = Self(
+        .datasetCopy,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownResource,
+        minimumFormat: 11
+    )
+}
+
 extension Method<WireDatasetReleaseRequest, WireDatasetReply> {
     /// Lifts a version's restriction to certain sites.
     package static let datasetRelease = Self(

@@ -54,6 +54,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     package var requiredVersion: Int {
         switch self {
         case .adoptDatasetVersion, .pruneDatasets, .recordImageScan: 11
+        case .manageDataset(.copy, _, _, _, _), .manageDataset(.removeCopy, _, _, _, _): 11
         case .createDataset(let dataset, _) where dataset.name.isPersonal: 11
         default: 10
         }
@@ -112,6 +113,10 @@ package enum DatasetChange: Sendable, Codable, Equatable {
     case withdraw(versions: [Int]?, successor: NewDatasetVersion?, search: WithdrawalSearch? = nil)
     /// Removes a version, or the whole data set.
     case remove(version: Int?)
+    /// Keeps a version at a site, or the newest usable one for nil; requires state format 11.
+    case copy(version: Int?, site: SiteID)
+    /// Undoes `copy` for one version, or for all versions for nil; requires state format 11.
+    case removeCopy(version: Int?, site: SiteID)
 }
 
 extension Reason.Code {

@@ -19,6 +19,7 @@ package struct DatasetSidecar: Sendable, Codable, Equatable {
         self.version = version
         self.version.holders = []
         self.version.wantedHolders = []
+        self.version.copySites = nil
         self.version.readers = []
         inputManifests = version.inputs.map { table[$0]?.content.manifest ?? "" }
     }

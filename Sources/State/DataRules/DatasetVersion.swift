@@ -61,6 +61,10 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package internal(set) var holders: [NodeID] = []
     /// The nodes that are to become holders, sorted.
     package internal(set) var wantedHolders: [NodeID] = []
+    /// The sites that should each have a holder, sorted; nil if there are none.
+    ///
+    /// Stored since state format 11.
+    package internal(set) var copySites: [SiteID]?
     /// The users who have read it, sorted; they are told of a withdrawal.
     package internal(set) var readers: [UserID] = []
     /// When a personal version was last used, if that was more than an hour after its creation.

@@ -10,6 +10,7 @@ extension Endpoint {
             Endpoint(.DELETE, "/datasets/{name}", .datasetRemove, "Remove a data set or a version"),
             Endpoint(.POST, "/datasets/{name}/grant", .datasetGrant, "Let a user or an account use a data set"),
             Endpoint(.POST, "/datasets/{name}/revoke", .datasetRevoke, "Revoke a grant"),
+            Endpoint(.POST, "/datasets/{name}/copy", .datasetCopy, "Keep a copy of a version at a site"),
             Endpoint(.POST, "/datasets/{name}/release", .datasetRelease, "Let a version leave its sites"),
             Endpoint(.POST, "/datasets/{name}/withdraw", .datasetWithdraw, "Withdraw versions"),
             Endpoint(.GET, "/lineage", .datasetLineage, "Show the lineage of a data set or a job"),

@@ -13,7 +13,7 @@ struct DatasetGroup: ParsableCommand {
         abstract: "Keep versioned data sets, control who uses them, and trace results.",
         subcommands: [
             DatasetCreate.self, DatasetUpdate.self, DatasetList.self, DatasetShow.self, DatasetGet.self,
-            DatasetListFiles.self, DatasetGrant.self, DatasetRevoke.self, DatasetRelease.self,
+            DatasetListFiles.self, DatasetCopy.self, DatasetGrant.self, DatasetRevoke.self, DatasetRelease.self,
             DatasetWithdraw.self, DatasetLineage.self, DatasetRemove.self,
         ]
     )

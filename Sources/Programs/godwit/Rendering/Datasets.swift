@@ -33,6 +33,12 @@ extension Presentation {
             let end = grant.untilUnixSeconds > 0 ? " until \(absoluteTime(grant.untilUnixSeconds))" : ""
             fields.add("grant", "\(grantee) may \(grant.access)\(end)")
         }
+        for version in dataset.versions {
+            for copy in version.copies {
+                let state = copy.node.isEmpty ? "no node there could fetch it yet" : "\(copy.state), on \(copy.node)"
+                fields.add("copy", "\(version.id) at \(copy.site): \(state)")
+            }
+        }
         if dataset.versions.count == 1 { fields.add("manifest", dataset.versions[0].manifest) }
         for version in dataset.versions.filter({ !$0.message.isEmpty }).prefix(10) {
             fields.add("note", version.message, .bad)

@@ -20,6 +20,46 @@ extension ClusterState {
         return nil
     }
 
+    /// Refuses a site at which no node could hold a copy.
+    func requireReplicaNode(at site: SiteID) throws(Refusal) {
+        guard !members.contains(where: { $0.site == site && $0.keepsReplicas }) else { return }
+        guard knownSites.contains(site) || machines.classes.contains(where: { $0.site == site }) else {
+            throw Refusal(.notFound, "There is no site '\(site.rawValue.prefix(70))'. `godwit site list` shows all.")
+        }
+        throw Refusal(
+            .conflict,
+            "Site \(site) has no permanent node that could keep a copy. Ask an administrator to add or undrain one; "
+                + "a gateway is enough."
+        )
+    }
+
+    /// Gives up the copies at a site, of one version or of all.
+    func removeCopies(
+        of dataset: Dataset,
+        _ number: Int?,
+        at site: SiteID,
+        in table: inout DatasetTable
+    ) throws(Refusal) -> [DatasetEvent] {
+        var events: [DatasetEvent] = []
+        for version in dataset.versions
+        where version.copySites?.contains(site) == true && number ?? version.id.number == version.id.number {
+            let local = version.holders.filter { node($0)?.site == site }
+            let otherCount = version.holders.count { !local.contains($0) && node($0)?.keepsReplicas == true }
+            // Without enough replicas elsewhere, the copy stays as an ordinary one.
+            let dropped = otherCount >= dataset.replicas ? local : []
+            events.append(table.removeCopy(of: version.id, at: site, dropping: dropped))
+        }
+        guard !events.isEmpty else {
+            let reference = DatasetReference(dataset.name, number)
+            throw Refusal(
+                .notFound,
+                "Data set \(reference) has no copy at site \(site.rawValue.prefix(70)). `godwit dataset show "
+                    + "\(dataset.name)` lists its copies."
+            )
+        }
+        return events
+    }
+
     /// Refuses a departure that would lose a data set, unless it is forced.
     func requireDatasetCopies(before departure: NodeDeparture) throws(Refusal) {
         guard !departure.abandonsCheckpoints, let id = datasetHeldOnly(by: departure.node) else { return }

@@ -215,6 +215,11 @@ extension ClusterState {
             events = table.withdraw(roots, by: user, at: time) + events
             table.queueMails(forWithdrawalAt: time) { users[$0]?.membership?.email.isEmpty == false }
             return events
+        case .copy(let number, let site):
+            let events = try table.addCopy(of: managed().usableVersion(number), at: site)
+            try requireReplicaNode(at: site)
+            return events
+        case .removeCopy(let number, let site): return try removeCopies(of: managed(), number, at: site, in: &table)
         case .remove(let number):
             let dataset = try managed()
             if let number { _ = try dataset.existingVersion(number) }

@@ -91,11 +91,22 @@ struct CatalogView {
         wire.manifest = version.content.manifest
         if let image = version.image { wire.image = self.wire(image) }
         wire.holders = version.holders.filter { state.node($0)?.state.isLive == true }.map(\.rawValue)
+        if version.keepsFiles { wire.copies = (version.copySites ?? []).map { copy(of: version, at: $0) } }
         switch version.content.origin {
         case .stored: break
         case .storage(let place, _): wire.source = place.description
         case .folder(let path): wire.source = path
         }
+        return wire
+    }
+
+    private func copy(of version: DatasetVersion, at site: SiteID) -> WireDatasetCopy {
+        func isAtSite(_ name: NodeID) -> Bool { state.node(name).map { $0.site == site && $0.state.isLive } == true }
+        let holder = version.holders.first(where: isAtSite)
+        var wire = WireDatasetCopy()
+        wire.site = site.rawValue
+        wire.node = (holder ?? version.wantedHolders.first(where: isAtSite))?.rawValue ?? ""
+        wire.state = holder != nil ? "complete" : wire.node.isEmpty ? "waiting" : "copying"
         return wire
     }
 

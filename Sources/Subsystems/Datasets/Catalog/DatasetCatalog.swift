@@ -17,7 +17,7 @@ struct DatasetCatalog: Sendable {
         [
             Route(.datasetList, list), Route(.datasetShow, show), Route(.datasetGrant, grant),
             Route(.datasetRevoke, revoke), Route(.datasetRelease, release), Route(.datasetWithdraw, withdraw),
-            Route(.datasetRemove, remove),
+            Route(.datasetRemove, remove), Route(.datasetCopy, copy),
         ]
     }
 
@@ -88,6 +88,16 @@ struct DatasetCatalog: Sendable {
             throw RPCFailure(.invalid, "name the version that you have checked, such as \(reference)@1")
         }
         return try await manage(.release(version: number), name: reference.name, call: call)
+    }
+
+    private func copy(_ request: WireDatasetCopyRequest, _ call: RPCCall) async throws -> WireDatasetReply {
+        let reference = try DatasetReference(inRequest: request.name)
+        guard isDNSLabel(request.site) else { throw RPCFailure(.invalid, "name a site, as in `godwit site list`") }
+        let site = SiteID(rawValue: request.site)
+        let change: DatasetChange =
+            request.remove
+            ? .removeCopy(version: reference.number, site: site) : .copy(version: reference.number, site: site)
+        return try await manage(change, name: reference.name, call: call)
     }
 
     private func withdraw(_ request: WireDatasetWithdrawRequest, _ call: RPCCall) async throws -> WireDatasetReply {
@@ -168,7 +178,8 @@ struct DatasetCatalog: Sendable {
         case .release(let number): table[DatasetVersionID(name, number)].map { [$0] } ?? []
         case .withdraw:
             table.descendants(of: table[name]?.versions.map(\.id) ?? []).filter { $0.withdrawal?.time == time }
-        case .grant, .revoke, .remove: []
+        case .copy(let number, _): (try? table[name]?.usableVersion(number)).map { [$0] } ?? []
+        case .grant, .revoke, .remove, .removeCopy: []
         }
     }
 

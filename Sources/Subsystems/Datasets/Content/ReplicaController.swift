@@ -5,8 +5,9 @@ import SubsystemCore
 
 /// Chooses the nodes that keep a replica of each data set version (its holders), and replaces lost or draining ones.
 ///
-/// For a version with too few replicas, it asks the best candidates to fetch a copy. A holder that is still a member is
-/// dropped only when enough other nodes have reported complete replicas, so a replacement never loses the last copy.
+/// For a version with too few replicas, or none at a site that its owner has named, it asks the best candidates to
+/// fetch a copy. A holder that is still a member is dropped only when enough other nodes have reported complete
+/// replicas, so a replacement never loses the last copy.
 struct ReplicaController: LeaderController {
     private struct Attempt {
         var count: Int
@@ -41,37 +42,52 @@ struct ReplicaController: LeaderController {
         for dataset in state.datasets.all {
             let datasetHolders = Set(dataset.versions.flatMap(\.holders))
             for version in dataset.versions where version.keepsFiles && commands.count < Self.batchLimit {
-                let holders = version.holders.filter { state.node($0)?.keepsReplicas == true }
-                let missingCount = max(0, dataset.replicas - holders.count)
-                var wanted = Array(
-                    version.wantedHolders.filter { state.node($0)?.keepsReplicas == true }.prefix(missingCount)
-                )
-                if wanted.count < missingCount {
-                    let ranked = candidates(
+                let place = placement(of: version, dataset.replicas, in: state, now: now) { controller in
+                    controller.candidates(
                         for: version,
                         among: availableNodes,
                         datasetHolders: datasetHolders,
                         in: state,
                         now: now
                     )
-                    for node in ranked.prefix(missingCount - wanted.count) {
-                        recordAttempt(of: node, for: version.id, now: now)
-                        wanted.append(node)
-                    }
                 }
-                if missingCount == 0 { attempts[version.id] = nil }
-                // A lost or draining holder stays listed until it is replaced: it may have the only copy.
-                let dropped = version.holders.filter { holder in
-                    missingCount == 0 ? !holders.prefix(dataset.replicas).contains(holder) : state.hasLeft(holder)
-                }
-                guard wanted != version.wantedHolders || !dropped.isEmpty else { continue }
-                commands.append(.placeDataset(version.id, wanted: wanted.sorted(), dropped: dropped))
+                guard place.wanted != version.wantedHolders || !place.dropped.isEmpty else { continue }
+                commands.append(.placeDataset(version.id, wanted: place.wanted, dropped: place.dropped))
             }
         }
         attempts = attempts.filter { state.datasets[$0.key]?.keepsFiles == true }
         let isWaiting = !suspects.isEmpty || attempts.values.contains { $0.values.contains { $0.next > now } }
         lastIdleInputs = commands.isEmpty && !isWaiting ? (state.datasets, state.nodes) : nil
         return commands
+    }
+
+    /// The nodes that should fetch a version, sorted, and the holders that are no longer needed.
+    private mutating func placement(
+        of version: DatasetVersion,
+        _ replicas: Int,
+        in state: ClusterState,
+        now: Timestamp,
+        candidates: (Self) -> [NodeID]
+    ) -> (wanted: [NodeID], dropped: [NodeID]) {
+        func first(_ nodes: [NodeID], at site: SiteID) -> NodeID? { nodes.first { state.node($0)?.site == site } }
+        let holders = version.holders.filter { state.node($0)?.keepsReplicas == true }
+        let fetching = version.wantedHolders.filter { state.node($0)?.keepsReplicas == true }
+        let copySites = version.copySites ?? []
+        let lackingSites = copySites.filter { first(holders, at: $0) == nil }
+        let missingCount = max(0, replicas - holders.count)
+        var wanted = lackingSites.compactMap { first(fetching, at: $0) ?? first(candidates(self), at: $0) }
+        wanted += fetching.filter { !wanted.contains($0) }.prefix(max(0, missingCount - wanted.count))
+        if wanted.count < missingCount {
+            wanted += candidates(self).filter { !wanted.contains($0) }.prefix(missingCount - wanted.count)
+        }
+        for node in wanted where !fetching.contains(node) { recordAttempt(of: node, for: version.id, now: now) }
+        // A lost or draining holder stays listed until it is replaced: it may have the only copy.
+        guard missingCount == 0 else { return (wanted.sorted(), version.holders.filter(state.hasLeft)) }
+        if lackingSites.isEmpty { attempts[version.id] = nil }
+        // A copy is kept in addition to the replicas, so that it never moves the data away from their sites.
+        let copies = copySites.compactMap { first(holders, at: $0) }
+        let kept = copies + holders.filter { !copies.contains($0) }.prefix(replicas)
+        return (wanted.sorted(), version.holders.filter { !kept.contains($0) })
     }
 
     /// Ranks nodes by earlier failures, then by transfer cost, and breaks ties by a hash to spread the data sets.
