@@ -36,6 +36,10 @@ package struct ScalingOrder: Sendable, Equatable {
         case budgetSpent, budgetRenewed
         /// An administrator requested the action.
         case asked
+        /// The scheduler of an external class needs the machine.
+        case held
+        /// That scheduler does not need the machine.
+        case released
     }
 
     /// The machine's index in the fleet.
@@ -88,6 +92,8 @@ extension Fleet {
             case .budgetSpent: "the budget of \(settings.name) is spent"
             case .budgetRenewed: "the budget of \(settings.name) allows it again"
             case .asked: "an administrator asked for it"
+            case .held: "its scheduler holds it"
+            case .released: "its scheduler does not hold it"
             }
         let verb = order.action.rawValue
         let price = settings.price > 0 ? " (\(settings.price.documentText)\(settings.currency) an hour)" : ""

@@ -288,6 +288,16 @@ package nonisolated struct WireMachineClass: @unchecked Sendable {
   /// Clears the value of `drainTimeSeconds`. Subsequent reads from it will return its default value.
   package mutating func clearDrainTimeSeconds() {_uniqueStorage()._drainTimeSeconds = nil}
 
+  /// another scheduler holds and releases its machines, which take no jobs
+  package var isExternal: Bool {
+    get {_storage._isExternal ?? false}
+    set {_uniqueStorage()._isExternal = newValue}
+  }
+  /// Returns true if `isExternal` has been explicitly set.
+  package var hasIsExternal: Bool {_storage._isExternal != nil}
+  /// Clears the value of `isExternal`. Subsequent reads from it will return its default value.
+  package mutating func clearIsExternal() {_uniqueStorage()._isExternal = nil}
+
   /// Only in replies.
   package var isPaused: Bool {
     get {_storage._isPaused}
@@ -314,6 +324,12 @@ package nonisolated struct WireMachineClass: @unchecked Sendable {
   package var spentThisMonth: Double {
     get {_storage._spentThisMonth}
     set {_uniqueStorage()._spentThisMonth = newValue}
+  }
+
+  /// of an external class: why a held machine would not start now
+  package var startBlocker: String {
+    get {_storage._startBlocker}
+    set {_uniqueStorage()._startBlocker = newValue}
   }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -346,6 +362,12 @@ package nonisolated struct WireMachine: Sendable {
 
   /// of a pilot that runs; else 0
   package var allocationEndUnixSeconds: Double = 0
+
+  /// by the scheduler of an external class
+  package var isHeld: Bool = false
+
+  /// why that scheduler should give it no further jobs, and release it
+  package var drainReason: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -445,7 +467,7 @@ package nonisolated struct WireScaleActRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// start, stop, pause, resume
+  /// start, stop, pause, resume; hold, release
   package var verb: String = String()
 
   /// a class or a machine; empty for all classes
@@ -453,6 +475,9 @@ package nonisolated struct WireScaleActRequest: Sendable {
 
   /// machines to start; 0 means 1
   package var count: UInt32 = 0
+
+  /// to hold or release, in place of a name
+  package var machines: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -693,7 +718,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".MachineClass"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}provider\0\u{1}via\0\u{1}options\0\u{1}site\0\u{1}labels\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0\u{3}gpu_model\0\u{3}gpu_memory_bytes\0\u{1}minimum\0\u{1}maximum\0\u{1}spare\0\u{3}spare_vcpus\0\u{3}idle_seconds\0\u{3}boot_seconds\0\u{1}suspends\0\u{3}boot_limit_seconds\0\u{3}shutdown_limit_seconds\0\u{3}pause_seconds\0\u{1}price\0\u{1}currency\0\u{3}day_budget\0\u{3}month_budget\0\u{1}nodes\0\u{1}join\0\u{3}certificate_life_seconds\0\u{3}time_limit_seconds\0\u{3}drain_time_seconds\0\u{4}\u{a}is_paused\0\u{3}timed_boot_seconds\0\u{3}timed_wake_seconds\0\u{3}spent_today\0\u{3}spent_this_month\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}provider\0\u{1}via\0\u{1}options\0\u{1}site\0\u{1}labels\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0\u{3}gpu_model\0\u{3}gpu_memory_bytes\0\u{1}minimum\0\u{1}maximum\0\u{1}spare\0\u{3}spare_vcpus\0\u{3}idle_seconds\0\u{3}boot_seconds\0\u{1}suspends\0\u{3}boot_limit_seconds\0\u{3}shutdown_limit_seconds\0\u{3}pause_seconds\0\u{1}price\0\u{1}currency\0\u{3}day_budget\0\u{3}month_budget\0\u{1}nodes\0\u{1}join\0\u{3}certificate_life_seconds\0\u{3}time_limit_seconds\0\u{3}drain_time_seconds\0\u{3}is_external\0\u{4}\u{9}is_paused\0\u{3}timed_boot_seconds\0\u{3}timed_wake_seconds\0\u{3}spent_today\0\u{3}spent_this_month\0\u{3}start_blocker\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -726,11 +751,13 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _certificateLifeSeconds: Double? = nil
     var _timeLimitSeconds: Double? = nil
     var _drainTimeSeconds: Double? = nil
+    var _isExternal: Bool? = nil
     var _isPaused: Bool = false
     var _timedBootSeconds: Double = 0
     var _timedWakeSeconds: Double = 0
     var _spentToday: Double = 0
     var _spentThisMonth: Double = 0
+    var _startBlocker: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -771,11 +798,13 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
       _certificateLifeSeconds = source._certificateLifeSeconds
       _timeLimitSeconds = source._timeLimitSeconds
       _drainTimeSeconds = source._drainTimeSeconds
+      _isExternal = source._isExternal
       _isPaused = source._isPaused
       _timedBootSeconds = source._timedBootSeconds
       _timedWakeSeconds = source._timedWakeSeconds
       _spentToday = source._spentToday
       _spentThisMonth = source._spentThisMonth
+      _startBlocker = source._startBlocker
     }
   }
 
@@ -824,11 +853,13 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 28: try { try decoder.decodeSingularDoubleField(value: &_storage._certificateLifeSeconds) }()
         case 29: try { try decoder.decodeSingularDoubleField(value: &_storage._timeLimitSeconds) }()
         case 30: try { try decoder.decodeSingularDoubleField(value: &_storage._drainTimeSeconds) }()
+        case 31: try { try decoder.decodeSingularBoolField(value: &_storage._isExternal) }()
         case 40: try { try decoder.decodeSingularBoolField(value: &_storage._isPaused) }()
         case 41: try { try decoder.decodeSingularDoubleField(value: &_storage._timedBootSeconds) }()
         case 42: try { try decoder.decodeSingularDoubleField(value: &_storage._timedWakeSeconds) }()
         case 43: try { try decoder.decodeSingularDoubleField(value: &_storage._spentToday) }()
         case 44: try { try decoder.decodeSingularDoubleField(value: &_storage._spentThisMonth) }()
+        case 45: try { try decoder.decodeSingularStringField(value: &_storage._startBlocker) }()
         default: break
         }
       }
@@ -931,6 +962,9 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
       try { if let v = _storage._drainTimeSeconds {
         try visitor.visitSingularDoubleField(value: v, fieldNumber: 30)
       } }()
+      try { if let v = _storage._isExternal {
+        try visitor.visitSingularBoolField(value: v, fieldNumber: 31)
+      } }()
       if _storage._isPaused != false {
         try visitor.visitSingularBoolField(value: _storage._isPaused, fieldNumber: 40)
       }
@@ -945,6 +979,9 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
       }
       if _storage._spentThisMonth.bitPattern != 0 {
         try visitor.visitSingularDoubleField(value: _storage._spentThisMonth, fieldNumber: 44)
+      }
+      if !_storage._startBlocker.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._startBlocker, fieldNumber: 45)
       }
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -985,11 +1022,13 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._certificateLifeSeconds != rhs_storage._certificateLifeSeconds {return false}
         if _storage._timeLimitSeconds != rhs_storage._timeLimitSeconds {return false}
         if _storage._drainTimeSeconds != rhs_storage._drainTimeSeconds {return false}
+        if _storage._isExternal != rhs_storage._isExternal {return false}
         if _storage._isPaused != rhs_storage._isPaused {return false}
         if _storage._timedBootSeconds != rhs_storage._timedBootSeconds {return false}
         if _storage._timedWakeSeconds != rhs_storage._timedWakeSeconds {return false}
         if _storage._spentToday != rhs_storage._spentToday {return false}
         if _storage._spentThisMonth != rhs_storage._spentThisMonth {return false}
+        if _storage._startBlocker != rhs_storage._startBlocker {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -1001,7 +1040,7 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireMachine: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Machine"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}class_name\0\u{1}power\0\u{3}since_unix_seconds\0\u{3}job_count\0\u{3}by_hand\0\u{1}reason\0\u{3}allocation_end_unix_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}class_name\0\u{1}power\0\u{3}since_unix_seconds\0\u{3}job_count\0\u{3}by_hand\0\u{1}reason\0\u{3}allocation_end_unix_seconds\0\u{3}is_held\0\u{3}drain_reason\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1017,6 +1056,8 @@ nonisolated extension WireMachine: SwiftProtobuf.Message, SwiftProtobuf._Message
       case 6: try { try decoder.decodeSingularStringField(value: &self.byHand) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.reason) }()
       case 8: try { try decoder.decodeSingularDoubleField(value: &self.allocationEndUnixSeconds) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.isHeld) }()
+      case 10: try { try decoder.decodeSingularStringField(value: &self.drainReason) }()
       default: break
       }
     }
@@ -1047,6 +1088,12 @@ nonisolated extension WireMachine: SwiftProtobuf.Message, SwiftProtobuf._Message
     if self.allocationEndUnixSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.allocationEndUnixSeconds, fieldNumber: 8)
     }
+    if self.isHeld != false {
+      try visitor.visitSingularBoolField(value: self.isHeld, fieldNumber: 9)
+    }
+    if !self.drainReason.isEmpty {
+      try visitor.visitSingularStringField(value: self.drainReason, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1059,6 +1106,8 @@ nonisolated extension WireMachine: SwiftProtobuf.Message, SwiftProtobuf._Message
     if lhs.byHand != rhs.byHand {return false}
     if lhs.reason != rhs.reason {return false}
     if lhs.allocationEndUnixSeconds != rhs.allocationEndUnixSeconds {return false}
+    if lhs.isHeld != rhs.isHeld {return false}
+    if lhs.drainReason != rhs.drainReason {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1250,7 +1299,7 @@ nonisolated extension WireScaleSetRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireScaleActRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ScaleActRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}verb\0\u{1}name\0\u{1}count\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}verb\0\u{1}name\0\u{1}count\0\u{1}machines\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1261,6 +1310,7 @@ nonisolated extension WireScaleActRequest: SwiftProtobuf.Message, SwiftProtobuf.
       case 1: try { try decoder.decodeSingularStringField(value: &self.verb) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.count) }()
+      case 4: try { try decoder.decodeRepeatedStringField(value: &self.machines) }()
       default: break
       }
     }
@@ -1276,6 +1326,9 @@ nonisolated extension WireScaleActRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if self.count != 0 {
       try visitor.visitSingularUInt32Field(value: self.count, fieldNumber: 3)
     }
+    if !self.machines.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.machines, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1283,6 +1336,7 @@ nonisolated extension WireScaleActRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.verb != rhs.verb {return false}
     if lhs.name != rhs.name {return false}
     if lhs.count != rhs.count {return false}
+    if lhs.machines != rhs.machines {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

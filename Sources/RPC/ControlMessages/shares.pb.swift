@@ -75,6 +75,55 @@ package nonisolated struct WireAmounts: Sendable {
   fileprivate var _jobs: Double? = nil
 }
 
+/// The terms on which the jobs of an account may run at a site.
+package nonisolated struct WireSiteAgreement: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var site: String = String()
+
+  /// -100 to 100; the highest is used first
+  package var preference: Int32 = 0
+
+  /// at once; absent: no limit
+  package var vcpus: Double {
+    get {_vcpus ?? 0}
+    set {_vcpus = newValue}
+  }
+  /// Returns true if `vcpus` has been explicitly set.
+  package var hasVcpus: Bool {self._vcpus != nil}
+  /// Clears the value of `vcpus`. Subsequent reads from it will return its default value.
+  package mutating func clearVcpus() {self._vcpus = nil}
+
+  package var gpus: Double {
+    get {_gpus ?? 0}
+    set {_gpus = newValue}
+  }
+  /// Returns true if `gpus` has been explicitly set.
+  package var hasGpus: Bool {self._gpus != nil}
+  /// Clears the value of `gpus`. Subsequent reads from it will return its default value.
+  package mutating func clearGpus() {self._gpus = nil}
+
+  /// only in replies: by the account's jobs at the site
+  package var held: WireAmounts {
+    get {_held ?? WireAmounts()}
+    set {_held = newValue}
+  }
+  /// Returns true if `held` has been explicitly set.
+  package var hasHeld: Bool {self._held != nil}
+  /// Clears the value of `held`. Subsequent reads from it will return its default value.
+  package mutating func clearHeld() {self._held = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _vcpus: Double? = nil
+  fileprivate var _gpus: Double? = nil
+  fileprivate var _held: WireAmounts? = nil
+}
+
 package nonisolated struct WireShareAccount: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -137,6 +186,12 @@ package nonisolated struct WireShareAccount: @unchecked Sendable {
   package var hasSharesWork: Bool {_storage._sharesWork != nil}
   /// Clears the value of `sharesWork`. Subsequent reads from it will return its default value.
   package mutating func clearSharesWork() {_uniqueStorage()._sharesWork = nil}
+
+  /// the only ones that it may use; a request replaces them, if it has any
+  package var sites: [WireSiteAgreement] {
+    get {_storage._sites}
+    set {_uniqueStorage()._sites = newValue}
+  }
 
   /// Only in replies.
   package var held: WireAmounts {
@@ -390,6 +445,9 @@ package nonisolated struct WireAccountSetRequest: Sendable {
   package var hasHalfLifeSeconds: Bool {self._halfLifeSeconds != nil}
   /// Clears the value of `halfLifeSeconds`. Subsequent reads from it will return its default value.
   package mutating func clearHalfLifeSeconds() {self._halfLifeSeconds = nil}
+
+  /// takes its sites away, so that it may use all
+  package var allSites: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -700,9 +758,63 @@ nonisolated extension WireAmounts: SwiftProtobuf.Message, SwiftProtobuf._Message
   }
 }
 
+nonisolated extension WireSiteAgreement: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".SiteAgreement"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}site\0\u{1}preference\0\u{1}vcpus\0\u{1}gpus\0\u{1}held\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.site) }()
+      case 2: try { try decoder.decodeSingularInt32Field(value: &self.preference) }()
+      case 3: try { try decoder.decodeSingularDoubleField(value: &self._vcpus) }()
+      case 4: try { try decoder.decodeSingularDoubleField(value: &self._gpus) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._held) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.site.isEmpty {
+      try visitor.visitSingularStringField(value: self.site, fieldNumber: 1)
+    }
+    if self.preference != 0 {
+      try visitor.visitSingularInt32Field(value: self.preference, fieldNumber: 2)
+    }
+    try { if let v = self._vcpus {
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 3)
+    } }()
+    try { if let v = self._gpus {
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 4)
+    } }()
+    try { if let v = self._held {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireSiteAgreement, rhs: WireSiteAgreement) -> Bool {
+    if lhs.site != rhs.site {return false}
+    if lhs.preference != rhs.preference {return false}
+    if lhs._vcpus != rhs._vcpus {return false}
+    if lhs._gpus != rhs._gpus {return false}
+    if lhs._held != rhs._held {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ShareAccount"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}weight\0\u{1}quota\0\u{3}longest_run_seconds\0\u{3}highest_priority\0\u{1}members\0\u{1}held\0\u{1}used\0\u{1}share\0\u{1}usage\0\u{3}waiting_jobs\0\u{3}shares_work\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}weight\0\u{1}quota\0\u{3}longest_run_seconds\0\u{3}highest_priority\0\u{1}members\0\u{1}held\0\u{1}used\0\u{1}share\0\u{1}usage\0\u{3}waiting_jobs\0\u{3}shares_work\0\u{1}sites\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -712,6 +824,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _highestPriority: Int32? = nil
     var _members: [String] = []
     var _sharesWork: Bool? = nil
+    var _sites: [WireSiteAgreement] = []
     var _held: WireAmounts? = nil
     var _used: WireAmounts? = nil
     var _share: Double = 0
@@ -734,6 +847,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
       _highestPriority = source._highestPriority
       _members = source._members
       _sharesWork = source._sharesWork
+      _sites = source._sites
       _held = source._held
       _used = source._used
       _share = source._share
@@ -769,6 +883,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 10: try { try decoder.decodeSingularDoubleField(value: &_storage._usage) }()
         case 11: try { try decoder.decodeSingularUInt32Field(value: &_storage._waitingJobs) }()
         case 12: try { try decoder.decodeSingularBoolField(value: &_storage._sharesWork) }()
+        case 13: try { try decoder.decodeRepeatedMessageField(value: &_storage._sites) }()
         default: break
         }
       }
@@ -817,6 +932,9 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
       try { if let v = _storage._sharesWork {
         try visitor.visitSingularBoolField(value: v, fieldNumber: 12)
       } }()
+      if !_storage._sites.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._sites, fieldNumber: 13)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -833,6 +951,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._highestPriority != rhs_storage._highestPriority {return false}
         if _storage._members != rhs_storage._members {return false}
         if _storage._sharesWork != rhs_storage._sharesWork {return false}
+        if _storage._sites != rhs_storage._sites {return false}
         if _storage._held != rhs_storage._held {return false}
         if _storage._used != rhs_storage._used {return false}
         if _storage._share != rhs_storage._share {return false}
@@ -1161,7 +1280,7 @@ nonisolated extension WireSharesReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireAccountSetRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccountSetRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}account\0\u{3}remove_members\0\u{1}remove\0\u{3}half_life_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}account\0\u{3}remove_members\0\u{1}remove\0\u{3}half_life_seconds\0\u{3}all_sites\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1173,6 +1292,7 @@ nonisolated extension WireAccountSetRequest: SwiftProtobuf.Message, SwiftProtobu
       case 2: try { try decoder.decodeRepeatedStringField(value: &self.removeMembers) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.remove) }()
       case 4: try { try decoder.decodeSingularDoubleField(value: &self._halfLifeSeconds) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.allSites) }()
       default: break
       }
     }
@@ -1195,6 +1315,9 @@ nonisolated extension WireAccountSetRequest: SwiftProtobuf.Message, SwiftProtobu
     try { if let v = self._halfLifeSeconds {
       try visitor.visitSingularDoubleField(value: v, fieldNumber: 4)
     } }()
+    if self.allSites != false {
+      try visitor.visitSingularBoolField(value: self.allSites, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1203,6 +1326,7 @@ nonisolated extension WireAccountSetRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs.removeMembers != rhs.removeMembers {return false}
     if lhs.remove != rhs.remove {return false}
     if lhs._halfLifeSeconds != rhs._halfLifeSeconds {return false}
+    if lhs.allSites != rhs.allSites {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -43,6 +43,8 @@ extension ClusterState {
             auditLog.add("Class \(name) is removed.", by: user.rawValue, at: time)
         case .scale(let verb, let name, let count, let user, let time):
             auditLog.add(try machines.scale(verb, name, count: count, at: time), by: user.rawValue, at: time)
+        case .holdMachines(let names, let isHeld, let user, let time):
+            auditLog.add(try machines.hold(names, isHeld: isHeld, at: time), by: user.rawValue, at: time)
         case .decideMachines(let decision):
             try machines.applyDecision(decision)
             for (index, text) in decision.sentences.enumerated() {

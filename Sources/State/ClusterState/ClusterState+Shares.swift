@@ -32,7 +32,8 @@ extension ClusterState {
     /// Writes a node's labels and queues into its record, and returns whether anything changed.
     mutating func syncLabelsAndQueues(_ node: NodeID, to plannedClass: ClassSettings? = nil) -> Bool {
         let settings = plannedClass ?? machines.settings(of: node)
-        let classLabels = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
+        var classLabels = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
+        if settings?.isExternal == true { classLabels.append(NodeRecord.externalLabel) }
         let user = nodeTable[node]?.owner?.user ?? plannedClass?.owner
         let ownerLabels = user.map { [Label(key: NodeOwner.labelKey, value: $0.rawValue)] } ?? []
         let assignedLabels = shares.labels(of: node) + classLabels + ownerLabels

@@ -66,6 +66,10 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package var timeLimit: Duration?
     /// How long before its end a pilot is drained; nil means a quarter of the time limit, at most five minutes.
     package var drainTime: Duration?
+    /// True if another scheduler runs jobs on the machines, and holds and releases them; otherwise nil.
+    ///
+    /// Stored since state format 11.
+    package var isExternal: Bool?
     /// Whether automatic scaling is paused.
     package internal(set) var isPaused = false
 
@@ -137,6 +141,13 @@ package struct ClassSettings: Sendable, Codable, Equatable {
                 "give --drain-time 1s to half the time limit"
             )
             try require(!suspends, "pilots are never suspended, so give neither --suspend nor --nodes")
+        }
+        if isExternal == true {
+            try require(owner == nil && timeLimit == nil, "pilots and users' own machines cannot be --external")
+            try require(
+                minimum == 0 && spare == 0 && spareVCPUs == .zero && idle == nil,
+                "its scheduler decides which machines run, so give no --minimum, --spare, --spare-cpus or --idle"
+            )
         }
         try require(timeLimit != nil || drainTime == nil, "--drain-time needs a --time-limit")
         for amount in [price, dayBudget ?? 0, monthBudget ?? 0] {

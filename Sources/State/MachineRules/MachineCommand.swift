@@ -13,6 +13,8 @@ package enum MachineCommand: SubsystemCommand {
     ///
     /// `count` is the number of machines to start in a class.
     case scale(ScaleVerb, name: String, count: Int, by: UserID, time: Timestamp)
+    /// Holds or releases machines of external classes for their scheduler.
+    case holdMachines([NodeID], isHeld: Bool, by: UserID, time: Timestamp)
     case decideMachines(MachineDecision)
     /// Binds a new machine to a public key, so that its certificate is issued only for that key.
     case enrol(NodeID, token: String, key: String, time: Timestamp)
@@ -27,12 +29,14 @@ package enum MachineCommand: SubsystemCommand {
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setClass, removeClass, scale, decideMachines, enrol, reclaim, admitDeadline
+        case setClass, removeClass, scale, decideMachines, enrol, reclaim, admitDeadline, holdMachines
         case withdrawGuarantee = "withdrawPromise"
     }
 
     package var requiredVersion: Int {
+        if case .holdMachines = self { return 11 }
         guard case .setClass(let settings, _, _, _, _) = self else { return 9 }
+        if settings.isExternal != nil { return 11 }
         return settings.timeLimit != nil || settings.owner != nil ? 10 : 9
     }
 
@@ -40,7 +44,7 @@ package enum MachineCommand: SubsystemCommand {
         switch self {
         case .setClass(_, _, _, _, let time), .removeClass(_, _, let time), .scale(_, _, _, _, let time),
             .enrol(_, _, _, let time), .reclaim(_, let time), .withdrawGuarantee(_, _, _, let time),
-            .admitDeadline(_, _, _, let time):
+            .admitDeadline(_, _, _, let time), .holdMachines(_, _, _, let time):
             time
         case .decideMachines(let decision): decision.time
         }

@@ -34,6 +34,10 @@ package struct MachineRecord: Sendable, Codable, Equatable {
     /// The PEM public key of its issued certificate; nil before enrolment, or if it has its own certificate.
     package internal(set) var key: String?
     package var manualOverride: ManualOverride?
+    /// Whether the scheduler of an external class has held or released the machine; nil if it has done neither.
+    ///
+    /// Stored since state format 11.
+    package internal(set) var isHeld: Bool?
     /// When the machine's drain began.
     package var drained: Timestamp?
     /// When the provider's notice to reclaim the machine arrived.
@@ -42,7 +46,7 @@ package struct MachineRecord: Sendable, Codable, Equatable {
     package var reason = ""
 
     private enum CodingKeys: String, CodingKey {
-        case name, className, power, since, suspends, token, key, drained, reclaimed, reason
+        case name, className, power, since, suspends, token, key, drained, reclaimed, reason, isHeld
         case manualOverride = "hand"
     }
 
@@ -51,6 +55,13 @@ package struct MachineRecord: Sendable, Codable, Equatable {
         self.name = name
         self.className = className
         since = time
+    }
+
+    /// Whether another scheduler may have jobs on the machine, so that it must not be stopped.
+    ///
+    /// A machine with its own agent may have run since before its class was made, so it needs an explicit release.
+    package func isClaimed(in settings: ClassSettings) -> Bool {
+        settings.isExternal == true && isHeld ?? (!settings.nodes.isEmpty && power.isBilled)
     }
 }
 

@@ -130,11 +130,14 @@ package struct MachineTable: Sendable, Codable, Equatable {
         try requireUniqueNames(new, beside: others, nodes)
         if let old {
             let isSame = old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
-            try removeRecords(old) { !isSame || new.number(of: $0) == nil }
+            try removeRecords(old) { !isSame || old.isExternal != new.isExternal || new.number(of: $0) == nil }
             // Drop the manual starts of machines whose index is beyond the new maximum. They would use up the allowance
             // of other machines, and would start unexpectedly if the maximum were raised later.
             for position in all.indices where new.nodes.isEmpty && all[position].manualOverride == .started {
                 if new.number(of: all[position].name) ?? -1 >= new.maximum { all[position].manualOverride = nil }
+            }
+            for position in all.indices where new.nodes.isEmpty && !all[position].power.isBilled {
+                if new.number(of: all[position].name) ?? -1 >= new.maximum { all[position].isHeld = nil }
             }
             var history = histories[new.name] ?? ClassHistory()
             if old.boot != new.boot {
@@ -276,6 +279,39 @@ package struct MachineTable: Sendable, Codable, Equatable {
             let wanted = verb == .stop ? "a machine" : verb == .pause ? "a class" : "a class or a machine"
             throw Refusal(.invalid, "Name \(wanted) to \(verb.rawValue); `godwit scale status` shows all.")
         }
+    }
+
+    /// Records that an external scheduler needs machines or has finished with them, and returns the audit message.
+    package mutating func hold(_ names: [NodeID], isHeld: Bool, at time: Timestamp) throws(Refusal) -> String {
+        guard (1...Self.machineLimit).contains(names.count) else {
+            throw Refusal(.invalid, "Name 1 to \(Self.machineLimit) machines.")
+        }
+        var records: [MachineRecord] = []
+        for name in names {
+            guard let settings = classes.first(where: { $0.number(of: name) != nil }), settings.isExternal == true
+            else {
+                throw Refusal(
+                    .notFound,
+                    "'\(name.rawValue.prefix(70))' is not a machine of a class with --external. `godwit scale status` "
+                        + "shows all classes."
+                )
+            }
+            let isSurplus = settings.nodes.isEmpty && settings.number(of: name) ?? 0 >= settings.maximum
+            guard !isHeld || !isSurplus || self[name]?.power.isBilled == true else {
+                throw Refusal(
+                    .exhausted,
+                    "Class \(settings.name) has no machine \(name), since its maximum is \(settings.maximum). Raise "
+                        + "that with `godwit scale set \(settings.name) --maximum`."
+                )
+            }
+            var changed = record(name, of: settings, at: time)
+            changed.isHeld = isHeld
+            records.append(changed)
+        }
+        for changed in records { upsert(changed) }
+        revision += 1
+        let rest = names.count > 20 ? " and \(names.count - 20) more" : ""
+        return "\(isHeld ? "Held" : "Released") \(names.prefix(20).map(\.rawValue).joined(separator: ", "))\(rest)."
     }
 
     private func startableMachines(_ count: Int, of settings: ClassSettings, only: NodeID?) throws(Refusal) -> [NodeID]

@@ -10,6 +10,12 @@ extension NodeRecord {
     /// Whether the node may be a full replica: owned nodes, autoscaled machines and nodes that opted out may not.
     package var mayHoldLog: Bool { owner == nil && machineRank == nil && !labels.contains(Self.nonVoterLabel) }
 
+    /// The label that the cluster gives to the machines of an external class.
+    package static let externalLabel = Label(key: "godwit-external", value: "yes")
+
+    /// Whether the node is a machine that runs only the jobs of another scheduler, such as Slurm.
+    package var isExternal: Bool { givenLabels?.contains(Self.externalLabel) == true }
+
     /// The label of an agent that submits jobs to an external batch system such as Slurm (mirrored jobs).
     package static let mirrorLabel = Label(key: "godwit-mirror", value: "yes")
 

@@ -112,11 +112,16 @@ struct ScaleService: Sendable {
     }
 
     func performAction(_ request: WireScaleActRequest, _ call: RPCCall) async throws -> WireScaleReply {
+        let user = UserID(rawValue: call.peer.commonName)
+        if let isHeld = ["hold": true, "release": false][request.verb] {
+            try call.require(.admin)
+            let names = request.machines.map { NodeID(rawValue: $0) }
+            return try await change(.holdMachines(names, isHeld: isHeld, by: user, time: dependencies.now()), call)
+        }
         guard let verb = ScaleVerb(rawValue: request.verb) else {
-            throw RPCFailure(.invalid, "the action must be start, stop, pause or resume")
+            throw RPCFailure(.invalid, "the action must be start, stop, pause, resume, hold or release")
         }
         try authorize(call, for: request.name, in: await dependencies.replica.state)
-        let user = UserID(rawValue: call.peer.commonName)
         let count = max(1, Int(request.count))
         return try await change(
             .scale(verb, name: String(request.name.prefix(70)), count: count, by: user, time: dependencies.now()),

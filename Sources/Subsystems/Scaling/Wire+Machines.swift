@@ -42,6 +42,7 @@ extension ClassSettings {
         if wire.hasIdleSeconds { new.idle = wire.idleSeconds < 0 ? nil : time(wire.idleSeconds) }
         if wire.hasBootSeconds { new.boot = time(wire.bootSeconds) }
         if wire.hasSuspends { new.suspends = wire.suspends }
+        if wire.hasIsExternal { new.isExternal = wire.isExternal ? true : nil }
         if wire.hasBootLimitSeconds { new.bootLimit = wire.bootLimitSeconds < 0 ? nil : time(wire.bootLimitSeconds) }
         if wire.hasShutdownLimitSeconds { new.shutdownLimit = time(wire.shutdownLimitSeconds) }
         if wire.hasPauseSeconds { new.pause = time(wire.pauseSeconds) }
@@ -79,8 +80,10 @@ extension WireScaleReply {
         self.init()
         let table = state.machines
         let spent = state.spendings(at: time)
+        let external = ExternalStatus(in: state, now: time)
         for settings in table.classes {
             var wire = settings.wire
+            wire.startBlocker = external.startBlockers[settings.name] ?? ""
             if showsOptions(settings) { wire.options = settings.options.byKey }
             wire.timedBootSeconds = table.histories[settings.name]?.boot ?? 0
             wire.timedWakeSeconds = table.histories[settings.name]?.wake ?? 0
@@ -88,7 +91,10 @@ extension WireScaleReply {
             classes.append(wire)
             for name in table.machineNames(of: settings) {
                 let record = table.record(name, of: settings, at: .epoch)
-                guard record.power != .off || record.manualOverride != nil || !settings.nodes.isEmpty else { continue }
+                let isHeld = record.isClaimed(in: settings)
+                guard record.power != .off || record.manualOverride != nil || isHeld || !settings.nodes.isEmpty else {
+                    continue
+                }
                 var machine = WireMachine()
                 machine.name = name.rawValue
                 machine.className = settings.name
@@ -97,6 +103,8 @@ extension WireScaleReply {
                 machine.reason = record.reason
                 machine.jobCount = UInt32(state.jobsLeft(on: name).count)
                 machine.byHand = record.manualOverride?.rawValue ?? ""
+                machine.isHeld = isHeld
+                machine.drainReason = external.drainReasons[name] ?? ""
                 if record.power == .on || record.power == .draining, let end = state.node(name)?.allocationEnd {
                     machine.allocationEndUnixSeconds = end.seconds
                 }
@@ -132,6 +140,7 @@ extension ClassSettings {
         wire.price = price
         wire.currency = currency
         wire.certificateLifeSeconds = certificateLife.inSeconds
+        if let isExternal { wire.isExternal = isExternal }
         if let model = gpuKind.model { wire.gpuModel = model }
         if let bytes = gpuKind.memory { wire.gpuMemoryBytes = Double(bytes.rawValue) }
         if let idle { wire.idleSeconds = idle.inSeconds }

@@ -53,7 +53,7 @@ struct MachineInventory {
                 as: number,
                 lastUsed: (lastUsed[record.name] ?? now).seconds,
                 isScaleDownDisabled: mustStop || record.manualOverride == .started || isManuallyCordoned(number)
-                    || isRenewing
+                    || isRenewing || record.isClaimed(in: settings(of: number))
                     || observation.voters.contains(record.name),
                 isScaleUpDisabled: record.manualOverride == .stopped || isSurplus(number) || isNameInUse
             )
@@ -204,7 +204,8 @@ extension MachineClass {
         minimum = settings.minimum
         spareMachines = settings.spare
         spareMilliCPUs = Int64(saturating: settings.spareVCPUs.rawValue * 1000)
-        idleTimeout = settings.idle?.inSeconds
+        // An external scheduler has applied its own idle time before it releases a machine.
+        idleTimeout = settings.isExternal == true ? 0 : settings.idle?.inSeconds
         wakeSeconds = settings.suspends ? bootSeconds : nil
         bootTimeout = settings.effectiveBootTimeout.inSeconds
         shutdownTimeout = settings.shutdownLimit.inSeconds

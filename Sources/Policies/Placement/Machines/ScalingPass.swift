@@ -70,11 +70,11 @@ struct ScalingPass {
             inventory.records[number].manualOverride = .stopped
             transition(number, as: .suspended, "Machine \(record.name) was stopped at its provider, and stays stopped.")
         case (.on, let report), (.draining, let report):
-            // Do not destroy a machine that an administrator cordoned, or whose site is partitioned and may still run
-            // jobs.
+            // Do not destroy a machine that an administrator cordoned, or that may still run jobs: its site is
+            // partitioned, or they are those of another scheduler.
             let mayBeUnreachable =
                 report != .gone
-                && (inventory.isManuallyCordoned(number)
+                && (inventory.isManuallyCordoned(number) || record.isClaimed(in: inventory.settings(of: number))
                     || state.sites[inventory.settings(of: number).site].cutOffSince != nil)
             guard node?.state.isLive != true, !mayBeUnreachable else { return }
             failures[record.name] = "Machine \(record.name) is lost."
@@ -138,13 +138,16 @@ struct ScalingPass {
 
     // MARK: Actions that do not depend on demand
 
-    /// Starts or stops a machine as an administrator, its provider or its certificate's renewal requires.
+    /// Starts or stops a machine as an administrator, its provider, its scheduler or a renewal requires.
     mutating func applyForcedActions(_ number: Int) {
         let record = inventory.records[number]
         let machine = inventory.fleet.machines[number]
         let nowSeconds = now.seconds
         guard let reason = inventory.forcedReason(toStop: number) else {
             let settings = inventory.fleet.classes[machine.classIndex]
+            if machine.power == .booting, record.isHeld == false, !record.suspends, record.manualOverride == nil {
+                return apply(inventory.fleet.destroy(number, because: .released, now: nowSeconds))
+            }
             guard !machine.power.isBilled, !machine.isScaleUpDisabled || record.manualOverride == .started,
                 settings.isAvailable,
                 !inventory.fleet.isBackingOff(machine.classIndex, now: nowSeconds),
@@ -152,6 +155,8 @@ struct ScalingPass {
             else { return }
             if record.manualOverride == .started {
                 apply(inventory.fleet.start(number, because: .asked, now: nowSeconds))
+            } else if record.isHeld == true, inventory.fleet.startableCount(of: machine.classIndex) > 0 {
+                apply(inventory.fleet.start(number, because: .held, now: nowSeconds))
             } else if machine.power == .suspended, !settings.isPaused, isDueForRenewal(number) {
                 apply(inventory.fleet.start(number, because: .renewal, now: nowSeconds))
             }
@@ -219,6 +224,7 @@ struct ScalingPass {
             let name = (state.job(id) ?? state.implicitTask(id))?.specification.name ?? id.rawValue
             order.reason = .jobs(first: name, count: count, ready: ready)
         }
+        if case .idle = order.reason, inventory.settings(of: number).isExternal == true { order.reason = .released }
         record.reason = inventory.fleet.message(for: order)
         if case .notJoined(let limit) = order.reason {
             let failureMessage =
@@ -238,6 +244,9 @@ struct ScalingPass {
         }
         if let job = state.jobsLeft(on: record.name).first {
             return blocked("its jobs have migrated or ended, such as '\(job.specification.name)'")
+        }
+        if record.reclaimed == nil, state.machines.settings(record.className).map(record.isClaimed) == true {
+            return blocked("its scheduler has released it")
         }
         if observation.voters.contains(record.name) { return blocked("it is no longer a voter") }
         if let job = state.jobs(in: .checkpointOn(record.name)).first(where: { needsCheckpoint($0, on: record.name) }) {

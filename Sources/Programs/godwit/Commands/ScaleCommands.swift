@@ -15,7 +15,7 @@ struct ScaleGroup: ParsableCommand {
             "Where a command requires the admin role, users may still give it for the classes of their own pilots.",
         subcommands: [
             ScaleStatus.self, ScalePlan.self, ScaleExplain.self, ScaleSet.self, ScaleRemove.self, ScaleStart.self,
-            ScaleStop.self, ScalePause.self, ScaleResume.self, ScaleImage.self,
+            ScaleStop.self, ScalePause.self, ScaleResume.self, ScaleHold.self, ScaleRelease.self, ScaleImage.self,
         ]
     )
 }
@@ -198,6 +198,53 @@ struct ScaleResume: GodwitCommand {
     }
 }
 
+/// `godwit scale hold`.
+struct ScaleHold: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "hold",
+        abstract: "Start machines for another scheduler, such as Slurm, and keep them running.",
+        discussion: """
+            For a class with --external. A machine starts when its budget allows, and is not stopped before 'scale \
+            release' names it. Returns immediately. See operating/scaling-slurm.md in the manual. Requires the admin \
+            role. JSON: ScaleReply.
+
+              godwit scale hold batch-1 batch-2
+            """
+    )
+
+    @Argument(help: ArgumentHelp("The machines.", valueName: "machine"))
+    var machines: [String]
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.scale("hold", "", machines: machines, in: context)
+    }
+}
+
+/// `godwit scale release`.
+struct ScaleRelease: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "release",
+        abstract: "Stop machines that another scheduler no longer needs.",
+        discussion: """
+            Undoes 'scale hold'. Godwit does not see that scheduler's jobs, and does not wait for them. Returns \
+            immediately. Requires the admin role. JSON: ScaleReply.
+
+              godwit scale release batch-1 batch-2
+            """
+    )
+
+    @Argument(help: ArgumentHelp("The machines.", valueName: "machine"))
+    var machines: [String]
+
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        try await options.scale("release", "", machines: machines, in: context)
+    }
+}
+
 /// `godwit scale image`.
 struct ScaleImage: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
@@ -228,12 +275,14 @@ extension ClusterOptions {
         _ verb: String,
         _ name: String,
         count: UInt32 = 0,
+        machines: [String] = [],
         in context: CommandContext
     ) async throws -> ExitStatus {
         let request = WireScaleActRequest.with {
             $0.verb = verb
             $0.name = name
             $0.count = count
+            $0.machines = machines
         }
         return try await callAndPrint(.scaleAct, request, in: context) { $0.scaleStatus($1) }
     }

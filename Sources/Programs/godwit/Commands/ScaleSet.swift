@@ -119,6 +119,12 @@ struct ScaleSet: GodwitCommand {
         @Flag(inversion: .prefixedNo, help: "Suspend idle machines, keeping their disks, instead of deleting them.")
         var suspend: Bool?
 
+        @Flag(
+            inversion: .prefixedNo,
+            help: "The machines run only another scheduler's jobs; see operating/scaling-slurm.md in the manual."
+        )
+        var external: Bool?
+
         @Option(
             help: ArgumentHelp(
                 "The expected boot time, used until one is measured. Initially 2m.",
@@ -196,7 +202,12 @@ struct ScaleSet: GodwitCommand {
         request.removeLabels = machines.removeLabel
         request.removeOptions = machines.removeOption
         request.settings = settings
-        return try await options.callAndPrint(.scaleSet, request, in: context) { $0.machineClass(name, $1) }
+        func ignored(by reply: WireScaleReply) -> String? {
+            numbers.external != true || reply.classes.contains { $0.name == name && $0.isExternal } ? nil : "--external"
+        }
+        return try await options.callAndPrint(.scaleSet, request, in: context, ignored: ignored) {
+            $0.machineClass(name, $1)
+        }
     }
 
     private var settings: WireMachineClass {
@@ -226,6 +237,7 @@ struct ScaleSet: GodwitCommand {
         set(\.spareVcpus, numbers.spareCpus)
         set(\.idleSeconds, numbers.idle)
         set(\.suspends, numbers.suspend)
+        set(\.isExternal, numbers.external)
         set(\.bootSeconds, numbers.boot?.inSeconds)
         set(\.price, numbers.price)
         set(\.currency, numbers.currency.map { $0 == "none" ? "" : $0 })

@@ -34,7 +34,8 @@ extension Presentation {
         machines.rows = reply.machines.map { machine in
             let since = machine.sinceUnixSeconds > 0 ? relativeTime(to: machine.sinceUnixSeconds) : ""
             let end = machine.allocationEndUnixSeconds > 0 ? relativeTime(to: machine.allocationEndUnixSeconds) : ""
-            return [.init(machine.name, .strong), .init(machine.power, machine.power == "on" ? .good : .plain)]
+            let power = machine.power + (machine.isHeld ? ", held" : "")
+            return [.init(machine.name, .strong), .init(power, machine.power == "on" ? .good : .plain)]
                 + [since, "\(machine.jobCount)", end, machine.byHand, message(machine.reason)].map { .init($0) }
         }
         return classes.lines(self) + (reply.machines.isEmpty ? [] : [""] + machines.lines(self)) + problems(reply)
@@ -72,7 +73,8 @@ extension Presentation {
             "boot",
             "\(durationText(nodePool.bootSeconds)); given up after \(durationText(nodePool.bootLimitSeconds))"
         )
-        fields.add(nodePool.suspends ? "suspended" : "destroyed", "after \(idle) without a job")
+        let end = nodePool.isExternal ? "when their external scheduler releases them" : "after \(idle) without a job"
+        fields.add(nodePool.suspends ? "suspended" : "destroyed", end)
         for (name, cost) in zip(["per hour", "today", "this month"], costs(nodePool)) { fields.add(name, cost) }
         return [paint(printable(name), .strong)] + fields.lines(self) + problems(reply)
     }

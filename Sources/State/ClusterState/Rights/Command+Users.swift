@@ -47,7 +47,7 @@ extension Command {
         case .function(.addCall), .delivery: nil
         case .share(.labelNode(let node, _, _, _)): .onNode(node)
         case .share: .onCluster
-        case .machine(.setClass), .machine(.removeClass), .machine(.scale): .onCluster
+        case .machine(.setClass), .machine(.removeClass), .machine(.scale), .machine(.holdMachines): .onCluster
         case .machine: nil
         case .site(.setSite): .onCluster
         case .site, .network(.reportNetwork): nil
