@@ -23,6 +23,10 @@ package struct Demand: Sendable {
     package var queue: SchedulingQueue
     /// For each group of machines: the pools whose jobs may run on them.
     package var pools: [[Int]]
+    /// For each group of machines: how reluctant the jobs of a pool are to have one started; missing means 0.
+    ///
+    /// A machine is started only for the jobs that the machines of lower ranks cannot serve.
+    package var ranks: [[Int: Int]] = []
     /// The queue node of each machine.
     ///
     /// If nil, a machine's index is its node index, and its class is its group.

@@ -119,7 +119,7 @@ extension Fleet {
         horizon = (sources.map(\.readyTime) + booting.map(\.time)).reduce(horizon, max)
         for index in sources.indices where demand.queueNodes != nil { sources[index].machines.sort() }
         let found = ScaleUpPlanner(classes: classes, pools: demand.pools, simulator: simulator, horizon: horizon)
-            .choose(from: sources, startableCounts: startableCounts, beside: booting)
+            .choose(from: sources, ranks: demand.ranks, startableCounts: startableCounts, beside: booting)
         return demand.queueNodes.map { renumbered(found, by: $0) } ?? found
     }
 

@@ -38,15 +38,43 @@ struct ScaleUpPlanner {
     }
 
     let classes: [MachineClass]
-    let pools: [[Int]]
+    var pools: [[Int]]
     let simulator: QueueSimulator
     /// The time at which simulations stop.
     let horizon: Double
 
     /// Chooses machines to start in addition to the booting ones, up to each class's `startableCounts` entry.
+    ///
+    /// There is one search for each of the `ranks` (see ``Demand/ranks``), lowest first.
     func choose(
         from sources: [Source],
+        ranks: [[Int: Int]],
         startableCounts: [Int],
+        beside booting: [PlannedMachine]
+    ) -> (chosen: [PlannedMachine], forecast: Forecast) {
+        var sources = sources
+        var startableCounts = startableCounts
+        var preferred = [PlannedMachine]()
+        for rank in Set(ranks.flatMap(\.values) + [0]).sorted().dropLast() {
+            // Each group gets a twin that is open only to the pools of this rank. Booting machines stay open to all.
+            var planner = self
+            planner.pools += zip(pools, ranks).map { pools, ranks in pools.filter { ranks[$0, default: 0] <= rank } }
+            var twins = sources
+            for index in twins.indices { twins[index].group += pools.count }
+            for var machine in planner.search(twins, startableCounts, beside: booting + preferred).chosen {
+                machine.group -= pools.count
+                preferred.append(machine)
+                startableCounts[machine.classIndex] -= 1
+                for index in sources.indices { sources[index].machines.removeAll { $0 == machine.machine } }
+            }
+        }
+        let (rest, forecast) = search(sources, startableCounts, beside: booting + preferred)
+        return (preferred.filter { forecast.startsByMachine[$0.machine] != nil } + rest, forecast)
+    }
+
+    private func search(
+        _ sources: [Source],
+        _ startableCounts: [Int],
         beside booting: [PlannedMachine]
     ) -> (chosen: [PlannedMachine], forecast: Forecast) {
         var sources = sources

@@ -68,11 +68,11 @@ package struct NodeRejections: Sendable {
             " There is no node '\(node)'" + (closest.map { "; did you mean '\($0)'?" } ?? ".")
         }
         if let only = rejections.first, rejections.count == 1 {
-            return "\(only.node) \(only.blocker.text).\(hint ?? "")"
+            return "\(only.node) \(only.blocker.text).\(agreementHint)\(hint ?? "")"
         }
         let blockers = otherBlockers
         let remedy =
-            blockers.contains(where: \.isTransient)
+            blockers.contains(where: \.isTransient) || !agreementHint.isEmpty
             ? ""
             : blockers.allSatisfy { $0 == .bridge }
                 ? " Run `godwit network enable`, or set network.bridge on a node."
@@ -83,7 +83,15 @@ package struct NodeRejections: Sendable {
         }
         let breakdown =
             common.map { "all \(rejections.count) are \($0.summary)" } ?? "of \(rejections.count), \(count(blockers))"
-        return "\(breakdown).\(remedy)\(hint ?? "")"
+        return "\(breakdown).\(remedy)\(agreementHint)\(hint ?? "")"
+    }
+
+    /// The remedy if some nodes are outside the sites of the job's account, with a leading space.
+    private var agreementHint: String {
+        for case (_, .accountSites(let account, _)) in rejections {
+            return " An administrator can change the account's sites with `godwit account set \(account) --site`."
+        }
+        return ""
     }
 
     private func makeExplanation(of best: Shortage) -> String {

@@ -36,6 +36,11 @@ package struct NodeView: Sendable {
     /// A ``Scheduler`` leaves this empty, because its queue handles reservations.
     private(set) var reservations: [Reservation] = []
 
+    /// The agreements of accounts with sites, or nil if there are none.
+    ///
+    /// A ``Scheduler`` leaves out their limits, because its queue handles them.
+    @BoxedOptional private(set) var agreements: SiteUsage?
+
     /// The number of unused container addresses, or 0 without a bridge.
     private(set) var freeAddresses = 0
 
@@ -49,7 +54,8 @@ package struct NodeView: Sendable {
     package var bestEffortVCPUs: VCPUCount { VCPUCount(capacity.bestEffortVCPUs) }
 
     /// A node without jobs.
-    package init(_ record: NodeRecord, isSuspect: Bool = false) {
+    package init(_ record: NodeRecord, isSuspect: Bool = false, agreements: SiteUsage? = nil) {
+        _agreements = BoxedOptional(wrappedValue: agreements)
         self.record = record
         self.isSuspect = isSuspect
         capacity = NodeCapacity(
@@ -58,8 +64,8 @@ package struct NodeView: Sendable {
             deviceLimit: record.deviceCount,
             isSchedulable: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             acceptsJobs: record.takesJobs,
-            isUnrestricted: record.missingFeatures.isEmpty && record.owner == nil
-                && MountKey.unavailable(by: record.labels).isEmpty,
+            isUnrestricted: record.missingFeatures.isEmpty && record.owner == nil && agreements == nil
+                && !record.isExternal && MountKey.unavailable(by: record.labels).isEmpty,
             machineRank: record.machineRank,
             seed: stableHash(record.node.rawValue)
         )
@@ -69,8 +75,9 @@ package struct NodeView: Sendable {
 
     /// A view of every node that has not left, with its jobs, sorted by name.
     package static func all(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [NodeView] {
+        let agreements = SiteUsage(in: state)
         var views = state.nodes.filter { $0.state != .left }.map {
-            NodeView($0, isSuspect: suspects.contains($0.node))
+            NodeView($0, isSuspect: suspects.contains($0.node), agreements: agreements)
         }
         let used = views.contains { $0.record.network != nil } ? state.usedAddresses : []
         for index in views.indices { views[index].countAddresses(except: used) }
@@ -94,7 +101,7 @@ package struct NodeView: Sendable {
 
     /// The same node without its jobs.
     var withoutJobs: NodeView {
-        var view = NodeView(record, isSuspect: isSuspect)
+        var view = NodeView(record, isSuspect: isSuspect, agreements: agreements)
         view.reservations = reservations
         view.freeAddresses = freeAddresses
         return view
@@ -197,7 +204,7 @@ struct NodeCapacity: Sendable {
     /// Whether the node currently accepts new jobs.
     let isSchedulable: Bool
     let acceptsJobs: Bool
-    /// Whether the node lacks no feature, has no owner and has no unavailable mount.
+    /// Whether no missing feature, owner, agreement, other scheduler or unavailable mount keeps any job away.
     let isUnrestricted: Bool
     let machineRank: Int?
     let seed: UInt64

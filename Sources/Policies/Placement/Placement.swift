@@ -250,7 +250,8 @@ extension Placement {
             why = "where it will be least late: none of \(count) nodes can meet its deadline"
         } else if let ranking = job.siteRanking, ranking.hasPreference, job.spread != .sites {
             let isBest = ranking.rank(of: record.site) == 0
-            why = isBest ? "at the best site" : "since no better site has a suitable node with free capacity"
+            let lacking = node.agreements == nil ? "capacity" : "capacity and quota"
+            why = isBest ? "at the best site" : "since no better site has a suitable node with free \(lacking)"
         } else if job.gpuRequest?.share != nil, !node.splitsGPU(for: job) {
             why = "where its share fits on a GPU that is already in use"
         } else if record.machineRank != nil, job.spread != .sites {

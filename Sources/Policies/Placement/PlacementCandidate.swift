@@ -11,6 +11,8 @@ package struct PlacementCandidate: Sendable {
     ///
     /// If nil, the job cannot run on nodes that belong to a user.
     package private(set) var submitter: UserID?
+    /// What the job counts against its account's limit at a site.
+    private(set) var siteCharge: Amounts
     /// The time to which the durations are relative.
     var now: Timestamp
     /// The remainder of the time limit.
@@ -80,6 +82,7 @@ package struct PlacementCandidate: Sendable {
         needsDedicatedCPUs = record.holdsCPU
         hasAdmittedDeadline = record.hasAdmittedDeadline
         submitter = record.submitter
+        siteCharge = record.demand
         runTimeLeft = record.runTimeLeft(at: now)
         if gpuCount > 0 {
             gpuRequest = record.gpuRequest
@@ -123,6 +126,7 @@ package struct PlacementCandidate: Sendable {
         id = view.id
         self.specification = specification
         submitTime = view.submitted
+        siteCharge = Amounts(specification.resources)
         self.now = now
         runTimeLeft = specification.scheduling.timeLimit
         self.memory = memory ?? .zero
@@ -196,6 +200,19 @@ package struct PlacementCandidate: Sendable {
     /// Why a node cannot restore the job's memory image, or nil if it can.
     func platformMismatch(on node: NodeRecord) -> PlatformMismatch? {
         PlatformMismatch.first(from: platform, to: node.platform, isStrict: isMigrating)
+    }
+
+    /// The account that the job is charged to, if its submitter is known.
+    var account: AccountID? { specification.scheduling.account ?? submitter.map { AccountID(rawValue: $0.rawValue) } }
+
+    /// Why the agreements of the job's account keep it from a site, or nil.
+    func agreementBlocker(at site: SiteID, _ agreements: SiteUsage?) -> UnschedulableReason? {
+        guard let agreements, let account else { return nil }
+        return switch agreements.denial(of: id, in: account, siteCharge, at: site) {
+        case .otherSites(let sites): .accountSites(account, sites)
+        case .limit(let limit): .siteLimit(account, site, limit: limit)
+        case nil: nil
+        }
     }
 
     /// Whether the job has no claim to CPU, and uses what other jobs leave.

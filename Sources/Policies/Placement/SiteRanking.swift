@@ -1,10 +1,11 @@
 package import ClusterState
 package import JobModel
 
-/// The order in which a job prefers sites: by the data that each would have to fetch, then by a score.
+/// The order in which a job prefers sites: by its account's preference, the data that each lacks, and a score.
 package struct SiteRanking: Sendable {
     private struct Entry {
         var site: SiteID
+        var accountPreference: Int
         var missingBytes: Int64
         var availability: Double
         var preference: Int
@@ -14,7 +15,7 @@ package struct SiteRanking: Sendable {
         var score: Int
 
         /// Smaller is better.
-        var sortKey: (Int64, Int) { (missingBytes, -score) }
+        var sortKey: (Int, Int64, Int) { (-accountPreference, missingBytes, -score) }
     }
 
     private static let pointsPerPercentDown = 5.0
@@ -28,10 +29,11 @@ package struct SiteRanking: Sendable {
     private var entries: [Entry] = []
     private var ranks: [SiteID: Int] = [:]
     private let hasData: Bool
+    private let hasAccountPreference: Bool
 
     /// Ranks the sites for a job.
     ///
-    /// Fails if the job may run at only one site, or if it reads no data sets and no site has a ranking policy.
+    /// Fails if the job may run at only one site, or if no data set, agreement or policy ranks its sites.
     package init?(for job: JobRecord, in state: ClusterState, now: Timestamp) {
         var inputs: [DatasetVersionID]? = job.datasets?.inputs
         // The dry run of a submission chooses a node before the job's data set versions are pinned.
@@ -39,13 +41,17 @@ package struct SiteRanking: Sendable {
             inputs = try? state.pins(of: job.specification, for: job.submitter, at: now).inputs
         }
         let versions: [DatasetVersion] = Set(inputs ?? []).compactMap { state.datasets[$0] }
-        guard !versions.isEmpty || state.sites.records.contains(where: { $0.policy?.ranksSites == true }) else {
-            return nil
-        }
+        let account = state.shares.effectiveSettings(of: job.shareAccount)
+        hasAccountPreference = account.ranksSites
+        guard
+            !versions.isEmpty || account.ranksSites
+                || state.sites.records.contains(where: { $0.policy?.ranksSites == true })
+        else { return nil }
         var sites = state.knownSites
         let highestPrice: Double = sites.compactMap { state.sites[$0].policy?.price }.max() ?? 1
         if let allowed = job.specification.allowedSites { sites.formIntersection(allowed) }
         if case let named = job.specification.constraints.sites, !named.isEmpty { sites.formIntersection(named) }
+        sites = sites.filter(account.allows)
         guard sites.count > 1 else { return nil }
         // Ignore data set versions that are stored outside the cluster, because nodes hold only their manifests.
         let stored = versions.filter { $0.content.origin == .stored }
@@ -59,6 +65,7 @@ package struct SiteRanking: Sendable {
             let cost: Double = price / highestPrice * Self.pointsForHighestPrice
             let entry = Entry(
                 site: site,
+                accountPreference: account.preference(for: site),
                 missingBytes: Self.bytes(of: stored, missingAt: site, in: state),
                 availability: availability,
                 preference: preference,
@@ -99,7 +106,8 @@ package struct SiteRanking: Sendable {
             let data = entry.missingBytes == 0 ? "has the data" : "lacks \(ByteCount(rawValue: entry.missingBytes))"
             let percent = (entry.availability * 100).text(decimals: 2)
             let factors = "available \(percent) %, preference \(entry.preference), price \(entry.price)"
-            return "\(entry.site) \(hasData ? data + " and " : "")scores \(entry.score) (\(factors))"
+            let agreed = hasAccountPreference ? "has the account's preference \(entry.accountPreference) and " : ""
+            return "\(entry.site) \(agreed)\(hasData ? data + " and " : "")scores \(entry.score) (\(factors))"
         }
         let rest = entries.count > shown.count ? "; \(entries.count - shown.count) more" : ""
         return " Sites, best first: \(parts.joined(separator: "; "))\(rest)."

@@ -16,6 +16,12 @@ package enum UnschedulableReason: Sendable, Equatable {
     case excluded
     /// The job's data may not leave these sites.
     case residency([SiteID])
+    /// The job's account may use only these sites.
+    case accountSites(AccountID, [SiteID])
+    /// The job would exceed its account's limit at the node's site.
+    case siteLimit(AccountID, SiteID, limit: String)
+    /// The node is a machine of another scheduler, such as Slurm.
+    case external
     /// The node belongs to a user, and does not accept this job.
     case owned
     case label(key: String, wanted: String, found: String?)
@@ -64,12 +70,12 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Whether the blocker can clear by itself, when another job ends or the node returns.
     package var isTransient: Bool {
         switch self {
-        case .absent, .suspect, .fullDisk, .mount, .addresses, .reserved, .exclusive: true
+        case .absent, .suspect, .fullDisk, .mount, .addresses, .reserved, .exclusive, .siteLimit: true
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .gpu(let blocker): blocker.isTransient
         case .cordoned, .draining, .owned, .residency, .site, .role, .name, .excluded, .label, .takesNoJobs,
-            .checkpoint,
+            .checkpoint, .accountSites, .external,
             .platform, .vcpus,
             .pinned, .allocationEnds, .volume,
             .bridge, .subnet, .queue, .gpuKind, .capability, .hostAccess, .batchSystem, .lacks, .tooSmall:
@@ -89,6 +95,9 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .owned: "owned"
         case .site: "site"
         case .residency: "dataResidency"
+        case .accountSites: "accountSites"
+        case .siteLimit: "siteLimit"
+        case .external: "external"
         case .role: "role"
         case .name: "name"
         case .excluded: "excluded"
@@ -131,6 +140,10 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .owned: "takes only its owner's jobs, and no services"
         case .site: "is at a site that the job does not allow"
         case .residency(let sites): "is outside \(sites.siteNames), which the job's data may not leave"
+        case .accountSites(let account, let sites): "is outside \(sites.siteNames) of account '\(account)'"
+        case .siteLimit(let account, let site, let limit):
+            "is at site \(site), where account '\(account)' may have \(limit) at once"
+        case .external: "runs only the jobs of another scheduler"
         case .role: "has a role that the job does not allow"
         case .name: "is not among the nodes that the job names"
         case .excluded: "is excluded by the job"
@@ -176,6 +189,9 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .owned: "taking only their owners' jobs"
         case .site: "at other sites"
         case .residency(let sites): "outside \(sites.siteNames) (data residency)"
+        case .accountSites(let account, let sites): "outside \(sites.siteNames) of account '\(account)'"
+        case .siteLimit(let account, let site, _): "at site \(site), where account '\(account)' is at its limit"
+        case .external: "running only the jobs of another scheduler"
         case .role: "of another role"
         case .name: "not named by the job"
         case .excluded: "excluded by the job"
@@ -256,6 +272,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         of specification: JobSpecification,
         on record: NodeRecord
     ) -> UnschedulableReason? {
+        if record.isExternal { return .external }
         if let sites = specification.allowedSites, !record.isInAllowedSites(sites) { return .residency(sites) }
         if specification.execution.needsLoginNode, !record.takesMirroredJobs { return .batchSystem }
         for mount in specification.volumes where mount.nodes.map(record.hasStorage) == false {
@@ -313,6 +330,8 @@ package enum UnschedulableReason: Sendable, Equatable {
             return named.isEmpty || named.contains(record.node) ? .owned : .name
         }
         if let blocker = violatedConstraint(of: job.specification, on: record) { return blocker }
+        let denial = job.agreementBlocker(at: record.site, node.agreements)
+        if case .accountSites = denial { return denial }
         // This applies even to a job that names the node.
         if isDiskFull(record) { return .fullDisk }
         if let mount = job.mounts(among: MountKey.unavailable(by: record.labels)).first {
@@ -337,6 +356,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if record.isCordoned { return .cordoned }
         if record.vcpus <= .zero { return .vcpus }
         if let pinned = job.pinnedVCPUs, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
+        if let denial { return denial }
         let otherReservations = node.reservations.filter { $0.name != job.specification.scheduling.reservation }
         if otherReservations.contains(where: { $0.each == nil }) { return .reserved }
         let free = record.memory - node.memory

@@ -11,6 +11,8 @@ package indirect enum WaitReason: Sendable {
     case nodeReserved(NodeID, by: ReservationID, start: Timestamp?, end: Timestamp)
     case queueStopped(QueueID)
     case quota(AccountID, limit: String)
+    /// The account is at its limit at these sites; `elsewhere` is why the job waits at its other sites, if it has any.
+    case siteLimits(AccountID, [SiteAgreement], elsewhere: WaitReason?)
     case licence(String, needed: Int, total: Int)
     /// The node is the one with the most free vCPUs.
     case vcpus(needed: VCPUCount, free: VCPUCount, on: NodeID)
@@ -50,12 +52,16 @@ package indirect enum WaitReason: Sendable {
         case .machine: "No node can run it now\(explanation)"
         case .scalingBlocked(let shortage, let status): shortage.refusalMessage + status.joinedMessages
         case .services(let shortage, let services): "\(shortage.refusalMessage) \(services.explanation)"
+        case .siteLimits(let account, let sites, let elsewhere?):
+            "\(elsewhere.refusalMessage) Account '\(account)' \(sites.limitsText)"
         default: message
         }
     }
 
     /// Whether the job waits for a machine that autoscaling will start without an administrator's help.
     var expectsMachine: Bool {
+        // A full site has a node or a class that suits the job, which it gets when other jobs of the account end.
+        if case .siteLimits = self { return true }
         guard case .machine(let classes, let status) = self else { return false }
         return status.count < classes.count || status.contains(where: \.isTransient)
     }
@@ -70,6 +76,15 @@ package indirect enum WaitReason: Sendable {
         }
     }
 
+    /// Whether the cause lies with the nodes, and so may differ from site to site.
+    var concernsNodes: Bool {
+        switch self {
+        case .reservationPending, .queueStopped, .quota, .licence, .machineForDeadline: false
+        case .services(let shortage, _): shortage.concernsNodes
+        default: true
+        }
+    }
+
     private var subject: String {
         switch self {
         case .reservationPending: "its reservation"
@@ -77,6 +92,7 @@ package indirect enum WaitReason: Sendable {
         case .nodeReserved(let node, let name, _, _): "the end of reservation '\(name)' of \(node)"
         case .queueStopped: "its queue"
         case .quota: "its quota"
+        case .siteLimits(_, _, let elsewhere): elsewhere?.subject ?? "its quota"
         case .licence(let name, _, _): "licence '\(name)'"
         case .vcpus, .guaranteedVCPUs: "vCPUs"
         case .jobLimit, .machine, .exclusiveJob: "a node"
@@ -102,6 +118,9 @@ package indirect enum WaitReason: Sendable {
             ", at \(end.secondsText). It can start now if it ends before \(start.secondsText): set a `timeLimit`."
         case .queueStopped(let queue): ": '\(queue)' is stopped."
         case .quota(let account, let limit): ": account '\(account)' may have \(limit) at once."
+        case .siteLimits(let account, let sites, nil): ": account '\(account)' \(sites.limitsText)"
+        case .siteLimits(let account, let sites, let elsewhere?):
+            "\(elsewhere.explanation) Account '\(account)' \(sites.limitsText)"
         case .licence(_, let needed, let total) where needed > total:
             ": it needs \(needed), and the cluster has only \(total). Ask an administrator."
         case .licence(_, let needed, let total): ": it needs \(needed) of \(total), and too few are free."
@@ -141,6 +160,12 @@ package indirect enum WaitReason: Sendable {
         case .queueStopped(let queue): return Reason(.queueStopped, names: ["queue": queue.rawValue])
         case .quota(let account, let limit):
             return Reason(.quotaReached, names: ["account": account.rawValue, "limit": limit])
+        case .siteLimits(let account, let sites, let elsewhere):
+            let limit = sites.map(\.limitText).joined(separator: ", ")
+            var reason = elsewhere?.reason ?? Reason(.quotaReached, names: ["limit": limit])
+            reason.names["account"] = account.rawValue
+            reason.names["fullSites"] = sites.map(\.site.rawValue).joined(separator: ",")
+            return reason
         case .licence(let name, let needed, let total):
             let counts = ["neededLicences": Double(needed), "totalLicences": Double(total)]
             return Reason(.insufficientLicences, numbers: counts, names: ["licence": name])
@@ -174,6 +199,14 @@ package indirect enum WaitReason: Sendable {
 
     /// Whether the job's record gives this reason already.
     package func isReported(in record: JobRecord) -> Bool { record.hasWaitReason(reason, message: message) }
+}
+
+extension [SiteAgreement] {
+    /// The rest of a sentence that begins with the account.
+    fileprivate var limitsText: String {
+        let rest = count > 4 ? " and the limits of \(count - 4) more sites" : ""
+        return "may have \(prefix(4).map(\.limitText).joined(separator: ", "))\(rest), which this job would exceed."
+    }
 }
 
 extension [ClassStatus] {

@@ -22,7 +22,7 @@ extension SchedulingQueue {
         case members(Int, isPossible: Bool)
     }
 
-    /// Why a job did not start in the last pass.
+    /// Why a job did not start in the last pass, on the nodes that are not ruled out by a site's quota.
     package func blocker(to entry: QueueEntry, now: Double) -> Blocker {
         let account = accounts[entry.account]
         guard entry.accountCharge.fits(account.quota.free) else {
@@ -34,7 +34,8 @@ extension SchedulingQueue {
         var fittingNodes = [Int]()
         var last = -1
         var mostFree = Int64.min
-        while let node = pools[entry.pool].nodes.next(after: last) {
+        let set = allowedNodes(pools[entry.pool].nodes, within: siteLimits(for: entry, duration: 0, now: now))
+        while let node = set.next(after: last) {
             last = node
             let need = nodes[node].clamped(entry.nodeAllocation)
             let free = nodes[node].free

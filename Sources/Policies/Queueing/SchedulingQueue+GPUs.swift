@@ -140,7 +140,8 @@ extension SchedulingQueue {
             until: from + query.duration
         )
         // The same amount of memory is a larger fraction of a smaller GPU, and may exceed the quota there.
-        let maxUnits = max(query.units, accounts[query.account].quota.free.gpus)
+        let atSite = accounts[query.account].siteQuotas[sites[node]]?.free.gpus ?? .max
+        let maxUnits = max(query.units, min(accounts[query.account].quota.free.gpus, atSite))
         return timeline.choose(request.count * members, for: request, hold, maxUnits: maxUnits, now: now)
     }
 }

@@ -32,6 +32,7 @@ extension SchedulingQueue {
         _ need: ResourceVector,
         _ query: GPUQuery,
         among set: NodeSet,
+        _ limits: SiteLimits,
         now: Double
     ) -> [[Int]] {
         guard gang.sharesNodes || set.count >= gang.count,
@@ -39,7 +40,7 @@ extension SchedulingQueue {
         else {
             return []
         }
-        let free = slots(for: need, among: set, slotLimit: slotLimit) { slot in
+        let free = slots(for: need, among: set, slotLimit: slotLimit, within: limits) { slot in
             now + query.duration <= nodes[slot.node].freeUntil(for: totalNeed(need, upTo: slot), now: now)
                 && fitsBesideGuarantees(need, upTo: slot)
                 && hasGPUs(query, on: slot.node, members: slot.level, now: now)
@@ -51,6 +52,7 @@ extension SchedulingQueue {
     func earliestStart(
         for gang: QueueEntry.Gang,
         _ entry: QueueEntry,
+        within limits: SiteLimits,
         from: Double,
         now: Double
     ) -> (nodes: [Int], start: Double)? {
@@ -58,7 +60,7 @@ extension SchedulingQueue {
         guard let slotLimit = membersPerNode(of: gang, need, pool: entry.pool) else { return nil }
         var best = (nodes: [Int](), start: Double.infinity)
         for domain in placementDomains(
-            of: slots(for: need, among: pools[entry.pool].nodes, slotLimit: slotLimit) {
+            of: slots(for: need, among: pools[entry.pool].nodes, slotLimit: slotLimit, within: limits) {
                 fitsBesideGuarantees(need, upTo: $0)
             },
             gang
@@ -94,7 +96,9 @@ extension SchedulingQueue {
         let need = entry.nodeAllocation
         let set = pools[entry.pool].nodes
         let slotLimit = membersPerNode(of: gang, need, pool: entry.pool)
-        let found = slots(for: need, among: set, slotLimit: slotLimit ?? (gang.sharesNodes ? gang.count : 1)) { slot in
+        let perNode = slotLimit ?? (gang.sharesNodes ? gang.count : 1)
+        let limits = slotLimit == nil ? [:] : siteLimits(for: entry, duration: 0, now: now)
+        let found = slots(for: need, among: set, slotLimit: perNode, within: limits) { slot in
             let node = nodes[slot.node]
             let resources = totalNeed(need, upTo: slot)
             guard slotLimit != nil else { return resources.fits(node.capacity) }
@@ -134,6 +138,7 @@ extension SchedulingQueue {
         for need: ResourceVector,
         among set: NodeSet,
         slotLimit: Int,
+        within limits: SiteLimits = [:],
         where isUsable: (Slot) -> Bool
     ) -> [Slot] {
         var found = [Slot]()
@@ -148,7 +153,14 @@ extension SchedulingQueue {
         func rank(_ slot: Slot) -> (Int, Int, Int) {
             (slot.level, openingOrder[slot.node] ?? 0, need.gpus == 0 && nodes[slot.node].capacity.gpus > 0 ? 1 : 0)
         }
-        return found.sorted { rank($0) < rank($1) }
+        found.sort { rank($0) < rank($1) }
+        guard !limits.isEmpty else { return found }
+        var counts: [Int: Int] = [:]
+        return found.filter { slot in
+            let site = sites[slot.node]
+            counts[site, default: 0] += 1
+            return counts[site, default: 0] <= limits[site] ?? .max
+        }
     }
 
     /// Groups slots by site, keeps the sites that have enough, and appends all slots if the gang may span sites.

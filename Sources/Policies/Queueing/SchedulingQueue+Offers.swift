@@ -38,9 +38,11 @@ extension SchedulingQueue {
         guard isWithinQuota(entry.accountCharge, entry.duration, of: entry.account, now: now),
             licences.shortage(of: entry.licences, duration: entry.duration, now: now) == nil
         else { return nil }
-        let set = sizeClass.map { sizeClasses[$0].candidateNodes } ?? pools[entry.pool].nodes
+        let limits = siteLimits(for: entry, now: now)
+        let candidates = sizeClass.map { sizeClasses[$0].candidateNodes } ?? pools[entry.pool].nodes
+        let set = allowedNodes(candidates, within: limits)
         if let gang = entry.gang {
-            let all = gangPlacements(for: gang, entry.nodeAllocation, entry.gpuQuery, among: set, now: now)
+            let all = gangPlacements(for: gang, entry.nodeAllocation, entry.gpuQuery, among: set, limits, now: now)
             return all.first.map { SchedulingPass.Offer(entry: entry, nodes: $0, alternatives: Array(all.dropFirst())) }
         }
         if samples, !usesFirstFit, case let count = set.count, count > Self.samplingThreshold {

@@ -104,7 +104,8 @@ extension SchedulingQueue {
             guard var cursor = pass.cursors?.pop() else { break }
             let key = subqueues[cursor.subqueue].key
             let mayBook = pass.bookedPools.count < SchedulingPass.bookingLimit && !pass.bookedPools.contains(key.pool)
-            if !mayBook, !accounts[key.account].hasQuota, key.licences == 0 { cursor.isAtHead = false }
+            let hasQuota = accounts[key.account].hasQuota || !accounts[key.account].siteQuotas.isEmpty
+            if !mayBook, !hasQuota, key.licences == 0 { cursor.isAtHead = false }
             let found =
                 cursor.isAtHead ? head(of: cursor.subqueue) : firstToFit(of: cursor.subqueue, pass.freeBounds, pass.now)
             guard let (bucket, rank) = found else { continue }
@@ -128,9 +129,17 @@ extension SchedulingQueue {
                 }
             } else if licences.shortage(of: key.licences, duration: entry.duration, now: pass.now) != nil {
                 licences.bookEarliest(for: entry, now: pass.now)
-            } else if mayBook, key.holdsCPU {
-                pass.bookedPools.append(key.pool)
-                book(entry, in: &pass)
+            } else if key.holdsCPU {
+                let openings = siteOpenings(for: entry, from: pass.now, now: pass.now)
+                if mayBook {
+                    pass.bookedPools.append(key.pool)
+                    book(entry, in: &pass)
+                }
+                // Likewise, only the quota is booked at a site where the account is at its limit.
+                for (site, start) in openings where poolSites(of: key.pool).contains(site) {
+                    let booking = Booking(entry.accountCharge, from: start, until: start + entry.duration)
+                    bookQuota(booking, of: key.account, at: site, in: &pass)
+                }
             }
             cursor.isAtHead = false
             pass.cursors?.push(cursor)
@@ -151,7 +160,10 @@ extension SchedulingQueue {
             nodes[booked.node].clearBookings()
             releaseGPUs(on: booked.node) { $0.from > -.infinity }
         }
-        for account in pass.bookedAccounts { accounts[account].quota.clearBookings() }
+        for account in pass.bookedAccounts {
+            accounts[account].quota.clearBookings()
+            for site in Array(accounts[account].siteQuotas.keys) { accounts[account].siteQuotas[site]?.clearBookings() }
+        }
         licences.clearBookings()
     }
 
@@ -274,22 +286,13 @@ extension SchedulingQueue {
                     licences.shortage(of: key.licences, duration: duration, now: now) == nil
                 else { return false }
                 let query = GPUQuery(pool: key.pool, account: key.account, units: size.gpus, duration: duration)
+                let limits = siteLimits(for: size, key.gang, of: key.account, duration, now: now)
+                let set = allowedNodes(sizeClasses[sizeClass].candidateNodes, within: limits)
                 if let gang = key.gang {
-                    return !gangPlacements(
-                        for: gang,
-                        need,
-                        query,
-                        among: sizeClasses[sizeClass].candidateNodes,
-                        now: now
-                    ).isEmpty
+                    return !gangPlacements(for: gang, need, query, among: set, limits, now: now).isEmpty
                 }
-                return nextFittingNode(
-                    for: need,
-                    query,
-                    sizeClasses[sizeClass].key.isPreemptible,
-                    among: sizeClasses[sizeClass].candidateNodes,
-                    now: now
-                ) != nil
+                let isPreemptible = sizeClasses[sizeClass].key.isPreemptible
+                return nextFittingNode(for: need, query, isPreemptible, among: set, now: now) != nil
             }
             guard fits(minimum.size, minimum.duration) else { continue }
             if let rank = buckets[bucket].first(before: best?.rank, where: fits) { best = (bucket, rank) }
@@ -301,7 +304,8 @@ extension SchedulingQueue {
 
     /// Books the earliest interval in which a node, the quota and the licences all have capacity for a job.
     private mutating func book(_ entry: QueueEntry, in pass: inout SchedulingPass) {
-        guard let (nodeIndices, start) = earliestStart(for: entry, now: pass.now) else {
+        let earliest = earliestStart(for: entry, awaitsSiteQuotas: entry.hasAdmittedDeadline, now: pass.now)
+        guard let (nodeIndices, start) = earliest else {
             return bookLicences(forDeadlineOf: entry, now: pass.now)
         }
         // If that start would miss an admitted deadline, running jobs will be preempted. Book from the latest start
@@ -318,6 +322,10 @@ extension SchedulingQueue {
             pass.bookings.append(SchedulingPass.BackfillBooking(job: entry.id, node: node, start: start))
         }
         bookQuota(entry, from: from, until: start + entry.duration, in: &pass)
+        for (site, charge) in siteCharges(of: entry, on: nodeIndices) {
+            let booking = Booking(charge, from: from, until: start + entry.duration)
+            bookQuota(booking, of: entry.account, at: site, in: &pass)
+        }
         licences.book(entry.licences, from: from, until: start + entry.duration)
         pass.freeBounds.removeAll(keepingCapacity: true)
     }
@@ -328,10 +336,28 @@ extension SchedulingQueue {
     }
 
     /// The earliest time at which nodes, quota and licences all have capacity for a job, and those nodes.
-    func earliestStart(for entry: QueueEntry, now: Double) -> (nodes: [Int], start: Double)? {
+    ///
+    /// Without `awaitsSiteQuotas`, a site whose quota does not allow the job now is left out.
+    func earliestStart(
+        for entry: QueueEntry,
+        awaitsSiteQuotas: Bool = true,
+        now: Double
+    ) -> (nodes: [Int], start: Double)? {
+        func earliest(from: Double) -> (nodes: [Int], start: Double)? {
+            let limits = siteLimits(for: entry, from: awaitsSiteQuotas ? from : now, now: now)
+            var best = earliestStart(for: entry, within: limits, from: from, now: now)
+            guard awaitsSiteQuotas, !limits.isEmpty else { return best }
+            for moment in siteOpenings(for: entry, from: from, now: now).values.sorted()
+            where moment < best?.start ?? .infinity {
+                let later = siteLimits(for: entry, from: moment, now: now)
+                guard let found = earliestStart(for: entry, within: later, from: moment, now: now) else { continue }
+                if found.start < best?.start ?? .infinity { best = found }
+            }
+            return best
+        }
         var allowed = quotaStart(of: entry, from: now, now: now)
         // Alternate between limits and nodes until they agree. Each round moves to a later release, so the loop ends.
-        while let from = allowed, let best = earliestStart(for: entry, from: from, now: now) {
+        while let from = allowed, let best = earliest(from: from) {
             allowed = quotaStart(of: entry, from: best.start, now: now).flatMap {
                 licences.earliestStart(of: entry, from: $0, now: now)
             }
@@ -340,12 +366,17 @@ extension SchedulingQueue {
         return nil
     }
 
-    private func earliestStart(for entry: QueueEntry, from: Double, now: Double) -> (nodes: [Int], start: Double)? {
-        if let gang = entry.gang { return earliestStart(for: gang, entry, from: from, now: now) }
+    private func earliestStart(
+        for entry: QueueEntry,
+        within limits: SiteLimits,
+        from: Double,
+        now: Double
+    ) -> (nodes: [Int], start: Double)? {
+        if let gang = entry.gang { return earliestStart(for: gang, entry, within: limits, from: from, now: now) }
         let need = entry.nodeAllocation
         let duration = entry.duration
         let isPreemptible = entry.isPreemptible
-        let set = pools[entry.pool].nodes
+        let set = allowedNodes(pools[entry.pool].nodes, within: limits)
         var best = (node: -1, start: Double.infinity)
         var last = -1
         while best.start > from, let node = set.next(after: last) {
@@ -382,5 +413,10 @@ extension SchedulingQueue {
         guard accounts[entry.account].hasQuota else { return }
         accounts[entry.account].quota.book(Booking(entry.accountCharge, from: from, until: until))
         pass.bookedAccounts.append(entry.account)
+    }
+
+    private mutating func bookQuota(_ booking: Booking, of account: Int, at site: Int, in pass: inout SchedulingPass) {
+        accounts[account].siteQuotas[site]?.book(booking)
+        pass.bookedAccounts.append(account)
     }
 }

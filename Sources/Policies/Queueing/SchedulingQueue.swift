@@ -17,6 +17,8 @@ package struct SchedulingQueue: Sendable {
         var averageRunTime: Double?
         var hasQuota = false
         var quota = Timeline()
+        /// The quota at each site that has one.
+        var siteQuotas: [Int: Timeline] = [:]
     }
 
     /// The properties that make nodes interchangeable for a gang.
@@ -40,6 +42,7 @@ package struct SchedulingQueue: Sendable {
         var allocations: [(node: Int, resources: ResourceVector)]
         var end: Double
         var startTime: Double
+        var siteCharges: [Int: ResourceVector]
     }
 
     /// Where a waiting job is stored.
@@ -280,8 +283,10 @@ package struct SchedulingQueue: Sendable {
             entry: entry,
             allocations: numbers.map { ($0, nodes[$0].clamped(entry.nodeAllocation)) },
             end: end,
-            startTime: since
+            startTime: since,
+            siteCharges: siteCharges(of: entry, on: numbers)
         )
+        for (site, charge) in run.siteCharges { accounts[entry.account].siteQuotas[site]?.allocate(charge, until: end) }
         for (node, resources) in run.allocations { nodes[node].allocate(resources, until: end) }
         accounts[entry.account].allocatedResources += entry.accountCharge
         if accounts[entry.account].hasQuota { accounts[entry.account].quota.allocate(entry.accountCharge, until: end) }
@@ -307,6 +312,9 @@ package struct SchedulingQueue: Sendable {
             licences.release(from: run.entry, allocatedUntil: run.end)
             if run.entry.neverEnds { services.remove(run) }
             if accounts[account].hasQuota { accounts[account].quota.release(size, allocatedUntil: run.end) }
+            for (site, charge) in run.siteCharges {
+                accounts[account].siteQuotas[site]?.release(charge, allocatedUntil: run.end)
+            }
             for (node, resources) in run.allocations {
                 nodes[node].release(resources, allocatedUntil: run.end)
                 if resources.gpus > 0 { releaseGPUs(on: node) { $0.job == id } }

@@ -12,6 +12,8 @@ struct ServiceAllocations: Sendable {
     /// The holdings on each node that has an instance.
     private(set) var nodes: [Int: Node] = [:]
     private(set) var accounts: [Int: ResourceVector] = [:]
+    /// The holdings of each account at each site where it has a quota.
+    private(set) var sites: [Int: [Int: ResourceVector]] = [:]
 
     mutating func add(_ run: SchedulingQueue.RunningJob) { count(run, +) }
     mutating func remove(_ run: SchedulingQueue.RunningJob) { count(run, -) }
@@ -24,6 +26,10 @@ struct ServiceAllocations: Sendable {
             accounts[run.entry.account] ?? ResourceVector(),
             run.entry.accountCharge
         )
+        for (site, charge) in run.siteCharges {
+            let held = sites[run.entry.account]?[site] ?? ResourceVector()
+            sites[run.entry.account, default: [:]][site] = operation(held, charge)
+        }
         for (number, resources) in run.allocations {
             var node = nodes[number] ?? Node()
             node.resources = operation(node.resources, resources)
@@ -44,7 +50,9 @@ extension SchedulingQueue {
     ///
     /// Only such a job books capacity and gets an estimate.
     func canEventuallyStart(_ size: ResourceVector, _ key: Subqueue.Key) -> Bool {
-        guard fitsEmptyCluster(size, key), licences.permanentShortage(of: key.licences) == nil else { return false }
+        guard fitsEmptyCluster(size, key), licences.permanentShortage(of: key.licences) == nil,
+            fitsSiteQuotasBesideServices(size, key)
+        else { return false }
         return services.nodes.isEmpty || fitsQuotaBesideServices(size, key) && fitsPoolBesideServices(size, key)
     }
 

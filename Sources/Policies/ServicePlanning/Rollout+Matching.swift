@@ -95,8 +95,9 @@ extension Rollout {
         guard service.bounds == .everyNode else { return Array(repeating: nil, count: max(0, status.desired)) }
         let job = service.record.specification
         let occupied = Set(candidates.map(boundNode))
+        let account = state.shares.effectiveSettings(of: service.record.shareAccount)
         return state.members.filter { node in
-            guard node.state == .active, !node.isDraining,
+            guard node.state == .active, !node.isDraining, account.allows(node.site),
                 UnschedulableReason.violatedConstraint(of: job, on: node) == nil
             else { return false }
             // A cordon or a full disk only keeps new instances away.

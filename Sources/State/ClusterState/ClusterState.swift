@@ -110,7 +110,7 @@ package struct ClusterState: Sendable, Equatable {
         case .steer(let command): try jobTable.apply(command, shares: shares, in: context)
         case .share(let command): try accept(command)
         case .machine(let command): try accept(command)
-        case .migration(let command): try jobTable.apply(command, in: context)
+        case .migration(let command): try accept(command)
         case .site(let command): try accept(command)
         case .network(let command): try accept(command)
         case .networkPolicy(let command): try accept(command)
@@ -125,6 +125,11 @@ package struct ClusterState: Sendable, Equatable {
         case .volume(let command): try accept(command)
         case .memory(let command): try accept(command)
         }
+    }
+
+    private mutating func accept(_ command: MigrationCommand) throws(Refusal) -> Acceptance {
+        try requireAgreement(for: command)
+        return try jobTable.apply(command, in: context)
     }
 
     private mutating func accept(_ command: TrustCommand) throws(Refusal) -> Acceptance {

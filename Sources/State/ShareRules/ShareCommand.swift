@@ -24,6 +24,7 @@ package enum ShareCommand: SubsystemCommand {
     package var requiredVersion: Int {
         if case .setLicence = self { return 11 }
         guard case .setAccountShare(let account, _, _) = self else { return 9 }
+        if account.sites != nil { return 11 }
         return account.sharesWork != nil || account.quota.gpus != account.quota.gpus?.rounded() ? 10 : 9
     }
 

@@ -24,6 +24,10 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     /// The list distinguishes these users' jobs from the jobs of administrators, who may use the account without being
     /// members. Stored since state format 11.
     package var formerMembers: [UserID]?
+    /// The only sites at which the account's jobs may run, sorted by name; nil allows every site.
+    ///
+    /// Stored since state format 11.
+    package var sites: [SiteAgreement]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
         self.name = name

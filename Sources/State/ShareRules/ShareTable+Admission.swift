@@ -100,6 +100,7 @@ extension ShareTable {
     }
 
     private func requireCapacity(for job: JobSpecification, in settings: ShareAccount) throws(Refusal) {
+        try settings.requireSite(for: job)
         try require(
             settings.quota.memory == nil || job.resources.memory != nil,
             "Account '\(settings.name)' has a quota of memory. Say what the job needs with `resources.memory`."

@@ -60,6 +60,9 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return settings
     }
 
+    /// Whether any account is limited to some sites.
+    package var hasAgreements: Bool { accounts.contains { $0.sites != nil } }
+
     /// The queue with this name.
     package func queue(_ name: QueueID) -> JobQueue? { queues.first { $0.name == name } }
 
@@ -148,6 +151,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             "A quota is at least 0."
         )
         try check(priority: account.highestPriority, timeLimit: quota.timeLimit)
+        try account.checkSites()
         try check(names: account.members, limit: account.isGroup == true ? 10_000 : 1024)
         try require(
             account.name != ShareAccount.defaultName || account.members.isEmpty,
@@ -166,6 +170,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
                 "jobs": quota.jobs,
                 "longest run": quota.timeLimit?.text, "highest priority": account.highestPriority,
                 "members": list(account.members), "work": account.sharesWork.map { _ in "shared" },
+                "sites": list((account.sites ?? []).map { "\($0.limitText) with preference \($0.preference)" }),
             ]
         )
     }

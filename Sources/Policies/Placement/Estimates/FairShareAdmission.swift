@@ -55,7 +55,8 @@ struct FairShareAdmission {
             }
         }
         guard !candidates.isEmpty else { return [] }
-        let emptyNodes = state.nodes.filter(\.state.isLive).map { NodeView($0) }
+        let agreements = SiteUsage(withoutLimits: state.shares)
+        let emptyNodes = state.nodes.filter(\.state.isLive).map { NodeView($0, agreements: agreements) }
         return candidates.filter { record in
             let job = PlacementCandidate(record, now: now)
             return emptyNodes.contains { UnschedulableReason.firstBlocker(for: job, on: $0) == nil }

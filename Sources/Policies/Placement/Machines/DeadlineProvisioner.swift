@@ -6,7 +6,7 @@ import QoS
 /// Finds machines for deadlines that the existing nodes would miss.
 ///
 /// The scheduling queue does not reveal this demand, because a job with a deadline has no dedicated vCPUs and so never
-/// queues for CPU. Jobs are placed one at a time, on an existing node if possible and otherwise on the cheapest machine
+/// queues for CPU. Jobs are placed one at a time, on an existing node if possible and otherwise on the best machine
 /// that is ready in time. Each placement is recorded, so two jobs never count on the same capacity.
 struct DeadlineProvisioner {
     /// Where a job can meet its deadline.
@@ -26,11 +26,14 @@ struct DeadlineProvisioner {
     /// A view of each planned machine, with the jobs that count on it.
     private var plannedViews: [Int: NodeView] = [:]
     private var startableCounts: [Int]
+    /// What accounts hold at their sites, including the jobs that were placed here.
+    private var agreements: SiteUsage?
 
     init(_ inventory: MachineInventory, hypotheticalState: ClusterState, suspects: Set<NodeID>) {
         self.inventory = inventory
         self.hypotheticalState = hypotheticalState
         existingNodes = NodeView.all(of: inventory.state, suspects: suspects, now: inventory.now)
+        agreements = existingNodes.first?.agreements
         startableCounts = inventory.classes.indices.map(inventory.fleet.startableCount)
     }
 
@@ -50,18 +53,24 @@ struct DeadlineProvisioner {
     ) -> Target? {
         guard job.demand != nil else { return nil }
         var budget = Placement.exactTestLimit
-        let others = existingNodes.indices.filter { existingNodes[$0].record.node != currentNode }
+        let others = existingNodes.indices.filter {
+            existingNodes[$0].record.node != currentNode
+                && job.agreementBlocker(at: existingNodes[$0].record.site, agreements) == nil
+        }
         if let found = Placement.select(job, among: existingNodes, only: others, exactBudget: &budget),
             found.meetsDeadline
         {
             existingNodes[found.index].add(job)
+            charge(job, at: existingNodes[found.index].record.site)
             return .node(existingNodes[found.index].record.node)
         }
-        for number in candidates() {
+        for number in candidates(for: job) {
             let wait = secondsUntilReady(for: number)
             guard var view = view(of: number), let delayedJob = job.paused(for: .seconds(saturating: margin(wait))),
-                UnschedulableReason.firstBlocker(for: delayedJob, on: view) == nil, view.meetsDeadline(of: delayedJob)
+                UnschedulableReason.firstBlocker(for: delayedJob, on: view) == nil, view.meetsDeadline(of: delayedJob),
+                job.agreementBlocker(at: view.record.site, agreements) == nil
             else { continue }
+            charge(job, at: view.record.site)
             let isNew = isNew(number)
             view.add(delayedJob)
             plannedViews[number] = view
@@ -71,6 +80,10 @@ struct DeadlineProvisioner {
             return .machine(number, wait: wait, isNew: isNew)
         }
         return nil
+    }
+
+    private mutating func charge(_ job: PlacementCandidate, at site: SiteID) {
+        if let account = job.account { agreements?.add(job.id, of: account, job.siteCharge, at: site) }
     }
 
     /// Seconds until a job would finish on the best existing node, or nil if none can take it.
@@ -83,9 +96,9 @@ struct DeadlineProvisioner {
     /// The booting machine that would finish a job first, and the seconds until then.
     func fastestBootingMachine(for job: PlacementCandidate) -> (machine: Int, time: Double)? {
         inventory.records.indices.filter { inventory.fleet.machines[$0].power == .booting }.compactMap { number in
-            guard let view = view(of: number), UnschedulableReason.firstBlocker(for: job, on: view) == nil else {
-                return nil
-            }
+            guard let view = view(of: number), UnschedulableReason.firstBlocker(for: job, on: view) == nil,
+                job.agreementBlocker(at: view.record.site, agreements) == nil
+            else { return nil }
             return view.secondsToFinish(for: job).map { (machine: number, time: secondsUntilReady(for: number) + $0) }
         }.min { $0.time < $1.time }
     }
@@ -109,8 +122,11 @@ struct DeadlineProvisioner {
         plannedViews[number] == nil && ![.on, .booting].contains(inventory.fleet.machines[number].power)
     }
 
-    /// The usable machines: those already paid for, then new ones by price, then those whose class is in backoff.
-    private func candidates() -> [Int] {
+    /// The usable machines: those already paid for, then new ones, then those whose class is in backoff.
+    ///
+    /// New ones are in the order of the account's preference for their sites, and then of price.
+    private func candidates(for job: PlacementCandidate) -> [Int] {
+        let account = job.account.map(inventory.state.shares.effectiveSettings)
         let fleet = inventory.fleet
         let now = inventory.now.seconds
         var tried: Set<[Int]> = []
@@ -134,11 +150,12 @@ struct DeadlineProvisioner {
             return !inventory.classes[machine.classIndex].nodes.isEmpty
                 || tried.insert([machine.classIndex, Int(saturating: secondsUntilReady(for: number))]).inserted
         }
-        func rank(_ number: Int) -> (Int, Double, Double, Int) {
+        func rank(_ number: Int) -> (Int, Int, Double, Double, Int) {
             let classIndex = fleet.machines[number].classIndex
-            guard isNew(number) else { return (0, 0, secondsUntilReady(for: number), number) }
+            guard isNew(number) else { return (0, 0, 0, secondsUntilReady(for: number), number) }
+            let preference = account?.preference(for: inventory.classes[classIndex].site) ?? 0
             return (
-                fleet.isBackingOff(classIndex, now: now) ? 2 : 1, fleet.classes[classIndex].price,
+                fleet.isBackingOff(classIndex, now: now) ? 2 : 1, -preference, fleet.classes[classIndex].price,
                 secondsUntilReady(for: number),
                 number
             )

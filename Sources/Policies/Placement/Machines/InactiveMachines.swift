@@ -11,9 +11,10 @@ struct InactiveMachines: Sendable {
         guard !state.machines.classes.isEmpty else { return }
         let inventory = MachineInventory(state, now: now)
         let hypothetical = inventory.stateWithAllMachines()
+        let agreements = SiteUsage(withoutLimits: state.shares)
         for number in inventory.records.indices where inventory.isHypothetical(number) && !inventory.isSurplus(number) {
             guard let node = hypothetical.node(inventory.records[number].name) else { continue }
-            machines.append((NodeView(node), inventory.settings(of: number).name))
+            machines.append((NodeView(node, agreements: agreements), inventory.settings(of: number).name))
         }
         for classIndex in inventory.classes.indices {
             status[inventory.classes[classIndex].name] = inventory.status(of: classIndex)
@@ -22,6 +23,13 @@ struct InactiveMachines: Sendable {
 
     /// The machines as nodes without jobs.
     var views: [NodeView] { machines.map(\.view) }
+
+    /// A copy without the machines at some sites.
+    func outside(_ sites: [SiteID]) -> InactiveMachines {
+        var copy = self
+        if !sites.isEmpty { copy.machines.removeAll { sites.contains($0.view.record.site) } }
+        return copy
+    }
 
     /// The machine classes that a job waits for; nil if no class suits it, or an existing node will have capacity
     /// later.

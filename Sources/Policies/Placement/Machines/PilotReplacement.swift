@@ -88,9 +88,9 @@ struct PilotReplacement {
         }
         if index == nil {
             for number in candidates(pass.inventory, like: source) {
-                guard let node = hypothetical.node(pass.inventory.records[number].name), accepts(NodeView(node)) else {
-                    continue
-                }
+                guard let node = hypothetical.node(pass.inventory.records[number].name) else { continue }
+                let view = NodeView(node, agreements: targets.first?.view.agreements)
+                guard accepts(view) else { continue }
                 if pass.inventory.fleet.machines[number].power != .booting {
                     let reason = ScalingOrder.Reason.succession(
                         job: job.specification.name,
@@ -99,7 +99,7 @@ struct PilotReplacement {
                     pass.apply(pass.inventory.fleet.start(number, because: reason, now: now))
                 }
                 index = targets.count
-                targets.append(Target(view: NodeView(node), machine: number))
+                targets.append(Target(view: view, machine: number))
                 break
             }
         }

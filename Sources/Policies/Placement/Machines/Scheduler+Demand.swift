@@ -3,6 +3,20 @@ import ClusterState
 import Elasticity
 import Queueing
 
+/// Machines that the same jobs may use, and that those jobs prefer equally.
+private struct MachineGroup: Hashable {
+    var pools: [Int]
+    var ranks: [Int: Int] = [:]
+}
+
+extension ShareAccount {
+    /// How many distinct preferences of the account are higher than its preference for a site.
+    fileprivate func rank(of site: SiteID) -> Int {
+        let own = preference(for: site)
+        return Set((sites ?? []).map(\.preference)).count { $0 > own }
+    }
+}
+
 extension Scheduler {
     /// The most tasks of one scheduled run to provision for in advance.
     ///
@@ -42,14 +56,20 @@ extension Scheduler {
         )
         demand.queue.usesFirstFit = true
         demand.backlogs = backlogs
-        var groups: [[Int]: Int] = [:]
+        let accounts = nodeCache.poolAccounts.mapValues(state.shares.effectiveSettings).filter(\.value.ranksSites)
+        var groups: [MachineGroup: Int] = [:]
         demand.queueNodes = machines.map { name in
             let node = nodeCache.queueNode(of: name) ?? 0
-            let pools = queue.pools(with: node)
-            if groups[pools] == nil { groups[pools] = groups.count }
-            return Demand.QueueNode(node: node, group: groups[pools] ?? 0)
+            var group = MachineGroup(pools: queue.pools(with: node))
+            if !accounts.isEmpty, let site = state.node(name)?.site {
+                for pool in group.pools { group.ranks[pool] = accounts[pool]?.rank(of: site) }
+            }
+            if groups[group] == nil { groups[group] = groups.count }
+            return Demand.QueueNode(node: node, group: groups[group] ?? 0)
         }
-        demand.pools = groups.sorted { $0.value < $1.value }.map(\.key)
+        let sorted = groups.sorted { $0.value < $1.value }.map(\.key)
+        demand.pools = sorted.map(\.pools)
+        demand.ranks = sorted.map(\.ranks)
         return demand
     }
 

@@ -18,6 +18,8 @@ struct NodeCache: Sendable {
     private struct PoolKey: Hashable {
         var constraints: JobSpecification.Constraints
         var allowedSites: [SiteID]?
+        /// The job's account, if that has agreements with sites.
+        var account: AccountID?
         var queue: QueueID?
         var storage: [JobSpecification.Constraints?]
         var reservation: ReservationID?
@@ -75,6 +77,7 @@ struct NodeCache: Sendable {
     private var queueNodeIndices: [QueueNode: Int] = [:]
     private var pools: [PoolKey: (number: Int, job: PlacementCandidate)] = [:]
     private var shares = ShareTable()
+    private var agreements: SiteUsage?
     /// The users who own nodes, sorted by name.
     private(set) var owners: [NodeOwner] = []
     /// The mounts that are unavailable on some node.
@@ -105,6 +108,7 @@ struct NodeCache: Sendable {
         self.suspects = suspects
         self.shares = shares
         self.shares.prune(at: now)
+        agreements = SiteUsage(withoutLimits: shares)
         owners = Self.owners(among: nodes)
         faultyMounts = Self.faultyMounts(among: nodes)
         largestGPUMemory = Self.largestGPUMemory(among: nodes)
@@ -124,7 +128,7 @@ struct NodeCache: Sendable {
             let isSuspect = suspects.contains(record.node)
             isKept[number] = isKept[number] && views[number].record == record && views[number].isSuspect == isSuspect
             guard !isKept[number] else { continue }
-            let view = NodeView(record, isSuspect: isSuspect)
+            let view = NodeView(record, isSuspect: isSuspect, agreements: agreements)
             if number == views.count {
                 viewIndices[record.node] = number
                 views.append(view)
@@ -154,8 +158,7 @@ struct NodeCache: Sendable {
         now: Timestamp
     ) {
         let reservations = shares.reservations.filter { $0.nodes.contains(views[view].record.node) }
-        let site = siteIndices[views[view].record.site] ?? siteIndices.count
-        siteIndices[views[view].record.site] = site
+        let site = siteIndex(of: views[view].record.site)
         for ownReservation in [nil] + reservations {
             let queueNode = QueueNode(viewIndex: view, reservation: ownReservation?.name)
             if queueNodeIndices[queueNode] == nil {
@@ -185,6 +188,20 @@ struct NodeCache: Sendable {
         }
     }
 
+    /// The number by which the queue knows a site.
+    mutating func siteIndex(of site: SiteID) -> Int {
+        let index = siteIndices[site] ?? siteIndices.count
+        siteIndices[site] = index
+        return index
+    }
+
+    /// The account of each pool whose jobs belong to one account with agreements.
+    var poolAccounts: [Int: AccountID] {
+        var accounts: [Int: AccountID] = [:]
+        for (key, pool) in pools { accounts[pool.number] = key.account }
+        return accounts
+    }
+
     static func largestGPUMemory(among nodes: [NodeRecord]) -> ByteCount {
         nodes.compactMap(\.gpuDevices).joined().map(\.memory).max() ?? .zero
     }
@@ -211,9 +228,11 @@ struct NodeCache: Sendable {
         // The pool of a running job is used only to find the jobs that it competes with, so its key has fewer details.
         let isWaiting = record.state == .queued
         let entry = isWaiting ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil
+        let hasAgreements = agreements != nil && shares.effectiveSettings(of: record.shareAccount).sites != nil
         let key = PoolKey(
             constraints: record.specification.constraints,
             allowedSites: record.specification.allowedSites,
+            account: hasAgreements ? record.shareAccount : nil,
             queue: scheduling.queue,
             storage: record.specification.volumes.map(\.nodes),
             reservation: scheduling.reservation.flatMap { shares.reservation($0)?.name },
@@ -312,7 +331,7 @@ struct NodeCache: Sendable {
     mutating func refresh(_ numbers: [Int], for job: PlacementCandidate, _ state: ClusterState, now: Timestamp) {
         let used = job.specification.network == nil ? nil : state.usedAddresses
         for number in numbers where freshUntil[number] <= now || used != nil {
-            var view = NodeView(views[number].record, isSuspect: views[number].isSuspect)
+            var view = NodeView(views[number].record, isSuspect: views[number].isSuspect, agreements: agreements)
             if let used { view.countAddresses(except: used) }
             freshUntil[number] = Timestamp(rawValue: .max)
             for placed in jobs[number] {

@@ -170,6 +170,10 @@ extension Scheduler {
             }
             dryRun.isHardBlocked = copy.queue.blocker(to: entry, now: now.seconds) != .nodes
             dryRun.lacksOnlyNodes = RescuePlan.lacksOnlyCapacity(record, state, now: now)
+            if case .siteLimits(_, _, elsewhere: nil) = dryRun.reason {
+                dryRun.isHardBlocked = true
+                dryRun.lacksOnlyNodes = false
+            }
             // Call `backlogs()` before reading `queue`, because the call may add accounts and pools to the queue.
             let backlogs = arrayBacklogs().map { ($0.entry, $0.count) }
             var estimate = queue.roughEstimate(for: entry, backlogs: backlogs, now: now.seconds)

@@ -103,7 +103,7 @@ extension Scheduler {
         return record.plannedDeadline == nil && record.fixedAllocation == nil && job.weight <= weight
             && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs
             && job.scheduling.reservation == nil && job.resources.licences == nil
-            && ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) == .unlimited
+            && !state.shares.effectiveSettings(of: record.shareAccount).hasQuota
     }
 
     /// Whether nothing bounds a job's run time, so that a simulation would guess it.

@@ -235,11 +235,21 @@ extension Scheduler {
     /// Whether a job takes dedicated vCPUs, quota or licences, which only the queue tracks and no node enforces.
     func takesCPUOrQuota(_ record: JobRecord) -> Bool {
         record.holdsCPU || record.specification.resources.licences != nil
-            || ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) != .unlimited
+            || state.shares.effectiveSettings(of: record.shareAccount).hasQuota
     }
 
     mutating func waitReason(for record: JobRecord, _ booked: [SchedulingPass.BackfillBooking]) -> WaitReason {
-        var wait = directReason(for: record, booked)
+        let full = fullSites(for: record)
+        let wait = waitReason(for: record, booked, outside: full.map(\.site))
+        return full.isEmpty || !wait.concernsNodes ? wait : adding(full, to: wait, of: record)
+    }
+
+    private mutating func waitReason(
+        for record: JobRecord,
+        _ booked: [SchedulingPass.BackfillBooking],
+        outside sites: [SiteID]
+    ) -> WaitReason {
+        var wait = directReason(for: record, booked, outside: sites)
         if wait.lacksCapacity || [.quotaReached, .insufficientLicences].contains(wait.reason.code) {
             let entry = makeEntry(for: record)
             if let services = BlockingServices(queue.instancesBlocking(entry), blocking: record, in: state) {
@@ -251,18 +261,21 @@ extension Scheduler {
         else {
             return wait
         }
-        return cachedInactiveMachines().explaining(wait, of: PlacementCandidate(record, now: now))
+        return cachedInactiveMachines(outside: sites).explaining(wait, of: PlacementCandidate(record, now: now))
     }
 
-    private mutating func cachedInactiveMachines() -> InactiveMachines {
+    mutating func cachedInactiveMachines(outside sites: [SiteID]) -> InactiveMachines {
         let machines = inactiveMachines ?? InactiveMachines(in: state, now: now)
         inactiveMachines = machines
-        return machines
+        return machines.outside(sites)
     }
 
     /// Translates the queue's blocker, or else the node filters, into a wait reason.
-    private mutating func directReason(for record: JobRecord, _ booked: [SchedulingPass.BackfillBooking]) -> WaitReason
-    {
+    private mutating func directReason(
+        for record: JobRecord,
+        _ booked: [SchedulingPass.BackfillBooking],
+        outside sites: [SiteID]
+    ) -> WaitReason {
         let scheduling = record.specification.scheduling
         let ownReservation = scheduling.reservation.flatMap(state.shares.reservation).flatMap {
             $0.end > now ? $0 : nil
@@ -301,7 +314,7 @@ extension Scheduler {
         case .members(let count, let isPossible):
             let shortage = MemberShortage(record.specification, fittingCount: count, fitsEmptyCluster: isPossible)
             return isPossible || ownReservation != nil
-                ? .members(shortage) : cachedInactiveMachines().reason(for: job, lacking: shortage)
+                ? .members(shortage) : cachedInactiveMachines(outside: sites).reason(for: job, lacking: shortage)
         case .reservation(let queueNode, let from):
             let node = nodeCache.node(queueNode)
             let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
@@ -311,19 +324,20 @@ extension Scheduler {
         }
         nodeCache.refresh(nodeCache.activeViewIndices, for: job, state, now: now)
         let views = nodeCache.activeViewIndices.map { nodeCache.views[$0] }.filter {
-            ownReservation?.nodes.contains($0.record.node) ?? true
+            ownReservation?.nodes.contains($0.record.node) != false && !sites.contains($0.record.site)
         }
         guard views.contains(where: { UnschedulableReason.firstBlocker(for: job, on: $0) == nil }) else {
             if let nodes = IncompatibleNodes(for: job, of: representative(of: record), among: views) {
                 return .incompatibleNodes(nodes)
             }
             guard ownReservation == nil else { return .rejections(NodeRejections(to: job, among: views)) }
-            let absent = cachedInactiveMachines()
+            let absent = cachedInactiveMachines(outside: sites)
             return absent.reason(for: job, given: views)
                 ?? .rejections(NodeRejections(to: job, among: views + absent.pilots(tooShortFor: job, given: views)))
         }
         let fittingNodes = nodeCache.activeViewIndices.filter {
-            UnschedulableReason.firstBlocker(for: job, on: nodeCache.views[$0]) == nil
+            !sites.contains(nodeCache.views[$0].record.site)
+                && UnschedulableReason.firstBlocker(for: job, on: nodeCache.views[$0]) == nil
         }
         if fittingNodes.allSatisfy({ endangersAdmittedDeadlines(job, on: $0, booked) }) { return .guaranteedVCPUs }
         guard case .priority(let nodes) = blocker else { return .reservationFull }

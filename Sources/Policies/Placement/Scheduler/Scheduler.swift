@@ -329,6 +329,9 @@ package struct Scheduler: Sendable {
         let rules = state.shares.effectiveSettings(of: account)
         let number = queue.addAccount(weight: rules.weight, quota: ResourceVector(rules.quota))
         accountIndices[account] = number
+        for agreement in rules.sites ?? [] where agreement.hasLimit {
+            queue.setQuota(ResourceVector(agreement.quota), of: number, at: nodeCache.siteIndex(of: agreement.site))
+        }
         // Load the first account's usage too, because `sync` does not load usage while there is only one account.
         for (name, other) in accountIndices where other == 0 || other == number { readUsage(of: name, other) }
         return number
@@ -368,6 +371,11 @@ extension JobRecord {
             || specification.plannedObjective == nil
                 && (specification.scheduling != SchedulingOptions() || specification.requiredCPUs != nil)
     }
+}
+
+extension ShareAccount {
+    /// Whether a quota limits what the account's jobs hold, in the whole cluster or at a site.
+    var hasQuota: Bool { ResourceVector(quota) != .unlimited || sites?.contains(where: \.hasLimit) == true }
 }
 
 extension ResourceVector {

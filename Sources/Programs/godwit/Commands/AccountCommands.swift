@@ -103,13 +103,32 @@ struct AccountSet: GodwitCommand {
     @Flag(inversion: .prefixedNo, help: "Whether members see each other's jobs in this account. Initially no.")
     var shareWork: Bool?
 
+    @Option(
+        help: ArgumentHelp(
+            "A site that the account may use, with optional terms: 'cloud,preference=-10,cpus=64,gpus=2'. Repeat it "
+                + "for each site; the list replaces the present one.",
+            valueName: "site"
+        ),
+        transform: parseSiteAgreement
+    )
+    var site: [WireSiteAgreement] = []
+
+    @Flag(help: "Let the account use every site without limits there, as it does initially.")
+    var allSites = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func validate() throws {
+        if allSites, !site.isEmpty { throw ValidationError("Give either --site or --all-sites.") }
+    }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccountSetRequest()
         request.account.name = name
         request.account.members = addMember
         request.removeMembers = removeMember
+        request.account.sites = site
+        request.allSites = allSites
         if let shareWork { request.account.sharesWork = shareWork }
         if let weight { request.account.weight = weight }
         if let cpus { request.account.quota.vcpus = cpus }
@@ -118,7 +137,11 @@ struct AccountSet: GodwitCommand {
         if let jobs { request.account.quota.jobs = jobs }
         if let timeLimit { request.account.longestRunSeconds = timeLimit }
         if let highestPriority { request.account.highestPriority = highestPriority }
-        return try await options.callAndPrint(.accountSet, request, in: context, warnings: \.warnings) {
+        func ignored(by reply: WireSharesReply) -> String? {
+            site.isEmpty || reply.accounts.contains { $0.name == name && !$0.sites.isEmpty } ? nil : "--site"
+        }
+        return try await options.callAndPrint(.accountSet, request, in: context, warnings: \.warnings, ignored: ignored)
+        {
             $0.account(name, $1)
         }
     }

@@ -41,23 +41,29 @@ extension Presentation {
             "\(hours(used.vcpus)) vCPU, \(hours(used.memoryBytes / 0x1p30)) GiB, \(hours(used.gpus)) GPU hours"
         )
         for (name, value) in allocations(account) { fields.add(name, value) }
+        for site in account.sites {
+            var parts = ["\(vcpus(site.held.vcpus))\(site.hasVcpus ? " of \(vcpus(site.vcpus))" : "") vCPUs"]
+            if site.hasGpus { parts.append("\(gpuAmount(site.held.gpus)) of \(gpuAmount(site.gpus)) GPUs") }
+            fields.add("site", "\(site.site): \(parts.joined(separator: ", ")); preference \(site.preference)")
+        }
         fields.add("waiting", count(account.waitingJobs, "job"))
         fields.add("time limit", limit(account.longestRunSeconds))
         fields.add("priority", "at most \(account.highestPriority)")
         return [paint(printable(name), .strong)] + fields.lines(self)
     }
 
+    private func gpuAmount(_ amount: Double) -> String { ((amount * 1000).rounded() / 1000).documentText }
+
     /// An account's allocated resources, shown as `3 of 4` where it has a quota.
     private func allocations(_ account: WireShareAccount) -> KeyValuePairs<String, String> {
         let held = account.held
         let quota = account.quota
-        func gpus(_ amount: Double) -> String { ((amount * 1000).rounded() / 1000).documentText }
         func text(_ part: (WireAmounts) -> Double, _ isLimited: Bool, _ show: (Double) -> String) -> String {
             show(part(held)) + (isLimited ? " of \(show(part(quota)))" : "")
         }
         return [
             "vCPUs": text(\.vcpus, quota.hasVcpus, vcpus), "memory": text(\.memoryBytes, quota.hasMemoryBytes, memory),
-            "GPUs": held.gpus > 0 || quota.hasGpus ? text(\.gpus, quota.hasGpus, gpus) : "",
+            "GPUs": held.gpus > 0 || quota.hasGpus ? text(\.gpus, quota.hasGpus, gpuAmount) : "",
             "jobs": text(\.jobs, quota.hasJobs, integerText),
         ]
     }

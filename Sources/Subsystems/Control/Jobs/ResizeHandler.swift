@@ -187,6 +187,7 @@ struct ResizeHandler: Sendable {
         let accountQuota = state.shares.effectiveSettings(of: record.shareAccount).quota
         if case .pin(let vcpus) = resize.allocation, vcpus.rawValue > wanted.vcpus {
             quota.vcpus = accountQuota.vcpus
+            try requireSiteLimits(adding: vcpus.rawValue - wanted.vcpus, to: record, in: state)
             wanted.vcpus = vcpus.rawValue
         }
         let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
@@ -197,6 +198,17 @@ struct ResizeHandler: Sendable {
         if record.state.mayHaveContainer { wanted += state.usage.held(by: record.shareAccount) - record.demand }
         guard let limit = quota.limitExceeded(by: wanted) else { return }
         throw RPCFailure(.conflict, "account '\(record.shareAccount)' may have \(limit) at once; ask for less")
+    }
+
+    private func requireSiteLimits(adding vcpus: Double, to record: JobRecord, in state: ClusterState) throws {
+        let account = state.shares.effectiveSettings(of: record.shareAccount)
+        for node in record.occupiedNodes {
+            guard let agreement = state.node(node).flatMap({ account.agreement(at: $0.site) }),
+                let held = SiteUsage(in: state)?.held(by: account.name, at: agreement.site),
+                agreement.limitExceeded(by: Amounts(vcpus: vcpus), beside: held) != nil
+            else { continue }
+            throw RPCFailure(.conflict, "account '\(account.name)' may have \(agreement.limitText); ask for less")
+        }
     }
 }
 

@@ -62,14 +62,41 @@ struct ShareHandler: Sendable {
         }
         var reply = await shares()
         if changesMembers { reply.warnings = Self.warnings(after: request, was: before, in: await replica.state) }
-        if request.account.hasQuota {
+        if request.account.hasQuota || !request.account.sites.isEmpty {
             let name = AccountID(rawValue: request.account.name)
-            let table = await replica.state.shares
-            reply.warnings += await deadlineWarnings {
-                $0.shareAccount == name || (name == ShareAccount.defaultName && table.account($0.shareAccount) == nil)
+            let state = await replica.state
+            func isAffected(_ job: JobRecord) -> Bool {
+                job.shareAccount == name
+                    || (name == ShareAccount.defaultName && state.shares.account(job.shareAccount) == nil)
             }
+            if !request.account.sites.isEmpty {
+                reply.warnings += Self.siteWarnings(for: state.shares.effectiveSettings(of: name), state, isAffected)
+            }
+            reply.warnings += await deadlineWarnings(for: isAffected)
         }
         return reply
+    }
+
+    /// Warns about sites that may be mistyped, and about work that runs outside an account's sites.
+    private static func siteWarnings(
+        for account: ShareAccount,
+        _ state: ClusterState,
+        _ isAffected: (JobRecord) -> Bool
+    ) -> [String] {
+        let known = state.knownSites.union(state.machines.classes.map(\.site))
+        var warnings = (account.sites ?? []).filter { !known.contains($0.site) }.map {
+            "Site \($0.site) has no node and no machine class. `godwit site list` shows all sites."
+        }
+        let outside = state.jobs(in: .active).filter { job in
+            isAffected(job) && job.occupiedNodes.compactMap(state.node).contains { !account.allows($0.site) }
+        }
+        guard !outside.isEmpty else { return warnings }
+        let names = outside.prefix(20).map { "\($0.submitter)/\($0.specification.name)" }.joined(separator: ", ")
+        let rest = outside.count > 20 ? " and \(outside.count - 20) more" : ""
+        warnings.append(
+            "These jobs stay at other sites until they end, or `godwit job migrate` moves them: \(names)\(rest)."
+        )
+        return warnings
     }
 
     /// Warns about the jobs of removed members, and about a user who became a member implicitly.

@@ -27,6 +27,24 @@ extension Duration {
     }
 }
 
+extension SiteAgreement {
+    fileprivate init(_ wire: WireSiteAgreement) throws {
+        self.init(site: SiteID(rawValue: wire.site), preference: Int(wire.preference))
+        if wire.hasVcpus { vcpus = try validatedLimit(wire.vcpus, atMost: 1e9).map { VCPUCount($0) } }
+        if wire.hasGpus { gpus = try validatedLimit(wire.gpus, atMost: 1e9) }
+    }
+
+    fileprivate func wire(held: Amounts) -> WireSiteAgreement {
+        var wire = WireSiteAgreement()
+        wire.site = site.rawValue
+        wire.preference = Int32(clamping: preference)
+        if let vcpus { wire.vcpus = vcpus.rawValue }
+        if let gpus { wire.gpus = gpus }
+        wire.held = held.wire
+        return wire
+    }
+}
+
 extension ShareAccount {
     func changed(by request: WireAccountSetRequest) throws -> ShareAccount {
         var new = self
@@ -42,6 +60,11 @@ extension ShareAccount {
         if limits.hasMemoryBytes {
             new.quota.memory = try validatedLimit(limits.memoryBytes, atMost: 0x1p60).map { .bytes(Int64($0)) }
         }
+        guard !request.allSites || wire.sites.isEmpty else {
+            throw RPCFailure(.invalid, "give either some sites or all")
+        }
+        if request.allSites { new.sites = nil }
+        if !wire.sites.isEmpty { new.sites = try wire.sites.map(SiteAgreement.init).sorted { $0.site < $1.site } }
         new.members = try edited(members, adding: wire.members, removing: request.removeMembers)
         return new
     }
@@ -118,8 +141,12 @@ extension WireSharesReply {
         let used = accountRules.map { ledger.used(by: $0.name, at: time) }
         let totalWeight = accountRules.reduce(0) { $0 + ($1.name == ShareAccount.defaultName ? 0 : $1.weight) }
         let usage = used.reduce(0) { $0 + $1.dominantShare(of: capacity) }
+        let siteUsage = SiteUsage(in: state)
         accounts = zip(accountRules, used).map { account, used in
             var wire = account.wire
+            for agreement in account.sites ?? [] {
+                wire.sites.append(agreement.wire(held: siteUsage?.held(by: account.name, at: agreement.site) ?? .zero))
+            }
             wire.held = ledger.held(by: account.name).wire
             wire.used = used.wire
             wire.share = account.name == ShareAccount.defaultName ? 0 : account.weight / totalWeight
