@@ -14,6 +14,7 @@ package enum CloudInit {
     /// `noticeAddress` is the URL at which the agent polls for spot interruption notices. It is empty for on-demand
     /// machines.
     package static func text(name: String, _ launch: LaunchParameters, noticeAddress: String = "") -> String {
+        if let text = launch.userData { return text }
         var settings = ["GODWIT_CLUSTER_JOIN=\(launch.seeds.joined(separator: ","))", "GODWIT_CLUSTER_VOTER=never"]
         if !noticeAddress.isEmpty { settings.append("GODWIT_MACHINES_NOTICE_ADDRESS=\(noticeAddress)") }
         let files = [
@@ -25,18 +26,37 @@ package enum CloudInit {
                 "[Service]\nEnvironmentFile=/etc/godwit/machine.env\n", "0644"
             ),
         ]
-        var lines = ["#cloud-config", "hostname: \(jsonString(name))", "write_files:"]
-        for (path, content, mode) in files where !content.isEmpty {
-            lines += ["  - path: \(path)", "    permissions: \"\(mode)\"", "    content: |"]
-            lines += content.split(separator: "\n").map { "      \($0)" }
-        }
-        lines.append("runcmd:")
+        var lines = header(name: name, files: files) + ["runcmd:"]
         if let url = launch.options[packageOption] {
             // Pass the URL and digest as arguments, to prevent shell injection.
             lines.append(command("sh", "-ec", installScript, "install", url, launch.options[digestOption] ?? ""))
         }
         lines += [command("systemctl", "daemon-reload"), command("systemctl", "enable", "--now", "godwitd")]
         return lines.map { $0 + "\n" }.joined()
+    }
+
+    /// User data for a machine that root logs in to with `authorizedKey`, and that starts no agent.
+    ///
+    /// Its ssh server presents the private key `hostKey`, so that the first login can be checked. Jobs can read user
+    /// data, so that key must be removed with ``firstHostKeyFiles`` before any runs.
+    package static func text(name: String, authorizedKey: String, hostKey: String) -> String {
+        let files = [
+            (firstHostKeyFiles[0], "HostKey \(firstHostKeyFiles[1])", "0644"), (firstHostKeyFiles[1], hostKey, "0600"),
+        ]
+        let login = ["disable_root: false", "ssh_authorized_keys: [\(jsonString(authorizedKey))]"]
+        return (header(name: name, files: files) + login).map { $0 + "\n" }.joined()
+    }
+
+    /// The setting and the file that make an ssh server use the host key of its user data.
+    package static let firstHostKeyFiles = ["/etc/ssh/sshd_config.d/godwit-first-key.conf", "/etc/ssh/godwit-first-key"]
+
+    private static func header(name: String, files: [(path: String, content: String, mode: String)]) -> [String] {
+        var lines = ["#cloud-config", "hostname: \(jsonString(name))", "write_files:"]
+        for (path, content, mode) in files where !content.isEmpty {
+            lines += ["  - path: \(path)", "    permissions: \"\(mode)\"", "    content: |"]
+            lines += content.split(separator: "\n").map { "      \($0)" }
+        }
+        return lines
     }
 
     private static let installScript = [

@@ -110,6 +110,10 @@ package struct LaunchParameters: Sendable, Equatable {
     package var timeLimit: Duration?
     /// Whether the machine is a user's personal node, which makes only outbound connections.
     package var isUserOwned = false
+    /// Whether the machine is its site's gateway.
+    package var isGateway = false
+    /// The secret user data of a machine that is set up over ssh, in place of that which starts an agent.
+    package var userData: String?
 
     package init(
         className: String,

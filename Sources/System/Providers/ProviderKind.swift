@@ -31,13 +31,17 @@ package enum ProviderKind: String, CaseIterable, Sendable {
         }
         reader = DocumentReader(keys: kind.keys)
         let provider: (any Provider)? = reader.mapping(document, path: "").flatMap { settings in
-            switch kind {
-            case .exec: ExecProvider(settings, reader: &reader, defaultFolder: folder)
-            case .ec2: EC2Provider(settings, reader: &reader, environment: environment)
-            case .openstack: OpenStackProvider(settings, reader: &reader, environment: environment)
-            case .local: LocalProvider(settings, reader: &reader, defaultFolder: folder)
-            case .slurm: slurm(settings, reader: &reader, batch: batch, inherited: inherited)
-            }
+            let provider: (any Provider)? =
+                switch kind {
+                case .exec: ExecProvider(settings, reader: &reader, defaultFolder: folder)
+                case .ec2: EC2Provider(settings, reader: &reader, environment: environment)
+                case .openstack: OpenStackProvider(settings, reader: &reader, environment: environment)
+                case .local: LocalProvider(settings, reader: &reader, defaultFolder: folder)
+                case .slurm: slurm(settings, reader: &reader, batch: batch, inherited: inherited)
+                }
+            guard let cloud = provider as? any CloudProvider, SiteProvider.keys.contains(where: { settings[$0] != nil })
+            else { return provider }
+            return SiteProvider(cloud, settings, reader: &reader)
         }
         guard let provider, reader.problems.isEmpty else { throw DocumentProblems(reader.problems) }
         return provider
@@ -59,9 +63,9 @@ package enum ProviderKind: String, CaseIterable, Sendable {
 
     private var keys: [String] {
         switch self {
-        case .exec: ExecProvider.keys
-        case .ec2: ["kind"] + EC2Provider.keys
-        case .openstack: ["kind"] + OpenStackProvider.keys
+        case .exec: ExecProvider.keys + SiteProvider.keys
+        case .ec2: ["kind"] + EC2Provider.keys + SiteProvider.keys
+        case .openstack: ["kind"] + OpenStackProvider.keys + SiteProvider.keys
         case .local: LocalProvider.keys
         case .slurm: PilotScript.keys
         }

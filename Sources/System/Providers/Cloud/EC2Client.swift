@@ -81,6 +81,9 @@ struct EC2Client: Sendable {
         switch code {
         case notFound, "IncorrectInstanceState", "IncorrectState", "IncorrectSpotRequestState", "ConcurrentTagAccess":
             (.uncertain, "the request will be retried")
+        case "DependencyViolation": (.uncertain, "remove what else uses it, such as a machine that was added by hand")
+        case "AddressLimitExceeded", "VpcLimitExceeded", "InternetGatewayLimitExceeded":
+            (.refused, "ask AWS for a higher quota, or remove what the region no longer needs")
         case _ where transientCodes.contains(code) || status == 429:
             (.uncertain, "the request will be retried; if this persists, ask AWS for a higher rate of requests")
         // Capacity errors have status 500, but are definite refusals.

@@ -13,16 +13,21 @@ struct EC2Instance {
     let canHibernate: Bool
     /// EC2's reason for the instance's state; may be empty.
     let reason: String
+    let vpc: String
+    /// The private address; empty if it has none.
+    let address: String
+    /// The IDs of its security groups.
+    let groups: [String]
 
     init(_ item: XMLElement) {
-        func tag(_ key: String) -> String {
-            item["tagSet"].children.first { $0["key"].text == key }?["value"].text ?? ""
-        }
         id = item["instanceId"].text
         state = item["instanceState"]["name"].text
-        identity = MachineIdentity(clusterID: tag(Self.clusterTag), name: tag(Self.nameTag), token: tag(Self.tokenTag))
+        identity = MachineIdentity(clusterID: item.tag(Self.clusterTag), name: item.tag(Self.nameTag), token: item.tag(Self.tokenTag))
         canHibernate = item["hibernationOptions"]["configured"].text == "true"
         reason = item["stateReason"]["message"].text
+        vpc = item["vpcId"].text
+        address = item["privateIpAddress"].text
+        groups = item["groupSet"].children.map { $0["groupId"].text }
     }
 
     var isTerminating: Bool { state == "shutting-down" || state == "terminated" }
@@ -59,6 +64,8 @@ struct RunInstancesRequest {
         "MetadataOptions.HttpPutResponseHopLimit": "1",
     ]
     let secrets: [String]
+    /// The size of the root disk; nil for that of the image.
+    private(set) var diskGibibytes: Int64?
 
     init(_ machine: MachineIdentity, _ launch: LaunchParameters, noticeAddress: String) throws(ProviderError) {
         let options = try ClassOptions(launch, known: EC2Provider.options)
@@ -66,6 +73,13 @@ struct RunInstancesRequest {
         parameters["InstanceType"] = try options.required("type", example: "an instance type such as m7i.large")
         parameters["SubnetId"] = options["subnet"]
         parameters["KeyName"] = options["keyName"]
+        parameters["Placement.AvailabilityZone"] = options["availabilityZone"]
+        if let text = options["disk"] {
+            guard let size = try? ByteCount(text: text), (1 << 30...1 << 46).contains(size.rawValue) else {
+                throw options.configurationError("the option 'disk' is '\(printable(text))'; write a size such as 50GiB")
+            }
+            diskGibibytes = (size.rawValue + (1 << 30) - 1) >> 30
+        }
         let groups = Dictionary(grouping: options.list("securityGroups")) {
             $0.hasPrefix("sg-") ? "SecurityGroupId" : "SecurityGroup"
         }
@@ -109,6 +123,12 @@ struct RunInstancesRequest {
         )
         parameters["UserData"] = data.encoded
         secrets = data.secrets
+    }
+
+    mutating func sizeDisk(named device: String) {
+        parameters["BlockDeviceMapping.1.DeviceName"] = device
+        parameters["BlockDeviceMapping.1.Ebs.VolumeSize"] = diskGibibytes.map { String($0) }
+        parameters["BlockDeviceMapping.1.Ebs.DeleteOnTermination"] = "true"
     }
 
     /// The idempotency token, which must be the same on every agent and release.

@@ -7,11 +7,12 @@ package import HTTPClient
 package struct EC2Provider: Provider {
     /// The options of a machine class.
     package static let options = [
-        "image", "type", "subnet", "securityGroups", "keyName", "spot", "spotPrice", "hibernate",
+        "image", "type", "subnet", "securityGroups", "keyName", "spot", "spotPrice", "hibernate", "availabilityZone",
+        "disk",
         CloudInit.packageOption, CloudInit.digestOption,
     ]
 
-    private let client: EC2Client
+    let client: EC2Client
     private let recentStarts: RecentStarts
 
     package init(_ configuration: Configuration, http: any HTTPClient = CurlClient.shared) {
@@ -87,7 +88,12 @@ package struct EC2Provider: Provider {
     }
 
     private func create(_ machine: MachineIdentity, _ launch: LaunchParameters) async throws(ProviderError) {
-        let request = try RunInstancesRequest(machine, launch, noticeAddress: client.configuration.noticeAddress)
+        var request = try RunInstancesRequest(machine, launch, noticeAddress: client.configuration.noticeAddress)
+        if request.diskGibibytes != nil {
+            // The root disk is sized by its device's name, which differs between images.
+            let images = try await client.perform("DescribeImages", ["ImageId.1": launch.options["image"] ?? ""])
+            request.sizeDisk(named: images.descendant("rootDeviceName")?.text ?? "")
+        }
         let response: XMLElement
         do { response = try await client.call("RunInstances", request.parameters, hiding: request.secrets) } catch {
             // An earlier request, with a different certificate in its user data, has already created the instance.
@@ -138,7 +144,7 @@ package struct EC2Provider: Provider {
         do { return try await instances(of: machine) } catch { throw error.asUncertain }
     }
 
-    private func instances(of machine: MachineIdentity) async throws(ProviderError) -> [EC2Instance] {
+    func instances(of machine: MachineIdentity) async throws(ProviderError) -> [EC2Instance] {
         let filters = [
             ("tag:\(EC2Instance.clusterTag)", [machine.clusterID]), ("tag:\(EC2Instance.tokenTag)", [machine.token]),
         ]

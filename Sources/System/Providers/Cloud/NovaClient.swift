@@ -2,8 +2,17 @@ internal import HTTPClient
 internal import FoundationEssentials
 internal import Synchronization
 
-/// A client for Nova, OpenStack's compute service, which authenticates through Keystone.
+/// A client for Nova, OpenStack's compute service, and for Neutron and Glance; it authenticates through Keystone.
 final class NovaClient: Sendable {
+    /// A service by its type in Keystone's catalog.
+    enum Service: String {
+        case compute, network, image
+
+        var name: String { self == .compute ? "Nova" : self == .network ? "Neutron" : "Glance" }
+        /// The API version that follows the catalog's URL; Nova's is a part of that URL.
+        var version: String { self == .compute ? "" : self == .network ? "/v2.0" : "/v2" }
+    }
+
     /// A response with any status code.
     struct Reply {
         let response: HTTPResponse
@@ -29,6 +38,7 @@ final class NovaClient: Sendable {
                 case 401: (.refused, "check the credentials")
                 case 403 where message.lowercased().contains("quota"), 413:
                     (.refused, "ask for a higher quota, or allow the class fewer machines")
+                case 409 where message.lowercased().contains("quota"): (.refused, "ask for a higher quota")
                 case 403: (.refused, "give the credentials the roles member and reader in the project")
                 case 300..<400, 404, 405: (.refused, "check the address; redirects are not followed")
                 case 406: (.refused, "Nova must know microversion 2.90, which came with Xena")
@@ -46,7 +56,9 @@ final class NovaClient: Sendable {
     private struct Session {
         let credentials: OpenRC
         let token: String
-        let endpoint: String
+        let details: TokenResponse.Token
+        /// Whether Keystone was reached over TLS.
+        let isSecure: Bool
     }
 
     private struct TokenResponse: Decodable {
@@ -55,11 +67,15 @@ final class NovaClient: Sendable {
             let region: String?
             let url: String
         }
-        struct Service: Decodable {
+        struct Entry: Decodable {
             let type: String
             let endpoints: [Endpoint]
         }
-        struct Token: Decodable { let catalog: [Service]? }
+        struct Project: Decodable { let id: String }
+        struct Token: Decodable {
+            let catalog: [Entry]?
+            let project: Project?
+        }
         let token: Token
     }
 
@@ -72,9 +88,21 @@ final class NovaClient: Sendable {
         self.http = http
     }
 
+    /// The ID of the credentials' project.
+    func project() async throws(ProviderError) -> String {
+        let credentials = try OpenRC(from: configuration.credentials)
+        let known = cached.withLock { $0?.credentials == credentials ? $0 : nil }
+        let session = if let known { known } else { try await logIn(credentials) }
+        guard let id = session.details.project?.id else {
+            throw ProviderError(.refused, "Keystone's token has no project; set OS_PROJECT_NAME")
+        }
+        return id
+    }
+
     func call(
         _ method: String,
         _ path: String,
+        of service: Service = .compute,
         body: String? = nil,
         hiding secrets: [String] = []
     ) async throws(ProviderError) -> Reply {
@@ -84,11 +112,11 @@ final class NovaClient: Sendable {
             let session = if let cachedSession { cachedSession } else { try await logIn(credentials) }
             let headers = ["X-Auth-Token": session.token, "OpenStack-API-Version": "compute 2.90"]
             let response = try await send(
-                HTTPRequest(method, session.endpoint + path, headers: headers, body: body),
+                HTTPRequest(method, try endpoint(of: service, session) + path, headers: headers, body: body),
                 credentials
             )
             guard response.status == 401, cachedSession != nil else {
-                let subject = "Nova \(method) \(printable(String(path.prefix { $0 != "?" })))"
+                let subject = "\(service.name) \(method) \(printable(String(path.prefix { $0 != "?" })))"
                 return Reply(
                     response: response,
                     subject: subject,
@@ -129,38 +157,43 @@ final class NovaClient: Sendable {
         guard let token = response.headers["x-subject-token"], !token.isEmpty else {
             throw ProviderError(.uncertain, "Keystone: the answer has no token; check the address")
         }
-        let endpoint = try endpoint(in: tokenResponse, credentials, isSecure: keystone.hasPrefix("https:"))
-        let session = Session(credentials: credentials, token: token, endpoint: endpoint)
+        let session = Session(
+            credentials: credentials,
+            token: token,
+            details: tokenResponse.token,
+            isSecure: keystone.hasPrefix("https:")
+        )
+        // A session without Nova is not kept, so that a corrected catalog is read.
+        _ = try endpoint(of: .compute, session)
         cached.withLock { $0 = session }
         return session
     }
 
-    private func endpoint(
-        in tokenResponse: TokenResponse,
-        _ credentials: OpenRC,
-        isSecure: Bool
-    ) throws(ProviderError) -> String {
-        if let endpoint = configuration.endpoint { return endpoint }
+    private func endpoint(of service: Service, _ session: Session) throws(ProviderError) -> String {
+        if service == .compute, let endpoint = configuration.endpoint { return endpoint }
+        let credentials = session.credentials
         let region = configuration.region ?? credentials["REGION_NAME"]
         // Older openrc files use `publicURL` instead of `public`.
         let interface =
             configuration.interface?.rawValue ?? String((credentials["INTERFACE"] ?? "public").prefix { $0 != "U" })
-        let computeEndpoints = (tokenResponse.token.catalog ?? []).filter { $0.type == "compute" }.flatMap(\.endpoints)
-        let matchingEndpoints = computeEndpoints.filter {
+        let endpoints = (session.details.catalog ?? []).filter { $0.type == service.rawValue }.flatMap(\.endpoints)
+        let matchingEndpoints = endpoints.filter {
             $0.interface == interface && (region == nil || $0.region == region)
         }
         guard Set(matchingEndpoints.map(\.region)).count == 1,
             let url = matchingEndpoints.first.flatMap({ baseURL($0.url) })
         else {
-            let offers = computeEndpoints.map { "\($0.region ?? "") \($0.interface)" }.sorted().joined(separator: ", ")
-            let detail = computeEndpoints.isEmpty ? "has no compute service" : "offers compute as \(printable(offers))"
+            let offers = endpoints.map { "\($0.region ?? "") \($0.interface)" }.sorted().joined(separator: ", ")
+            let detail = endpoints.isEmpty ? "has no \(service) service" : "offers \(service) as \(printable(offers))"
             throw ProviderError(.refused, "Keystone's catalog \(detail); set region and interface, or endpoint")
         }
         // Refuse a silent downgrade to HTTP, which would expose tokens and the nodes' private keys.
-        guard !isSecure || url.hasPrefix("https:") else {
-            let remedy = "to use it anyway, put it in the setting endpoint"
+        guard !session.isSecure || url.hasPrefix("https:") else {
+            let remedy =
+                service == .compute
+                ? "to use it anyway, put it in the setting endpoint" : "choose another interface, or tell the operator"
             throw ProviderError(.refused, "Keystone's catalog names \(printable(url)), without TLS; \(remedy)")
         }
-        return url
+        return url.hasSuffix(service.version) ? url : url + service.version
     }
 }

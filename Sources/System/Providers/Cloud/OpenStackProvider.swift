@@ -10,8 +10,8 @@ internal import LinuxSystem
 package struct OpenStackProvider: Provider {
     /// The options of a machine class.
     package static let options = [
-        "image", "flavor", "network", "securityGroups", "keyName", "availabilityZone", CloudInit.packageOption,
-        CloudInit.digestOption,
+        "image", "flavor", "network", "securityGroups", "keyName", "availabilityZone", "externalNetwork", "nameServers",
+        CloudInit.packageOption, CloudInit.digestOption,
     ]
 
     private struct Flavor: Decodable {
@@ -39,7 +39,7 @@ package struct OpenStackProvider: Provider {
         }
     }
 
-    private let nova: NovaClient
+    let nova: NovaClient
     private let recentStarts: RecentStarts
 
     package init(_ configuration: Configuration, http: any HTTPClient = CurlClient.shared) {
@@ -204,7 +204,7 @@ package struct OpenStackProvider: Provider {
     }
 
     /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
-    private func findExisting(_ machine: MachineIdentity) async throws(ProviderError) -> NovaServer? {
+    func findExisting(_ machine: MachineIdentity) async throws(ProviderError) -> NovaServer? {
         do { return await deduplicate(try await servers(of: machine)) } catch { throw error.asUncertain }
     }
 

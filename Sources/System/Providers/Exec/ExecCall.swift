@@ -6,7 +6,7 @@ struct ExecCall {
     let action: String
     let arguments: [String]
     /// The environment variables, without their `MACHINE_` prefix.
-    private var variables: [String: String]
+    var variables: [String: String]
     private var secrets: [(variable: String, file: String, text: String)] = []
     /// The name of the folder for this call's secret files.
     ///
@@ -22,10 +22,26 @@ struct ExecCall {
         variables = ["NAME": machine.name, "TOKEN": machine.token, "OWNER": machine.clusterID]
     }
 
-    init(listing clusterID: String) {
-        action = "list"
+    init(_ action: String, owner: String) {
+        self.action = action
         arguments = []
-        variables = ["OWNER": clusterID]
+        variables = ["OWNER": owner]
+    }
+
+    mutating func add(_ network: CloudNetwork) {
+        variables["NETWORK"] = network.name
+        variables["NETWORK_OWNER"] = network.owner
+        variables["SUBNET"] = network.subnet
+        variables["OPEN"] = network.openPorts.map(\.description).joined(separator: ",")
+    }
+
+    mutating func add(options: [String: String]) throws(ProviderError) {
+        for (key, value) in options.sorted(by: { $0.key < $1.key }) {
+            let variable = "OPTION_" + Self.variable(of: key)
+            guard variables.updateValue(value, forKey: variable) == nil else {
+                throw ProviderError(.refused, "two options of the class would be MACHINE_\(variable); rename one")
+            }
+        }
     }
 
     /// Adds the variables that describe the machine.
@@ -35,12 +51,7 @@ struct ExecCall {
         variables["VCPUS"] = launch.vcpus.rounded(.up).documentText
         variables["MEMORY"] = String(launch.memory)
         variables["SEEDS"] = launch.seeds.joined(separator: ",")
-        for (key, value) in launch.options.sorted(by: { $0.key < $1.key }) {
-            let variable = "OPTION_" + Self.variable(of: key)
-            guard variables.updateValue(value, forKey: variable) == nil else {
-                throw ProviderError(.refused, "two options of the class would be MACHINE_\(variable); rename one")
-            }
-        }
+        try add(options: launch.options)
         secrets = [
             ("IDENTITY_FILE", "node.pem", launch.identity),
             ("CLOUD_INIT_FILE", "user-data", CloudInit.text(name: name, launch)),

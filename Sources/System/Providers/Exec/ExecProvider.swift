@@ -8,7 +8,7 @@ internal import LinuxSystem
 /// therefore be idempotent and check machine tokens, as ``Provider`` requires.
 package struct ExecProvider: Provider {
     /// The allowed keys of the provider's configuration file.
-    package static let keys = ["kind", "start", "stop", "list", "timeout", "folder"]
+    package static let keys = ["kind", "start", "stop", "list", "cloud", "timeout", "folder"]
     /// The exit status that says "refused, nothing was done": EX_UNAVAILABLE of sysexits(3).
     package static let refusalStatus: Int32 = 69
     /// The limit on concurrent programs; waiting for a slot does not count towards the timeout.
@@ -19,6 +19,7 @@ package struct ExecProvider: Provider {
     private let startProgram: String
     private let stopProgram: String
     private let listProgram: String?
+    let cloudProgram: String?
     private let timeout: Duration
     private let folder: String
     private let environment: [String]
@@ -29,6 +30,7 @@ package struct ExecProvider: Provider {
         start: String,
         stop: String,
         list: String? = nil,
+        cloud: String? = nil,
         timeout: Duration = defaultTimeout,
         folder: String,
         environment: [String] = ProcessRunner.environment
@@ -36,6 +38,7 @@ package struct ExecProvider: Provider {
         startProgram = start
         stopProgram = stop
         listProgram = list
+        cloudProgram = cloud
         self.timeout = timeout
         self.folder = folder
         self.environment = Programs.environment(from: environment)
@@ -49,13 +52,14 @@ package struct ExecProvider: Provider {
         let start = reader.program("start", of: settings, example: "/usr/local/sbin/start-machine")
         let stop = reader.program("stop", of: settings, example: "/usr/local/sbin/stop-machine")
         let list = reader.program("list", of: settings)
+        let cloud = reader.program("cloud", of: settings)
         let timeout = settings["timeout"].flatMap {
             reader.duration($0, path: settings.path("timeout"), in: .seconds(1) ... .seconds(3600))
         }
         let example = defaultFolder == nil ? "/var/lib/godwit-exec" : nil
         let folder = reader.absolutePath("folder", of: settings, example: example) ?? defaultFolder
         guard let start, let stop, let folder, reader.problems.count == problemCount else { return nil }
-        self.init(start: start, stop: stop, list: list, timeout: timeout ?? Self.defaultTimeout, folder: folder)
+        self.init(start: start, stop: stop, list: list, cloud: cloud, timeout: timeout ?? Self.defaultTimeout, folder: folder)
     }
 
     package var canList: Bool { listProgram != nil }
@@ -77,7 +81,7 @@ package struct ExecProvider: Provider {
     package func list(of clusterID: String) async throws(ProviderError) -> [ProviderMachine] {
         // Throw instead of returning an empty list, which would mean that all machines are gone.
         guard let listProgram else { throw ProviderError(.refused, "there is no program `list`; name one") }
-        let result = try await run(listProgram, ExecCall(listing: clusterID))
+        let result = try await run(listProgram, ExecCall("list", owner: clusterID))
         guard result.output.count < Self.outputLimit else {
             throw ProviderError(.uncertain, "\(listProgram) printed 1 MiB or more; print one line for each machine")
         }
@@ -88,7 +92,7 @@ package struct ExecProvider: Provider {
 
     private static let outputLimit = 1 << 20
 
-    private func run(_ program: String, _ call: ExecCall) async throws(ProviderError) -> ProgramResult {
+    func run(_ program: String, _ call: ExecCall) async throws(ProviderError) -> ProgramResult {
         await slots.acquire()
         defer { slots.release() }
         let commandText = ([program] + call.arguments).joined(separator: " ") + " (\(call.action))"
