@@ -34,7 +34,15 @@ package protocol Hosts: Sendable {
     func makeFolder(_ path: String, on host: Host) async throws(SetupFailure)
 
     /// Exports a folder over NFS to these machines alone, and mounts it there at the same path, also after a boot.
-    func shareFolder(_ path: String, of server: Host, with clients: [Host]) async throws(SetupFailure)
+    ///
+    /// The clients reach the server at `address`. The folder gets a folder `volumes`, which a client lacks while its
+    /// mount is missing. Returns warnings.
+    func shareFolder(
+        _ path: String,
+        of server: Host,
+        at address: String,
+        with clients: [Host]
+    ) async throws(SetupFailure) -> [String]
 
     /// Sets up `godwit-web` as a service, restarts it if something has changed, and fails if it does not stay up.
     func serveWeb(_ web: WebSetup, on host: Host) async throws(SetupFailure)
@@ -44,7 +52,8 @@ package protocol Hosts: Sendable {
 
     /// Ends the node's containers, and removes its services, state, keys and configuration.
     ///
-    /// The files of volumes stay.
+    /// The files of volumes stay, and so does a package that ``install(on:)`` has not added. A machine without an
+    /// identity is changed only if a call for this cluster has left something there.
     func remove(from host: Host) async throws(SetupFailure)
 
     /// Closes what the calls have left open.
