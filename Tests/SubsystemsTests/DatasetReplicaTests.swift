@@ -60,6 +60,38 @@ struct DatasetReplicaTests {
         #expect(asked[2].isEmpty && asked[3] == asked[0])
     }
 
+    private func change(_ change: DatasetChange, by user: UserID? = nil) -> Command {
+        .dataset(.manageDataset(change, name: id.name, by: user ?? olga, isAdministrator: false, time: .epoch))
+    }
+
+    @Test mutating func `A copy at another site is kept beside the replicas until it is given up`() throws {
+        let south = SiteID(rawValue: "south")
+        try pass(succeeds: true)
+        let replicas = try #require(state.datasets[id]?.holders)
+        let restricted = state.apply(change(.copy(version: nil, site: south))).refusal
+        #expect(restricted?.message.contains("may not leave north") == true)
+        try apply(change(.release(version: 1)))
+        let stranger = UserID(rawValue: "eve")
+        for command in [
+            change(.copy(version: 1, site: south), by: stranger), change(.copy(version: 1, site: SiteID(rawValue: "x"))),
+            change(.removeCopy(version: nil, site: south)),
+        ] {
+            let refusal = state.apply(command).refusal
+            #expect(refusal?.code == .notFound)
+        }
+
+        try apply(change(.copy(version: nil, site: south)))
+        var asked: [[NodeID]] = []
+        for (seconds, succeeds) in [(0.0, false), (1, true), (15, true), (16, true)] {
+            asked.append(try pass(at: seconds, succeeds: succeeds))
+        }
+        #expect(asked == [[outsider], [], [outsider], []])
+        #expect(state.datasets[id]?.holders == replicas + [outsider])
+        try apply(change(.removeCopy(version: nil, site: south)))
+        try pass(at: 17, succeeds: true)
+        #expect(state.datasets[id]?.holders == replicas)
+    }
+
     @Test mutating func `A drained holder may leave only when it is replaced`() throws {
         let departure = Command.node(.nodeLeft(NodeDeparture(node: holder, time: .epoch)))
         try apply(.node(.drain(node: holder, restartsJobs: false, by: olga, time: .epoch)))

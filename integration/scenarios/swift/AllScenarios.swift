@@ -24,7 +24,7 @@ let scenarios: [any Scenario.Type] = [
     GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,
     GangIsOneJob.self, GangCombinations.self, GangSites.self, GangAutoscaling.self,
     GangFaults.self, GangManyFaults.self, GangCheckpoints.self,
-    DataStaysAtSite.self, PredictedDeadlines.self, ProgressAndUsage.self,
+    DataStaysAtSite.self, Agreements.self, PredictedDeadlines.self, ProgressAndUsage.self,
     SmallTasks.self, SmallTaskFaults.self, SmallTaskAddresses.self, SmallTaskBenchmark.self,
     DatasetAccess.self, DatasetProvenance.self, LineageBenchmark.self,
     GPULimitsAndHealth.self, GPUSharing.self, GPUWorkloads.self, GPUCheckpoints.self, GPUMigrationCrashes.self,
