@@ -175,7 +175,8 @@ package struct Fleet: Sendable {
 
     /// The expected seconds from starting or waking a machine until it takes jobs.
     package func startupTime(of classIndex: Int, isSuspended: Bool) -> Double {
-        isSuspended ? classStates[classIndex].wakeSeconds : classStates[classIndex].bootSeconds
+        classes[classIndex].startDelay
+            + (isSuspended ? classStates[classIndex].wakeSeconds : classStates[classIndex].bootSeconds)
     }
 
     /// Destroys a machine even if its class normally suspends machines, because a failed machine would resume broken.

@@ -35,6 +35,8 @@ package struct MachineClass: Sendable, Equatable {
     package var bootSeconds: Double
     /// The initial estimate of the time to resume a machine, or nil if machines are destroyed instead of suspended.
     package var wakeSeconds: Double?
+    /// The time until a machine can be requested, because its site's gateway must start first.
+    package var startDelay = 0.0
     /// The boot timeout; by default three times `bootSeconds`, and at least ten minutes.
     package var bootTimeout: Double?
     /// The time after which an unfinished stop order is repeated.

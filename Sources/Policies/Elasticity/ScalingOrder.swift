@@ -34,6 +34,8 @@ package struct ScalingOrder: Sendable, Equatable {
         case lost
         case notStopped(Double)
         case budgetSpent, budgetRenewed
+        /// The machine is the gateway of a site in which this other machine runs or starts.
+        case gateway(for: String)
         /// An administrator requested the action.
         case asked
         /// The scheduler of an external class needs the machine.
@@ -91,6 +93,7 @@ extension Fleet {
             case .notStopped(let seconds): "it has not stopped within \(text(seconds))"
             case .budgetSpent: "the budget of \(settings.name) is spent"
             case .budgetRenewed: "the budget of \(settings.name) allows it again"
+            case .gateway(let other): "\(other) needs a gateway"
             case .asked: "an administrator asked for it"
             case .held: "its scheduler holds it"
             case .released: "its scheduler does not hold it"

@@ -48,16 +48,19 @@ package struct SitePlan: Sendable {
         let first = members.first?.site
         guard !state.sites.records.isEmpty || members.contains(where: { $0.site != first }) else { return commands }
         let limit = Self.partitionThreshold(liveness.configuration)
-        func isMember(_ record: NodeRecord) -> Bool { record.owner == nil && record.state != .left }
+        func isMember(_ record: NodeRecord) -> Bool {
+            record.owner == nil && record.state != .left && !state.isExpectedOffline(record.node)
+        }
         for site in state.nodeSites {
             let isHeard = state.hasNode(in: site) { isMember($0) && liveness.silence(of: $0.node, at: moment) < limit }
             if isHeard, state.sites[site].cutOffSince == nil { continue }
             let nodes = state.nodes(in: site).filter(isMember)
             let timeSinceContact = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
             if let since = state.sites[site].cutOffSince {
-                guard timeSinceContact < limit, nodes.contains(where: { liveness.hasRequestedLease($0.node) }) else {
-                    continue
-                }
+                // A site whose machines are all off must not stay cut off, or none would be started again.
+                let isOff = nodes.isEmpty && state.machines.classes.contains { $0.site == site }
+                let hasAnswered = timeSinceContact < limit && nodes.contains { liveness.hasRequestedLease($0.node) }
+                guard isOff || hasAnswered else { continue }
                 let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(notifiedJobs.removeValue(forKey: site) ?? [])
                 let event = JobEvent.siteReconnected(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))

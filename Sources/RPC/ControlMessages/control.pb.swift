@@ -82,7 +82,7 @@ package nonisolated struct WireSiteSummary: Sendable {
 
   package var site: String = String()
 
-  /// here | reached | cut off
+  /// here | reached | cut off | off: all its machines are stopped
   package var state: String = String()
 
   package var nodeCount: UInt32 = 0

@@ -298,6 +298,16 @@ package nonisolated struct WireMachineClass: @unchecked Sendable {
   /// Clears the value of `isExternal`. Subsequent reads from it will return its default value.
   package mutating func clearIsExternal() {_uniqueStorage()._isExternal = nil}
 
+  /// its machines are their site's gateways, and run while its others do
+  package var isGateway: Bool {
+    get {_storage._isGateway ?? false}
+    set {_uniqueStorage()._isGateway = newValue}
+  }
+  /// Returns true if `isGateway` has been explicitly set.
+  package var hasIsGateway: Bool {_storage._isGateway != nil}
+  /// Clears the value of `isGateway`. Subsequent reads from it will return its default value.
+  package mutating func clearIsGateway() {_uniqueStorage()._isGateway = nil}
+
   /// Only in replies.
   package var isPaused: Bool {
     get {_storage._isPaused}
@@ -718,7 +728,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".MachineClass"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}provider\0\u{1}via\0\u{1}options\0\u{1}site\0\u{1}labels\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0\u{3}gpu_model\0\u{3}gpu_memory_bytes\0\u{1}minimum\0\u{1}maximum\0\u{1}spare\0\u{3}spare_vcpus\0\u{3}idle_seconds\0\u{3}boot_seconds\0\u{1}suspends\0\u{3}boot_limit_seconds\0\u{3}shutdown_limit_seconds\0\u{3}pause_seconds\0\u{1}price\0\u{1}currency\0\u{3}day_budget\0\u{3}month_budget\0\u{1}nodes\0\u{1}join\0\u{3}certificate_life_seconds\0\u{3}time_limit_seconds\0\u{3}drain_time_seconds\0\u{3}is_external\0\u{4}\u{9}is_paused\0\u{3}timed_boot_seconds\0\u{3}timed_wake_seconds\0\u{3}spent_today\0\u{3}spent_this_month\0\u{3}start_blocker\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}provider\0\u{1}via\0\u{1}options\0\u{1}site\0\u{1}labels\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0\u{3}gpu_model\0\u{3}gpu_memory_bytes\0\u{1}minimum\0\u{1}maximum\0\u{1}spare\0\u{3}spare_vcpus\0\u{3}idle_seconds\0\u{3}boot_seconds\0\u{1}suspends\0\u{3}boot_limit_seconds\0\u{3}shutdown_limit_seconds\0\u{3}pause_seconds\0\u{1}price\0\u{1}currency\0\u{3}day_budget\0\u{3}month_budget\0\u{1}nodes\0\u{1}join\0\u{3}certificate_life_seconds\0\u{3}time_limit_seconds\0\u{3}drain_time_seconds\0\u{3}is_external\0\u{4}\u{4}is_gateway\0\u{4}\u{5}is_paused\0\u{3}timed_boot_seconds\0\u{3}timed_wake_seconds\0\u{3}spent_today\0\u{3}spent_this_month\0\u{3}start_blocker\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -752,6 +762,7 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _timeLimitSeconds: Double? = nil
     var _drainTimeSeconds: Double? = nil
     var _isExternal: Bool? = nil
+    var _isGateway: Bool? = nil
     var _isPaused: Bool = false
     var _timedBootSeconds: Double = 0
     var _timedWakeSeconds: Double = 0
@@ -799,6 +810,7 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
       _timeLimitSeconds = source._timeLimitSeconds
       _drainTimeSeconds = source._drainTimeSeconds
       _isExternal = source._isExternal
+      _isGateway = source._isGateway
       _isPaused = source._isPaused
       _timedBootSeconds = source._timedBootSeconds
       _timedWakeSeconds = source._timedWakeSeconds
@@ -854,6 +866,7 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 29: try { try decoder.decodeSingularDoubleField(value: &_storage._timeLimitSeconds) }()
         case 30: try { try decoder.decodeSingularDoubleField(value: &_storage._drainTimeSeconds) }()
         case 31: try { try decoder.decodeSingularBoolField(value: &_storage._isExternal) }()
+        case 35: try { try decoder.decodeSingularBoolField(value: &_storage._isGateway) }()
         case 40: try { try decoder.decodeSingularBoolField(value: &_storage._isPaused) }()
         case 41: try { try decoder.decodeSingularDoubleField(value: &_storage._timedBootSeconds) }()
         case 42: try { try decoder.decodeSingularDoubleField(value: &_storage._timedWakeSeconds) }()
@@ -965,6 +978,9 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
       try { if let v = _storage._isExternal {
         try visitor.visitSingularBoolField(value: v, fieldNumber: 31)
       } }()
+      try { if let v = _storage._isGateway {
+        try visitor.visitSingularBoolField(value: v, fieldNumber: 35)
+      } }()
       if _storage._isPaused != false {
         try visitor.visitSingularBoolField(value: _storage._isPaused, fieldNumber: 40)
       }
@@ -1023,6 +1039,7 @@ nonisolated extension WireMachineClass: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._timeLimitSeconds != rhs_storage._timeLimitSeconds {return false}
         if _storage._drainTimeSeconds != rhs_storage._drainTimeSeconds {return false}
         if _storage._isExternal != rhs_storage._isExternal {return false}
+        if _storage._isGateway != rhs_storage._isGateway {return false}
         if _storage._isPaused != rhs_storage._isPaused {return false}
         if _storage._timedBootSeconds != rhs_storage._timedBootSeconds {return false}
         if _storage._timedWakeSeconds != rhs_storage._timedWakeSeconds {return false}

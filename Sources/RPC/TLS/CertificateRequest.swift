@@ -159,11 +159,11 @@ package struct PendingCertificate: Sendable {
         }
         guard certificate.matches(key) else { throw refuse("its certificate is for another key") }
         let identity = try certificate.identity
-        // An autoscaled machine always requests a worker identity. If its machine class belongs to a user, it is issued
-        // the identity of a user-owned node instead.
-        let isOwnedInstead =
-            identity.owner != nil && identity.uri == requestedIdentity.uri && requestedIdentity != oldBundle.identity
-        guard identity == requestedIdentity || isOwnedInstead else {
+        // An autoscaled machine always requests a worker identity. Its machine class may make it a user-owned node or a
+        // gateway instead.
+        let mayDiffer = if case .newcomer = oldBundle.identity { true } else { identity.owner != nil }
+        let isAssigned = mayDiffer && identity.uri == requestedIdentity.uri && requestedIdentity != oldBundle.identity
+        guard identity == requestedIdentity || isAssigned else {
             throw refuse("its certificate is for \(identity)")
         }
         guard certificate.notAfter > oldBundle.certificate.notAfter || requestedIdentity != oldBundle.identity,

@@ -70,6 +70,10 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var isExternal: Bool?
+    /// True if the machines are their site's gateways, which run while its other machines do; otherwise nil.
+    ///
+    /// Stored since state format 11.
+    package var isGateway: Bool?
     /// Whether automatic scaling is paused.
     package internal(set) var isPaused = false
 
@@ -147,6 +151,16 @@ package struct ClassSettings: Sendable, Codable, Equatable {
             try require(
                 minimum == 0 && spare == 0 && spareVCPUs == .zero && idle == nil,
                 "its scheduler decides which machines run, so give no --minimum, --spare, --spare-cpus or --idle"
+            )
+        }
+        if isGateway == true {
+            try require(
+                owner == nil && timeLimit == nil && isExternal == nil && nodes.isEmpty,
+                "pilots, users' own machines, --external machines and --nodes cannot be gateways"
+            )
+            try require(
+                spare == 0 && spareVCPUs == .zero && dayBudget == nil && monthBudget == nil,
+                "gateways run whenever their site's other machines do, so give those the spare capacity and budgets"
             )
         }
         try require(timeLimit != nil || drainTime == nil, "--drain-time needs a --time-limit")

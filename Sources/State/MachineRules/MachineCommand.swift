@@ -36,7 +36,7 @@ package enum MachineCommand: SubsystemCommand {
     package var requiredVersion: Int {
         if case .holdMachines = self { return 11 }
         guard case .setClass(let settings, _, _, _, _) = self else { return 9 }
-        if settings.isExternal != nil { return 11 }
+        if settings.isExternal != nil || settings.isGateway != nil { return 11 }
         return settings.timeLimit != nil || settings.owner != nil ? 10 : 9
     }
 

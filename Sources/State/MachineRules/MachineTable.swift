@@ -82,6 +82,12 @@ package struct MachineTable: Sendable, Codable, Equatable {
     /// The class of a node; nil for a permanent node.
     package func settings(of node: NodeID) -> ClassSettings? { self[node].flatMap { settings($0.className) } }
 
+    /// The class of the gateways that the machines of a class depend on; nil if they depend on none.
+    package func gatewayClass(for settings: ClassSettings) -> ClassSettings? {
+        guard settings.isGateway == nil, settings.owner == nil else { return nil }
+        return classes.first { $0.isGateway == true && $0.site == settings.site }
+    }
+
     /// The names of all machines that a class may have or still has.
     package func machineNames(of settings: ClassSettings) -> [NodeID] {
         guard settings.nodes.isEmpty else { return settings.nodes }
@@ -128,8 +134,13 @@ package struct MachineTable: Sendable, Codable, Equatable {
             )
         }
         try requireUniqueNames(new, beside: others, nodes)
+        if new.isGateway == true, let other = others.first(where: { $0.isGateway == true && $0.site == new.site }) {
+            throw Refusal(.conflict, "Site \(new.site) has the gateway class \(other.name). Raise its --maximum instead.")
+        }
         if let old {
-            let isSame = old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
+            let isSame =
+                old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
+                && old.isGateway == new.isGateway
             try removeRecords(old) { !isSame || old.isExternal != new.isExternal || new.number(of: $0) == nil }
             // Drop the manual starts of machines whose index is beyond the new maximum. They would use up the allowance
             // of other machines, and would start unexpectedly if the maximum were raised later.

@@ -29,12 +29,20 @@ extension AgentProgram {
             contentsOf: RejoinMarker(folder: configuration.folders.state).addresses,
             at: 0
         )
-        try await run(configuration, storedBundle)
-    }
-
-    private static func run(_ configuration: AgentConfiguration, _ storedBundle: IdentityBundle) async throws {
         let watchdog = PilotWatchdog(configuration.machines)
         let bundle = try await enrol(storedBundle, configuration)
+        // An autoscaled gateway learns its role only now, and the defaults depend on it.
+        if bundle.identity != storedBundle.identity, case .node(_, _, _, .gateway) = bundle.identity {
+            (configuration, _) = try readIdentity(configurationPath: configurationPath, settings: settings)
+        }
+        try await run(configuration, bundle, watchdog)
+    }
+
+    private static func run(
+        _ configuration: AgentConfiguration,
+        _ bundle: IdentityBundle,
+        _ watchdog: PilotWatchdog?
+    ) async throws {
         guard let node = bundle.identity.node, let site = bundle.identity.siteAndNode?.site else {
             throw Failure(
                 "\(configuration.identity.bundle) is the certificate of \(bundle.identity), and an agent needs a node certificate; make it "

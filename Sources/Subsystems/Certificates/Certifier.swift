@@ -141,9 +141,10 @@ package struct Certifier: Sendable {
         if isBootstrap {
             return .newcomer(cluster: nodeInfo.cluster, site: settings.site, node: record.name, token: record.token)
         }
+        let role: NodeRole = settings.isGateway == true ? .gateway : .worker
         return settings.owner != nil
             ? .owned(cluster: nodeInfo.cluster, site: settings.site, node: record.name)
-            : .node(cluster: nodeInfo.cluster, site: settings.site, node: record.name, role: .worker)
+            : .node(cluster: nodeInfo.cluster, site: settings.site, node: record.name, role: role)
     }
 }
 

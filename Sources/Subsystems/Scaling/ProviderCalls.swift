@@ -156,6 +156,7 @@ extension LaunchParameters {
         gpus = settings.gpus
         timeLimit = settings.timeLimit
         isUserOwned = settings.owner != nil
+        isGateway = settings.isGateway == true
     }
 }
 

@@ -111,6 +111,8 @@ actor ProviderOperationService: Service {
             {
                 urgentSources.insert(Source(settings))
             }
+            // A machine joins at its gateway's address, which is not known earlier.
+            if record.power == .booting, state.awaitsGateway(settings) { continue }
             if isChanging || record.power == .draining && state.jobsLeft(on: record.name).isEmpty {
                 begin(record, settings, in: currentTerm)
             }

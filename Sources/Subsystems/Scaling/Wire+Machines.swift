@@ -43,6 +43,7 @@ extension ClassSettings {
         if wire.hasBootSeconds { new.boot = time(wire.bootSeconds) }
         if wire.hasSuspends { new.suspends = wire.suspends }
         if wire.hasIsExternal { new.isExternal = wire.isExternal ? true : nil }
+        if wire.hasIsGateway { new.isGateway = wire.isGateway ? true : nil }
         if wire.hasBootLimitSeconds { new.bootLimit = wire.bootLimitSeconds < 0 ? nil : time(wire.bootLimitSeconds) }
         if wire.hasShutdownLimitSeconds { new.shutdownLimit = time(wire.shutdownLimitSeconds) }
         if wire.hasPauseSeconds { new.pause = time(wire.pauseSeconds) }
@@ -141,6 +142,7 @@ extension ClassSettings {
         wire.currency = currency
         wire.certificateLifeSeconds = certificateLife.inSeconds
         if let isExternal { wire.isExternal = isExternal }
+        if let isGateway { wire.isGateway = isGateway }
         if let model = gpuKind.model { wire.gpuModel = model }
         if let bytes = gpuKind.memory { wire.gpuMemoryBytes = Double(bytes.rawValue) }
         if let idle { wire.idleSeconds = idle.inSeconds }

@@ -56,6 +56,11 @@ extension SiteService {
         summary.storageNetworks = (record.policy?.storageNetworks ?? []).map(\.description)
         summary.state = site == localNode.site ? "here" : "reached"
         guard site != localNode.site else { return summary }
+        let members = state.nodes(in: site).filter { $0.state != .left }
+        if !members.isEmpty, members.allSatisfy({ state.isExpectedOffline($0.node) }) {
+            summary.state = "off"
+            return summary
+        }
         let live = overlayNodes.filter { state.node($0.node)?.state.isLive ?? state.isView }
         if let route = overlayNodes.compactMap({ routes[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
             summary.roundTripSeconds = route.roundTrip.inSeconds

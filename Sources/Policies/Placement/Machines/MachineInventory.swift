@@ -38,7 +38,9 @@ struct MachineInventory {
         for classIndex in classes.indices {
             fleet.restore(table.histories[classes[classIndex].name] ?? ClassHistory(), of: classIndex)
         }
+        let gatewayUsers = classes.indices.map(gatewayUser)
         for (number, record) in records.enumerated() {
+            let isRelaying = gatewayUsers[fleet.machines[number].classIndex] != nil
             let node = state.node(record.name)
             let mustStop = forcedReason(toStop: number) != nil
             var effectiveRecord = record
@@ -51,9 +53,9 @@ struct MachineInventory {
             fleet.restore(
                 effectiveRecord,
                 as: number,
-                lastUsed: (lastUsed[record.name] ?? now).seconds,
+                lastUsed: (isRelaying ? now : lastUsed[record.name] ?? now).seconds,
                 isScaleDownDisabled: mustStop || record.manualOverride == .started || isManuallyCordoned(number)
-                    || isRenewing || record.isClaimed(in: settings(of: number))
+                    || isRenewing || isRelaying || record.isClaimed(in: settings(of: number))
                     || observation.voters.contains(record.name),
                 isScaleUpDisabled: record.manualOverride == .stopped || isSurplus(number) || isNameInUse
             )
@@ -67,6 +69,15 @@ struct MachineInventory {
     }
 
     func settings(of number: Int) -> ClassSettings { classes[fleet.machines[number].classIndex] }
+
+    /// A machine that needs the gateways of a class, because it is not off; nil if there is none.
+    func gatewayUser(of classIndex: Int) -> NodeID? {
+        guard classes[classIndex].isGateway == true else { return nil }
+        let dependents = classes.indices.filter {
+            state.machines.gatewayClass(for: classes[$0])?.name == classes[classIndex].name
+        }
+        return dependents.flatMap { fleet.machines(of: $0) }.first { records[$0].power.isBilled }.map { records[$0].name }
+    }
 
     /// Why a machine must stop regardless of demand, or nil if it need not.
     func forcedReason(toStop number: Int) -> ScalingOrder.Reason? {
@@ -137,7 +148,7 @@ struct MachineInventory {
                 vcpus: VCPUCount(Double(capacity.milliCPUs) / 1000),
                 memory: ByteCount(rawValue: min(capacity.memoryBytes, previousNode?.memory.rawValue ?? .max)),
                 deviceCount: min(capacity.wholeGPUs, previousNode?.deviceCount ?? .max),
-                takesJobs: template?.takesJobs ?? true,
+                takesJobs: settings.isGateway == nil && template?.takesJobs ?? true,
                 network: previousNode?.network ?? networks[classIndex],
                 platform: template?.platform,
                 labels: previousNode?.labels ?? template?.labels.filter {
@@ -206,7 +217,13 @@ extension MachineClass {
         spareMilliCPUs = Int64(saturating: settings.spareVCPUs.rawValue * 1000)
         // An external scheduler has applied its own idle time before it releases a machine.
         idleTimeout = settings.isExternal == true ? 0 : settings.idle?.inSeconds
-        wakeSeconds = settings.suspends ? bootSeconds : nil
+        // Suspended machines remember their gateway's address, so the gateway must keep it.
+        let keepsAddress =
+            settings.isGateway == true && state.machines.classes.contains { $0.site == settings.site && $0.suspends }
+        wakeSeconds = settings.suspends || keepsAddress ? bootSeconds : nil
+        if state.awaitsGateway(settings), let gateways = state.machines.gatewayClass(for: settings) {
+            startDelay = state.machines.histories[gateways.name]?.boot ?? gateways.boot.inSeconds
+        }
         bootTimeout = settings.effectiveBootTimeout.inSeconds
         shutdownTimeout = settings.shutdownLimit.inSeconds
         hasPilots = settings.timeLimit != nil

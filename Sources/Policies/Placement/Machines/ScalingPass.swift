@@ -54,6 +54,7 @@ struct ScalingPass {
             histories[classIndex].gpus = node?.deviceCount
             histories[classIndex].complaint = nil
             receive(.joined, of: number, "Machine \(record.name) has joined after \((now - record.since).text).")
+            restartClocks(behindGatewayOf: classIndex)
         case (.booting, .refused(let why)): fail(.refused, number, "The provider refuses \(record.name): \(why)")
         case (.booting, .failed(let why)): fail(.failed, number, "Machine \(record.name) has failed: \(why)")
         // Suspending failed. Destroy the machine rather than keep it running only to preserve its disk.
@@ -136,6 +137,36 @@ struct ScalingPass {
         reasons.append(Reason(.machineChanged, node: machine.name, names: ["class": machine.className]))
     }
 
+    // MARK: Gateways
+
+    /// Starts the gateways of the sites in which another machine runs or starts.
+    ///
+    /// A pause does not prevent that, because a machine without its gateway costs money and does no work.
+    mutating func startGateways() {
+        for classIndex in inventory.classes.indices {
+            guard let user = inventory.gatewayUser(of: classIndex), inventory.fleet.classes[classIndex].isAvailable,
+                !inventory.fleet.isBackingOff(classIndex, now: now.seconds)
+            else { continue }
+            for number in inventory.fleet.machines(of: classIndex) where inventory.fleet.isBelowMaximum(classIndex) {
+                let machine = inventory.fleet.machines[number]
+                guard !machine.power.isBilled, !machine.isScaleUpDisabled else { continue }
+                apply(inventory.fleet.start(number, because: .gateway(for: user.rawValue), now: now.seconds))
+            }
+        }
+    }
+
+    /// Times the boots of the machines that have waited for a gateway from now, when they are requested.
+    private mutating func restartClocks(behindGatewayOf classIndex: Int) {
+        let name = inventory.classes[classIndex].name
+        for (index, settings) in inventory.classes.enumerated()
+        where state.machines.gatewayClass(for: settings)?.name == name && state.awaitsGateway(settings) {
+            for number in inventory.fleet.machines(of: index) where inventory.records[number].power == .booting {
+                inventory.fleet.setPowerState(number, to: .booting, now: now.seconds)
+                inventory.records[number].since = now
+            }
+        }
+    }
+
     // MARK: Actions that do not depend on demand
 
     /// Starts or stops a machine as an administrator, its provider, its scheduler or a renewal requires.
@@ -163,7 +194,8 @@ struct ScalingPass {
             return
         }
         let settings = inventory.settings(of: number)
-        let keepsDisk = reason == .asked && settings.suspends || reason == .maximum && !settings.nodes.isEmpty
+        let suspends = inventory.fleet.classes[machine.classIndex].wakeSeconds != nil
+        let keepsDisk = reason == .asked && suspends || reason == .maximum && !settings.nodes.isEmpty
         switch machine.power {
         case .on, .draining:
             apply(ScalingOrder(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
@@ -247,6 +279,12 @@ struct ScalingPass {
         }
         if record.reclaimed == nil, state.machines.settings(record.className).map(record.isClaimed) == true {
             return blocked("its scheduler has released it")
+        }
+        let classIndex = inventory.classes.firstIndex { $0.name == record.className }
+        if record.reclaimed == nil, let user = classIndex.flatMap({ inventory.gatewayUser(of: $0) }),
+            !inventory.records.contains(where: { $0.className == record.className && $0.power == .on })
+        {
+            return blocked("the machines that it is the gateway for have stopped, such as \(user)")
         }
         if observation.voters.contains(record.name) { return blocked("it is no longer a voter") }
         if let job = state.jobs(in: .checkpointOn(record.name)).first(where: { needsCheckpoint($0, on: record.name) }) {

@@ -67,6 +67,7 @@ package struct ScalingPlan: Sendable {
         let demand = scheduler.demand(on: initialInventory, hypothetical: hypothetical, suspects: observation.suspects)
         let plan = pass.inventory.fleet.reconcile(at: demand, now: now.seconds)
         for order in plan.orders { pass.apply(order) }
+        pass.startGateways()
         outcome.commands += arrays.warnings(for: scheduler.arrayRunTimes.keys, demand, pass)
         outcome.nextPass = min(limits.nextPassTime, plan.nextPassTime)
 
@@ -215,7 +216,9 @@ package struct ScalingPlan: Sendable {
         for (number, record) in inventory.records.enumerated() {
             let end = fleet.idleDeadline(of: number)
             let settings = inventory.settings(of: number)
-            if record.power == .booting {
+            if record.power == .booting, inventory.state.awaitsGateway(settings) {
+                lines.append("Machine \(record.name) is requested when the gateway of site \(settings.site) has joined.")
+            } else if record.power == .booting {
                 let limit = text(until: (record.since + settings.effectiveBootTimeout).seconds)
                 let ready = text(until: fleet.readyTime(of: number, now: now))
                 lines.append("Machine \(record.name) is expected in \(ready), and times out in \(limit).")

@@ -90,6 +90,12 @@ struct ScaleSet: GodwitCommand {
             )
         )
         var join: String?
+
+        @Flag(
+            inversion: .prefixedNo,
+            help: "The machines are their site's gateways: they start with its first machine and stop after its last."
+        )
+        var gateway: Bool?
     }
 
     struct Numbers: ParsableArguments {
@@ -203,7 +209,9 @@ struct ScaleSet: GodwitCommand {
         request.removeOptions = machines.removeOption
         request.settings = settings
         func ignored(by reply: WireScaleReply) -> String? {
-            numbers.external != true || reply.classes.contains { $0.name == name && $0.isExternal } ? nil : "--external"
+            let stored = reply.classes.first { $0.name == name }
+            if numbers.external == true, stored?.isExternal != true { return "--external" }
+            return machines.gateway == true && stored?.isGateway != true ? "--gateway" : nil
         }
         return try await options.callAndPrint(.scaleSet, request, in: context, ignored: ignored) {
             $0.machineClass(name, $1)
@@ -231,6 +239,7 @@ struct ScaleSet: GodwitCommand {
         set(\.site, machines.site)
         set(\.nodes, machines.nodes.map(list))
         set(\.join, machines.join.map(list))
+        set(\.isGateway, machines.gateway)
         set(\.minimum, numbers.minimum)
         set(\.maximum, numbers.maximum)
         set(\.spare, numbers.spare)

@@ -73,7 +73,8 @@ extension Presentation {
             "boot",
             "\(durationText(nodePool.bootSeconds)); given up after \(durationText(nodePool.bootLimitSeconds))"
         )
-        let end = nodePool.isExternal ? "when their external scheduler releases them" : "after \(idle) without a job"
+        let need = nodePool.isGateway ? "another machine at their site, whose gateways they are" : "a job"
+        let end = nodePool.isExternal ? "when their external scheduler releases them" : "after \(idle) without \(need)"
         fields.add(nodePool.suspends ? "suspended" : "destroyed", end)
         for (name, cost) in zip(["per hour", "today", "this month"], costs(nodePool)) { fields.add(name, cost) }
         return [paint(printable(name), .strong)] + fields.lines(self) + problems(reply)
