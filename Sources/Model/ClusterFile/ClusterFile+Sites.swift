@@ -61,7 +61,7 @@ extension ClusterFile {
         package var price: Double?
         package var dayBudget: Double?
         package var monthBudget: Double?
-        /// The options of `godwit scale set` for all keys but the name, `options` and `labels`.
+        /// The options of `godwit scale set` for all keys but `name`, `role`, `options` and `labels`.
         package var arguments: [String] = []
     }
 }

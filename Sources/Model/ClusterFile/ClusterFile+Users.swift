@@ -21,6 +21,8 @@ extension ClusterFile {
         package var arguments: [String] = []
         /// The group, which that command takes as an argument.
         package var group: String?
+        /// The account of which those who log in become members.
+        package var account: String?
     }
 
     /// A folder for volumes.

@@ -85,4 +85,12 @@ package struct ClusterFile: Sendable, Equatable {
 
     /// The machine classes of all sites.
     package var classes: [MachineClass] { sites.flatMap(\.classes) }
+
+    /// The files on the administrator's computer whose content is sent to the cluster, apart from the package.
+    package var inputFiles: [String] {
+        var paths = logins.flatMap { [$0.clientSecretFile, $0.caFile] }.compactMap(\.self)
+        if case .files(let certificate, let key)? = web?.certificate { paths += [certificate, key] }
+        for case .file(let path) in workspaces { paths.append(path) }
+        return paths
+    }
 }

@@ -1,5 +1,3 @@
-import ClusterModel
-
 /// A key of a cluster file that stands for the command-line option of the same name: `dayBudget` for `--day-budget`.
 struct CommandKey: Sendable {
     /// What the value must be.
@@ -13,8 +11,6 @@ struct CommandKey: Sendable {
         case duration
         /// `true` gives the option, and `false` its form with `--no-`.
         case flag
-        /// A list of texts; the option is given for each.
-        case list
         case choice([String])
     }
 
@@ -25,11 +21,11 @@ struct CommandKey: Sendable {
     /// The option without its dashes.
     let option: String
 
-    init(_ name: String, _ kind: Kind, isRemovable: Bool = false, option: String? = nil) {
+    init(_ name: String, _ kind: Kind, isRemovable: Bool = false) {
         self.name = name
         self.kind = kind
         self.isRemovable = isRemovable
-        self.option = option ?? name.map { $0.isUppercase ? "-" + $0.lowercased() : String($0) }.joined()
+        option = name.map { $0.isUppercase ? "-" + $0.lowercased() : String($0) }.joined()
     }
 
     /// The keys for `godwit scale set`.
@@ -58,8 +54,8 @@ struct CommandKey: Sendable {
 
     /// The keys for `godwit access login map`.
     static let admission: [Self] = [
-        Self("email", .text), Self("domain", .text), Self("subject", .text),
-        Self("role", .choice(["read", "submit", "admin"])), Self("account", .text),
+        Self("role", .choice(["read", "submit", "admin"])), Self("account", .text), Self("cpus", .vcpus),
+        Self("memory", .bytes), Self("gpus", .count), Self("jobs", .count),
     ]
 
     /// The keys for `godwit volume storage set`.
