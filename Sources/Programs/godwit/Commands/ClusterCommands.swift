@@ -29,8 +29,10 @@ struct StatusCommand: GodwitCommand {
 struct ClusterGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Inspect the cluster: members, voters, audit log and gossip keys.",
+        abstract: "Make a cluster from a file; inspect its members, voters and audit log.",
         subcommands: [
+            ClusterPlan.self, ClusterCreate.self, ClusterUpgrade.self, ClusterSuspend.self, ClusterResume.self,
+            ClusterDestroy.self,
             ClusterStatus.self, ClusterMembers.self, ClusterVoters.self, ClusterEvents.self, KeyringGroup.self,
             ClusterBackup.self, UnknownGroup.self,
         ]

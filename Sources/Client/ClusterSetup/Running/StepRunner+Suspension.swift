@@ -1,0 +1,80 @@
+import ClusterModel
+import ControlMessages
+
+// A reservation of all nodes stops the jobs with checkpoints, and they continue by themselves when it ends.
+extension StepRunner {
+    /// Refuses to go on if a job would lose all its work, which the reservation would accept.
+    func tryCheckpoints() async throws(SetupFailure) {
+        let api = try api()
+        // Instances of services start afresh anyway.
+        let unsaved = try await api.jobsOnNodes().filter {
+            $0.kind != "service" && $0.state == "running" && $0.checkpointCount == 0
+        }
+        let ids = Set(unsaved.map { $0.isMember ? $0.parentID : $0.id }).sorted()
+        let results = await concurrently(ids, limit: 8) { (id) async throws(SetupFailure) in
+            try await api.run(["job", "checkpoint", id])
+        }
+        let failures = Dictionary(uniqueKeysWithValues: zip(ids, results.map(\.failure))).compactMapValues(\.self)
+        guard !failures.isEmpty else { return }
+        // A job that has ended meanwhile loses nothing.
+        let problems = try await api.jobsOnNodes().compactMap { job in
+            failures[job.isMember ? job.parentID : job.id]?.prefixed("\(job.user)/\(job.name)")
+        }
+        guard !problems.isEmpty else { return }
+        let remedy = "these jobs would start again from the beginning; wait for their end, or add --force"
+        try SetupFailure.throwIfAny(problems.prefix(10) + [SetupFailure(remedy)])
+    }
+
+    /// Keeps the memory of work spaces, which the reservation would stop like any other service.
+    func sleepWorkspaces(isForced: Bool) async throws(SetupFailure) {
+        let api = try api()
+        let reply: WireWorkspaceListReply = try await api.read(["workspace", "list", "--all"])
+        let awake = reply.workspaces.filter { $0.state == "running" || $0.state == "restoring" }
+        let results = await concurrently(awake, limit: 8) { (workspace) async throws(SetupFailure) in
+            try await api.run(["workspace", "stop", workspace.id])
+        }
+        let failures = zip(awake, results).compactMap { $1.failure?.prefixed("\($0.user)/\($0.name)") }
+        guard !failures.isEmpty, !isForced else { return }
+        try SetupFailure.throwIfAny(failures + [SetupFailure("these would lose their memory; add --force to go on")])
+    }
+
+    func vacateNodes() async throws(SetupFailure) {
+        let api = try api()
+        let classes = found.cluster.scaling.classes
+        // A repeated run may find the quorum gone, because the other nodes have stopped already.
+        if found.cluster.isSuspended, classes.allSatisfy(\.isPaused), try await api.jobsOnNodes().isEmpty { return }
+        let reserve = ["queue", "reserve", ClusterAnswers.suspension, "--all", "--for=3650d", "--force"]
+        // The reservation comes first, since it may be refused, and since it tells `resume` to end the pause.
+        try await api.run(reserve)
+        if !classes.isEmpty { try await api.run(["scale", "pause"]) }
+        var reserved = Set(found.cluster.members.map(\.node))
+        let remedy = "cancel them and repeat the command, or undo it with 'godwit cluster resume FILE'"
+        try await poll(for: .seconds(900), remedy: remedy) { () async throws(SetupFailure) in
+            let jobs = try await api.jobsOnNodes()
+            // A machine that was booting has joined since.
+            if !reserved.isSuperset(of: jobs.map(\.node)) {
+                try await api.run(reserve)
+                reserved.formUnion(jobs.map(\.node))
+            }
+            return jobs.isEmpty ? nil : "still running: \(listed(jobs.map { "\($0.user)/\($0.name)" }))"
+        }
+    }
+
+    /// The cluster stops a machine only when its checkpoints and output are on another node.
+    func stopAutoscaled() async throws(SetupFailure) {
+        let api = try api()
+        var answers = ClusterAnswers()
+        let remedy = "'godwit scale plan' says why; repeat the command, or undo it with 'godwit cluster resume FILE'"
+        try await poll(for: .seconds(900), remedy: remedy) { () async throws(SetupFailure) in
+            answers.scaling = try await api.read(["scale", "status"])
+            let billed = answers.billedMachines
+            // A gateway goes last, because its site's workers hand over their data through it.
+            let gateways = answers.scaling.classes.filter(\.isGateway).map(\.name)
+            let workers = billed.filter { !gateways.contains($0.className) }
+            for machine in workers.isEmpty ? billed : workers where machine.byHand != "stopped" {
+                try await api.run(["scale", "stop", machine.name])
+            }
+            return billed.isEmpty ? nil : "still on: \(listed(billed.map(\.name)))"
+        }
+    }
+}
