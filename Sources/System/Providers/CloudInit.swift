@@ -42,6 +42,7 @@ package enum CloudInit {
     package static func text(name: String, authorizedKey: String, hostKey: String) -> String {
         let files = [
             (firstHostKeyFiles[0], "HostKey \(firstHostKeyFiles[1])", "0644"), (firstHostKeyFiles[1], hostKey, "0600"),
+            (rootLoginFile, "PermitRootLogin prohibit-password", "0644"),
         ]
         let login = ["disable_root: false", "ssh_authorized_keys: [\(jsonString(authorizedKey))]"]
         return (header(name: name, files: files) + login).map { $0 + "\n" }.joined()
@@ -49,6 +50,9 @@ package enum CloudInit {
 
     /// The setting and the file that make an ssh server use the host key of its user data.
     package static let firstHostKeyFiles = ["/etc/ssh/sshd_config.d/godwit-first-key.conf", "/etc/ssh/godwit-first-key"]
+
+    /// The setting that lets root log in with a key, which some images forbid.
+    package static let rootLoginFile = "/etc/ssh/sshd_config.d/00-godwit.conf"
 
     private static func header(name: String, files: [(path: String, content: String, mode: String)]) -> [String] {
         var lines = ["#cloud-config", "hostname: \(jsonString(name))", "write_files:"]

@@ -25,6 +25,9 @@ package protocol SiteCloud: Sendable {
     /// The files with which the first node's agent calls this cloud as the provider that has the site's name.
     func providerFiles() async throws(SetupFailure) -> [HostFile]
 
+    /// Installs what the provider's programs need on the first node, after the package and before those files.
+    func installProvider(on host: Host) async throws(SetupFailure)
+
     /// All provider options of a class: its own, and those for the site's network and image.
     func options(for machineClass: ClusterFile.MachineClass) async throws(SetupFailure) -> [String: String]
 

@@ -35,3 +35,12 @@ extension AWSKey {
         return values
     }
 }
+
+extension EC2Provider {
+    /// A credentials file whose only profile, `default`, has the key of one profile of another file.
+    package static func credentials(ofProfile profile: String, in path: String) throws(ProviderError) -> String {
+        let key = try AWSKey(from: .file(path), profile: profile)
+        return "[default]\naws_access_key_id = \(key.id)\naws_secret_access_key = \(key.secret)\n"
+            + (key.sessionToken.map { "aws_session_token = \($0)\n" } ?? "")
+    }
+}
