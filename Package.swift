@@ -271,7 +271,7 @@ let layers: [[Target]] = [
         shared: ["ClusterModel"],
         [
             module("SlurmCLI", ["JobModel"]),
-            module("ForeignJobs", ["JobModel", "JobFile", "SlurmCLI"]),
+            module("ForeignJobs", ["JobModel", "JobFile", "ClusterFile", "SlurmCLI"]),
             module("Reports", ["JobModel", "ControlMessages", "Methods"]),
             module(
                 "JobClient",

@@ -16,7 +16,9 @@ struct ChronosWorkflow {
     }
 
     /// Converts the jobs, and stores the resulting document in `draft.workflow`.
-    func read(_ nodes: [DocumentNode]) throws(DocumentProblems) {
+    ///
+    /// Without `needsSchedule`, no job has one, and the workflow runs once.
+    func read(_ nodes: [DocumentNode], needsSchedule: Bool = true) throws(DocumentProblems) {
         let names = Set(nodes.compactMap { $0["name"]?.scalar })
         var jobs = [DocumentNode]()
         var schedule = DocumentNode?.none
@@ -39,7 +41,9 @@ struct ChronosWorkflow {
                     "'\(missing)' is not among these jobs; submit its file with them"
                 )
             }
-            if parents.isEmpty == (job["schedule"] == nil) {
+            if !needsSchedule {
+                if draft.name.isEmpty, parents.isEmpty { draft.name = jobDraft.name }
+            } else if parents.isEmpty == (job["schedule"] == nil) {
                 draft.refuse(node.position, "schedule", "a Chronos job has either a schedule or parents; give it one")
             } else if let first = schedule, let other = job["schedule"], !Self.isSame(first, other) {
                 let message =
@@ -53,18 +57,18 @@ struct ChronosWorkflow {
             let after = DocumentNode.list(parents.map { .text(label(from: $0)) }, at: node.position)
             jobs.append(.mapping(pairs + (parents.isEmpty ? [] : [("after", after)]), at: node.position))
         }
-        if schedule == nil, draft.problems.isEmpty {
+        if needsSchedule, schedule == nil, draft.problems.isEmpty {
             draft.refuse(
                 .wholeFile,
                 "",
                 "none of these jobs has a schedule; include the scheduled job that starts them"
             )
         }
-        guard let schedule, draft.problems.isEmpty else { throw DocumentProblems(draft.problems) }
+        guard draft.problems.isEmpty else { throw DocumentProblems(draft.problems) }
         draft.remark(0, "parents", nil, "the jobs are one workflow, and a run lasts until the last of them has ended")
-        let document = DocumentNode.mapping([
-            ("workflow", .text(draft.name)), ("schedule", schedule), ("jobs", .list(jobs)),
-        ])
+        var keys: [(String, DocumentNode)] = [("workflow", .text(label(from: draft.name)))]
+        if let schedule { keys.append(("schedule", schedule)) }
+        let document = DocumentNode.mapping(keys + [("jobs", .list(jobs))])
         _ = try Workflow(document, folder: draft.submitter.fileFolder, now: .epoch)
         draft.workflow = document
     }

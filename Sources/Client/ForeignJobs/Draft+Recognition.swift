@@ -20,6 +20,9 @@ extension Draft {
         func hasLineStarting(_ starts: String...) -> Bool {
             lines.contains { line in starts.contains { line.hasPrefix($0) } }
         }
+        if !submitter.inputs.isEmpty, !TOSCATemplate.isTemplate(lines) {
+            refuse(.wholeFile, "--input", "only a TOSCA template has inputs; leave it out")
+        }
         if let found = submitter.sbatch == nil ? Self.scriptKind(of: lines) : .slurm {
             // A script without directives belongs to the system whose options were given.
             let kind = submitter.qsubOptions.isEmpty || hasLineStarting("#SBATCH") ? found : .pbs
@@ -39,7 +42,10 @@ extension Draft {
         if hasLineStarting("image:", "workflow:", "function:", "stack:") { return nil }
         let isManifest = hasLineStarting("apiVersion:", "services:", "functions:")
         let kind: ForeignJob.Kind?
-        if !isManifest, lines.contains(where: { $0.fields.first == "job" && $0.contains("{") }) {
+        if TOSCATemplate.isTemplate(lines) {
+            try TOSCAContainers(template: TOSCATemplate([try reader(text)], draft: self, reader: reader)).read()
+            kind = .tosca
+        } else if !isManifest, lines.contains(where: { $0.fields.first == "job" && $0.contains("{") }) {
             NomadJob(draft: self).read(Field(try HCL.read(text), draft: self, normalizesKeys: true))
             kind = .nomad
         } else if isManifest {

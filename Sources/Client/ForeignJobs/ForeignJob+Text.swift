@@ -22,7 +22,8 @@ extension ForeignJob {
         var lines: [String] = []
         for (key, value) in Self.removing(keys, of: document).pairs {
             let written = usesCompatibleKeys ? JobKey.compatibleName(of: key.text) : key.text
-            write(written, key.text == "name" ? .text(name) : value, path: key.text, indent: "", into: &lines)
+            let isName = key.text == "name" || key.text == "workflow"
+            write(written, isName ? .text(name) : value, path: key.text, indent: "", into: &lines)
         }
         return lines
     }
@@ -66,7 +67,7 @@ extension ForeignJob {
         return [lines.last == "" ? "  - |+" : "  - |"] + lines.map { $0.isEmpty ? "" : "    " + $0 }
     }
 
-    private static func flowStyleText(_ node: DocumentNode) -> String {
+    static func flowStyleText(_ node: DocumentNode) -> String {
         switch node.content {
         case .scalar(let text, let isQuoted): isQuoted ? quoted(text) : text
         case .sequence(let elements): "[" + elements.map(flowStyleText).joined(separator: ", ") + "]"
@@ -75,10 +76,10 @@ extension ForeignJob {
         }
     }
 
-    fileprivate static func quoted(_ text: String) -> String { escaped(yamlScalar(text, isQuoted: true)) }
+    static func quoted(_ text: String) -> String { escaped(yamlScalar(text, isQuoted: true)) }
 
     /// Escapes, in YAML syntax, control characters and those that reading a saved file would normalize.
-    private static func escaped(_ text: String) -> String {
+    static func escaped(_ text: String) -> String {
         var result = ""
         for scalar in text.unicodeScalars {
             let digits = isVisible(scalar) ? "" : String(scalar.value, radix: 16)

@@ -12,6 +12,7 @@ package struct ForeignJob: Sendable {
         case nomad = "Nomad job"
         case compose = "compose file"
         case oscar = "function definition file of OSCAR"
+        case tosca = "TOSCA template"
     }
 
     /// A YAML and JSON parser.
@@ -169,6 +170,8 @@ package struct Submitter {
     package var automaticMounts: [String] = []
     /// The absolute path of the node folder to mount for each volume, by volume name.
     package var volumes: [String: String] = [:]
+    /// The values of a template's inputs by name, in place of their defaults.
+    package var inputs: [String: String] = [:]
     /// The names of the user's stored secrets, as far as they are known.
     package var secretNames: [String] = []
     /// The names of the user's volumes, as far as they are known.

@@ -29,8 +29,8 @@ extension Remark {
 package enum Difference: String, Sendable, CaseIterable {
     case access, containers, dependency, documents, files, health, index, limits, network, nodes, paths, placement,
         ports
-    case privileges, retries, schedule, scheduler, secrets, service, shell, signal, start, tasks, unknown
-    case variables, volumes
+    case privileges, retries, schedule, scheduler, secrets, service, shell, signal, software, start, tasks
+    case unknown, variables, volumes
 }
 
 /// The remark for a group of unsupported keys or options.

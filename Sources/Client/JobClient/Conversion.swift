@@ -13,6 +13,8 @@ package struct Conversion: Sendable {
     package var image: String?
     /// The folder to mount for each volume name, absolute or relative to the submitter's working directory.
     package var volumes: [String: String] = [:]
+    /// The values of a template's inputs, by name.
+    package var inputs: [String: String] = [:]
     /// Options of `sbatch`; each text is split as a shell would.
     package var sbatchOptions: [String] = []
     /// Options of `qsub`; each text is split as a shell would.
@@ -32,7 +34,8 @@ package struct Conversion: Sendable {
     var firstGivenOption: String? {
         [
             ("--image is", image != nil), ("--volume is", !volumes.isEmpty), ("--sbatch is", !sbatchOptions.isEmpty),
-            ("--qsub is", !qsubOptions.isEmpty), ("further arguments are", !arguments.isEmpty),
+            ("--qsub is", !qsubOptions.isEmpty), ("--input is", !inputs.isEmpty),
+            ("further arguments are", !arguments.isEmpty),
         ].first(where: \.1)?.0
     }
 
@@ -147,6 +150,7 @@ package struct Conversion: Sendable {
         submitter.isStandardInput = file == nil
         submitter.folder = folder
         submitter.arguments = arguments
+        submitter.inputs = inputs
         submitter.umask = context.umask
         submitter.sbatchOptions = sbatchOptions
         submitter.qsubOptions = qsubOptions

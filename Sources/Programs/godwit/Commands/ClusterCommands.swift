@@ -32,7 +32,7 @@ struct ClusterGroup: ParsableCommand {
         abstract: "Make a cluster from a file; inspect its members, voters and audit log.",
         subcommands: [
             ClusterPlan.self, ClusterCreate.self, ClusterUpgrade.self, ClusterSuspend.self, ClusterResume.self,
-            ClusterDestroy.self,
+            ClusterDestroy.self, ClusterConvert.self,
             ClusterStatus.self, ClusterMembers.self, ClusterVoters.self, ClusterEvents.self, KeyringGroup.self,
             ClusterBackup.self, UnknownGroup.self,
         ]

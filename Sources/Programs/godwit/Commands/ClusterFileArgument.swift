@@ -3,6 +3,7 @@ import ClusterFile
 import ClusterModel
 import ClusterSetup
 import ControlMessages
+import ForeignJobs
 import JobClient
 import Reports
 import SwiftProtobuf
@@ -62,19 +63,11 @@ struct ClusterFileArgument: ParsableArguments {
             }
             return (file, clouds)
         } catch let error as DocumentProblems {
-            let problems = error.problems.map { problem in
-                WireDocumentProblem.with {
-                    $0.line = UInt32(clamping: problem.position.line)
-                    $0.column = UInt32(clamping: problem.position.column)
-                    $0.path = problem.path
-                    $0.message = problem.message
-                }
+            if (try? TextDecoder.read(bytes)).map(ForeignCluster.isTemplate) == true {
+                let remedy = "make one of it with 'godwit cluster convert FILE'"
+                throw CommandFailure(.failure, "\(path) is a template and not a cluster file; \(remedy)")
             }
-            let style = try OutputOptions.parse([]).presentation(on: context.diagnostics, in: context)
-            let count = style.count(problems.count, "problem")
-            var failure = CommandFailure(.failure, "\(path) has \(count); nothing was changed")
-            failure.excerpt = documentExcerpt(problems, name: path, content: bytes, style: style)
-            throw failure
+            throw try CommandFailure.invalid(error.problems, file: path, content: bytes, outcome: "nothing was changed", in: context)
         } catch let failure as SetupFailure {
             throw CommandFailure(.failure, failure.description)
         }
@@ -98,5 +91,24 @@ struct ClusterFileArgument: ParsableArguments {
         case .finished(let step): "\(stamp) done: \(oneLine(step.summary))"
         case .note(let text): "note: \(oneLine(text))"
         }
+    }
+}
+
+extension CommandFailure {
+    /// The failure for a file that this program has checked, with an excerpt for each problem.
+    static func invalid(_ found: [DocumentProblem], file path: String, content: [UInt8], outcome: String, in context: CommandContext) throws -> Self {
+        let problems = found.map { problem in
+            WireDocumentProblem.with {
+                $0.line = UInt32(clamping: problem.position.line)
+                $0.column = UInt32(clamping: problem.position.column)
+                $0.path = problem.path
+                $0.message = problem.message
+            }
+        }
+        let style = try OutputOptions.parse([]).presentation(on: context.diagnostics, in: context)
+        let count = style.count(problems.count, "problem")
+        var failure = CommandFailure(.failure, "\(path) has \(count); \(outcome)")
+        failure.excerpt = documentExcerpt(problems, name: path, content: content, style: style)
+        return failure
     }
 }

@@ -35,6 +35,9 @@ struct DocumentArgument: ParsableArguments {
     )
     var volumes: [NamedVolume] = []
 
+    @Option(name: .customLong("input"), help: TemplateInput.help, transform: TemplateInput.init)
+    var inputs: [TemplateInput] = []
+
     @Option(
         parsing: .unconditionalSingleValue,
         help: ArgumentHelp(

@@ -23,6 +23,7 @@ extension DocumentArgument {
         document.image = other?.image
         document.arguments = []
         document.volumes = other?.volumes ?? []
+        document.inputs = other?.inputs ?? []
         document.sbatch = other?.sbatch ?? []
         document.qsub = other?.qsub ?? []
         return document

@@ -115,6 +115,7 @@ extension DocumentArgument {
         conversion.file = file == "-" ? nil : file
         conversion.image = image
         conversion.arguments = arguments
+        conversion.inputs = inputs.byName
         conversion.sbatchOptions = sbatch
         conversion.qsubOptions = qsub
         for volume in volumes { conversion.volumes[volume.name] = volume.folder }
