@@ -68,7 +68,7 @@ slow_checks() {
     local stage parts part kind
     local -A minutes=(
         [release]=30 [library]=15 [simulations]=15 [fuzz]=10 [engines]=20 [programs]=45 [gpu]=1 [thread]=20 [address]=20
-        [upgrades]=15 [acts]=3 [machines]=25 [long]=3 [long/GangManyFaults]=30 [long/DatabaseFaults]=25
+        [upgrades]=15 [acts]=3 [machines]=25 [machines/from-file]=25 [long/ClusterOverSSH]=8 [long]=3 [long/GangManyFaults]=30 [long/DatabaseFaults]=25
     )
     for stage in "${further[@]}"; do
         parts=$(parts_of "$stage")
@@ -372,6 +372,7 @@ install_for() {
         --all | RouteOptions) agents/packaging/prerequisites grpc ;;&
         --all | ComposeApplication) agents/packaging/prerequisites servers registry && integration/harness/python/with-harness python3 -B "$python/applications/wheels.py" ;;&
         --all | OrthancBehindLogin) agents/packaging/prerequisites triggers ;;&
+        --all | ClusterOverSSH) "$python/hosts/install" ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
         --all | NestedContainers) "$python/isolation/install-apptainer" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&
@@ -406,7 +407,7 @@ machines() {
     release
     package=$(agents/packaging/build-deb --output "$logs")
     before=$(released | tail -n 1)
-    time_limit=60m
+    time_limit=100m
     bounded integration/stages/machines/run --package "$package" ${before:+--before "$before"} "$@"
 }
 

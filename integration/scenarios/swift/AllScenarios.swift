@@ -34,7 +34,7 @@ let scenarios: [any Scenario.Type] = [
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self, DatasetContent.self, UnknownData.self,
     DatasetUploads.self, DatasetBenchmark.self,
     FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
-    SSHCommands.self, SSHSessions.self,
+    SSHCommands.self, SSHSessions.self, ClusterOverSSH.self,
     Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
     Delivery.self, GitSources.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,

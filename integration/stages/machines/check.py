@@ -53,6 +53,8 @@ class Check:
     group: str
     machines: tuple[int, ...]
     body: Callable[[Setting], None]
+    # Such a check runs alone, and boots its machines itself.
+    is_alone: bool = False
 
     @property
     def name(self) -> str:

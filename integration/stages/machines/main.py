@@ -17,6 +17,7 @@ from pathlib import Path
 
 import cluster_checks
 import file_checks
+import from_file_checks
 import gpu_checks
 import job_checks
 import network_checks
@@ -27,7 +28,7 @@ from expectations import Failure
 from machine import Lab
 from node import Node
 
-SUITES = {1: "trixie", 2: "trixie", 3: "bookworm"}
+SUITES = {1: "trixie", 2: "trixie", 3: "bookworm"} | dict.fromkeys(range(4, 9), "trixie")
 CACHE = Path(os.environ.get("GODWIT_MACHINES", "/var/cache/godwit-machines")).resolve()
 # Lines that every agent writes, and that would crowd out the others.
 FILTER = "grep -vE ' debug |info .*(capability.missing|job.decision)'"
@@ -82,6 +83,9 @@ CHECKS = [
     Check("cluster", (1, 2), cluster_checks.certificates_by_hand),
     # Last, because the mounts stay.
     *(Check("nfs", (1, 2), body) for body in NFS),
+    Check("from-file", (4, 5, 6), from_file_checks.killed_halfway, is_alone=True),
+    Check("from-file", (4, 5), from_file_checks.upgrade, is_alone=True),
+    Check("from-file", (4, 5, 6, 7, 8), from_file_checks.five_against_one, is_alone=True),
 ]
 
 
@@ -144,7 +148,7 @@ class Run:
     def _take_turn(self, check: Check) -> None:
         place = self.checks.index(check)
         for earlier in self.checks[:place]:
-            if set(earlier.machines) & set(check.machines):
+            if check.is_alone or earlier.is_alone or set(earlier.machines) & set(check.machines):
                 self.threads[earlier].join()
         self._perform(check)
         if not self.options.keep:
@@ -155,7 +159,7 @@ class Run:
         setting = Setting([self.nodes[n] for n in check.machines], self.options.package, self.options.before)
         began, complaint = time.monotonic(), ""
         try:
-            for node in setting.nodes:
+            for node in [] if check.is_alone else setting.nodes:
                 node.boot()
             check.body(setting)
         except Failure as failure:
@@ -240,7 +244,7 @@ def main() -> int:
             sys.exit(f"run: machine {options.shell} is not running; run checks on it with --keep")
         return subprocess.call(nodes[options.shell].ssh())
     if not options.before:
-        checks = [check for check in checks if check.body is not package_checks.upgrade]
+        checks = [check for check in checks if not check.name.endswith("/upgrade")]
         if not checks or any(word.endswith("upgrade") for word in options.checks):
             parser().error("an upgrade needs --before")
     return test(checks, options)

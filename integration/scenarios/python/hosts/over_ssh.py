@@ -1,0 +1,263 @@
+"""The checks of the scenario ClusterOverSSH: over_ssh.py PROGRAMS FOLDER SEED. GODWIT_CHECKS can name some of them."""
+
+import contextlib
+import itertools
+import os
+import random
+import shutil
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from checks import exit_status, run_checks
+from expectations import Failure, eventually, expect, expect_equal, note
+from hosts.computer import Computer
+from hosts.lab import Host, Lab
+from namespaces import run_isolated
+from web.server import Client
+
+# Prints a line ten times a second. The number exists only in memory, so a job that has begun anew has another one.
+COUNTER = "life=$RANDOM$RANDOM; while :; do echo $life $((count += 1)); /sleep 0.1; done"
+
+
+class Setting:
+    """The machines and the administrator of one check."""
+
+    def __init__(self, lab: Lab, seed: int) -> None:
+        self.lab, self.random = lab, random.Random(seed)
+        self.version = Computer(lab.programs / "godwit", lab.folder / "version").godwit("--version")
+        self.hosts: list[Host] = []
+        self._numbers = itertools.count()
+
+    def boot(self, *names: str) -> list[Host]:
+        self.hosts += [self.lab.host(name) for name in names]
+        return self.hosts[-len(names) :]
+
+    def node(self, host: Host, user: str = "root", **keys: Any) -> dict[str, Any]:
+        # The machines share one cgroup tree.
+        settings = {"cgroup.parent": f"/{self.lab.folder.parent.name}-{host.name}"} | keys.pop("settings", {})
+        return {"name": host.name, "ssh": f"{user}@{host.address}", "settings": settings} | keys
+
+    def document(self, *sites: list[dict[str, Any]], **keys: Any) -> dict[str, Any]:
+        known = self.lab.folder / "known hosts"
+        known.write_text("".join(f"{host.address} {host.key}\n" for host in self.hosts))
+        return {
+            "cluster": "lab",
+            "package": self.lab.package(self.version),
+            "ssh": {"key": self.lab.key, "knownHosts": known, "config": "/dev/null"},
+            "settings": {"cluster.voterAfter": "1s"},
+            "sites": [{"name": name, "nodes": nodes} for name, nodes in zip(("north", "south"), sites, strict=False)],
+        } | keys
+
+    def administrator(self, document: dict[str, Any]) -> Computer:
+        computer = Computer(self.lab.programs / "godwit", self.lab.folder / f"admin-{next(self._numbers)}")
+        computer.describe(document)
+        return computer
+
+    def describe(self) -> None:
+        for host in self.hosts:
+            with contextlib.suppress(Failure):
+                note(f"{host.name}:\n{host.run('tail -n 12 /var/log/godwit*.log /run/godwit-setup/log || true')}")
+
+    def reset(self) -> None:
+        for host in self.hosts:
+            host.close()
+            shutil.rmtree(host.folder)
+        self.hosts = []
+
+
+@contextlib.contextmanager
+def command_lines() -> Iterator[set[bytes]]:
+    """Collects those of all processes, on the administrator's computer and on the machines."""
+    seen: set[bytes] = set()
+    end = threading.Event()
+
+    def watch() -> None:
+        while not end.wait(0.005):
+            for name in filter(str.isdigit, os.listdir("/proc")):
+                with contextlib.suppress(OSError):
+                    seen.add(Path("/proc", name, "cmdline").read_bytes())
+
+    watcher = threading.Thread(target=watch)
+    watcher.start()
+    try:
+        yield seen
+    finally:
+        end.set()
+        watcher.join()
+
+
+def refusals(setting: Setting) -> None:
+    """An unknown, changed or wrong host key, or a user without sudo, stops `create` before it changes any machine."""
+    good, bad = setting.boot("good", "bad")
+    admin = setting.administrator({})
+    for known, node, because in [
+        ("", setting.node(bad), "is not known"),
+        (f"{bad.address} {good.key}", setting.node(bad), "has changed"),
+        (f"{bad.address} {bad.key}", setting.node(bad, hostKey=good.key), "expected host key"),
+        (f"{bad.address} {bad.key}", setting.node(bad, "guest"), "sudo"),
+        (f"{bad.address} {bad.key}", setting.node(bad, "absent"), "refuses the login"),
+    ]:
+        document = setting.document([setting.node(good), node])
+        document["ssh"]["knownHosts"].write_text(f"{good.address} {good.key}\n{known}\n")
+        # The user's own configuration must not switch the check off.
+        document["ssh"]["config"] = admin.home / "config"
+        document["ssh"]["config"].write_text("StrictHostKeyChecking no\n")
+        admin.describe(document)
+        admin.refused("cluster", "create", admin.file, because=because)
+    expect_equal("what the machines have of Godwit", good.traces() + bad.traces(), [])
+
+
+def two_sites(setting: Setting) -> None:
+    """One command makes two sites with a page and a link, with no token on a command line; a user's jobs run in both."""
+    hosts = n1, n2, s1, s2 = setting.boot("n1", "n2", "s1", "s2")
+    north = [setting.node(n1), setting.node(n2, "debian")]
+    admin = setting.administrator(setting.document(north, [setting.node(s1, hostKey=s1.key), setting.node(s2)]))
+    expect("install the package on s2" in admin.godwit("cluster", "plan", admin.file), "the plan lacks a step")
+    expect_equal("what `plan` has left", [trace for host in hosts for trace in host.traces()], [])
+
+    with command_lines() as seen:
+        link = admin.godwit("cluster", "create", admin.file)
+    expect(any(line.startswith(b"godwitd\0join\0") for line in seen), "no join was seen, so its token would not be")
+    expect_equal("the command lines with a token", [line for line in seen if b"godwit1-" in line], [])
+    expect_equal("the nodes", admin.members(), {"n1": "north", "n2": "north", "s1": "south", "s2": "south"})
+
+    certificate = admin.home / "page.crt"
+    certificate.write_text(n1.run("cat /etc/godwit/web/tls.crt"))
+    session = Client(f"https://{n1.address}/", trusted=certificate).signed_in(link).ask("GET", "session")
+    expect_equal("who the link signs in", (session["user"], session["role"]), ("admin", "admin"))
+    ada = admin.invite("ada")
+    for node in ("n2", "s2"):
+        ada.expect_result(node)
+
+
+def killed(setting: Setting) -> None:
+    """`create` is killed in each of its steps, with and without its ssh, and a last run completes the cluster."""
+    hosts = setting.boot("k1", "k2", "k3")
+    admin = setting.administrator(setting.document([setting.node(host) for host in hosts]))
+    kills = []
+    for step, longest in [("install", 0.3), ("install", 2), ("found", 0.5), ("join", 0.3), ("join", 1), ("serve", 0.3)]:
+        delay, with_ssh = setting.random.uniform(0, longest), setting.random.random() < 0.5
+        if admin.kill_at("cluster", "create", admin.file, step=step, delay=delay, with_ssh=with_ssh):
+            kills.append(step)
+    note(f"killed in: {', '.join(kills)}")
+    expect({"install", "found", "join"} <= set(kills), "some steps were never interrupted")
+    admin.godwit("cluster", "create", admin.file)
+    expect_equal("the nodes", sorted(admin.members()), ["k1", "k2", "k3"])
+    admin.invite("ada").expect_result("k3")
+
+
+def changes(setting: Setting) -> None:
+    """A repeated `create` restarts nothing, adds a machine, and restarts only an agent whose settings have changed."""
+    hosts = c1, c2, c3 = setting.boot("c1", "c2", "c3")
+    admin = setting.administrator({})
+
+    def create(*nodes: dict[str, Any]) -> list[int]:
+        admin.describe(setting.document(list(nodes), web=False))
+        admin.godwit("cluster", "create", admin.file)
+        return [host.agent() for host in hosts]
+
+    def has_debug_lines() -> bool:
+        return " debug " in c2.run("cat /var/log/godwitd.log; : >/var/log/godwitd.log")
+
+    first = create(setting.node(c1), setting.node(c2))
+    expect_equal("the agents after a second run", create(setting.node(c1), setting.node(c2)), first)
+    expect(not has_debug_lines(), "the agent logs details from the start")
+    second = create(setting.node(c1), setting.node(c2, settings={"log.level": "debug"}), setting.node(c3))
+    expect_equal("the agent whose settings are the same", second[0], first[0])
+    expect_equal("the nodes", sorted(admin.members()), ["c1", "c2", "c3"])
+    eventually("the effect of the new setting", has_debug_lines)
+    third = create(*map(setting.node, hosts))
+    expect_equal("the restarts", [old != new for old, new in zip(second, third, strict=True)], [False, True, False])
+    expect("level: debug" not in c2.run("cat /etc/godwit/agent.yaml"), "a removed setting has kept its value")
+
+
+def upgrade(setting: Setting) -> None:
+    """`upgrade`, killed once, restarts one agent at a time while a job keeps running; it refuses an older package."""
+    hosts = setting.boot("u1", "u2", "u3")
+    document = setting.document([setting.node(host) for host in hosts], web=False)
+    admin = setting.administrator(document)
+    admin.godwit("cluster", "create", admin.file)
+    ada = admin.invite("ada")
+    ada.submit("counter", "u2", COUNTER)
+    eventually("the job's start", lambda: ada.attempt("job", "logs", "counter").stdout)
+
+    began, newer = time.monotonic(), f"{setting.version}+next"
+    admin.describe(document | {"package": setting.lab.package(newer)})
+    delay = setting.random.uniform(0, 2)
+    expect(admin.kill_at("cluster", "upgrade", admin.file, step="upgrade", delay=delay, with_ssh=True), "no kill")
+    admin.godwit("cluster", "upgrade", admin.file)
+    for host in hosts:
+        expect_equal(f"the package of {host.name}", host.version(), f"installed {newer}")
+        host.run(f"test /proc/{host.agent()}/exe -ef /usr/bin/godwitd")
+    gaps = sorted(gap for host in hosts for gap in host.interruptions(began))
+    expect_equal("the number of restarts", len(gaps), 3)
+    expect(all(one[1] < other[0] for one, other in itertools.pairwise(gaps)), f"agents were down together: {gaps}")
+
+    before = len(ada.godwit("job", "logs", "counter").splitlines())
+    eventually("further output", lambda: len(ada.godwit("job", "logs", "counter").splitlines()) > before)
+    lines = ada.godwit("job", "logs", "counter").splitlines()
+    life = lines[0].split()[0]
+    expect(lines == [f"{life} {count + 1}" for count in range(len(lines))], "the job was restarted, or has lost output")
+
+    admin.describe(document)
+    admin.refused("cluster", "upgrade", admin.file, because="newer than the package")
+
+
+def destroy(setting: Setting) -> None:
+    """`destroy`, killed once, removes all that `create` has made, and keeps volumes and other clusters' machines."""
+    d1, d2, prepared, foreign = setting.boot("d1", "d2", "prepared", "foreign")
+    other = setting.administrator(setting.document([setting.node(foreign)], web=False))
+    other.godwit("cluster", "create", other.file)
+    shutil.copy(setting.lab.package(setting.version), f"/proc/{prepared.first}/root/root/godwit.deb")
+    prepared.run("apt-get --yes install /root/godwit.deb")
+    untouched = {host: host.traces() for host in setting.hosts}
+
+    nodes = [setting.node(host) for host in (d1, d2, prepared)]
+    storage = [{"name": "homes", "path": "/var/lib/homes", "node": "d2", "home": "1GiB"}]
+    admin = setting.administrator(setting.document(nodes, storage=storage))
+    admin.godwit("cluster", "create", admin.file)
+    ada = admin.invite("ada")
+    ada.run("writer", "d2", "echo thesis >/home/text", volumes=[{"name": "home", "to": "/home"}])
+    ada.submit("counter", "d2", COUNTER)
+    eventually("the job's start", lambda: ada.attempt("job", "logs", "counter").stdout)
+
+    admin.describe(setting.document([*nodes, setting.node(foreign)], storage=storage))
+    admin.refused("cluster", "create", admin.file, because="another cluster")
+    delay = setting.random.uniform(0, 0.5)
+    expect(admin.kill_at("cluster", "destroy", admin.file, "-y", step="remove", delay=delay, with_ssh=True), "no kill")
+    admin.godwit("cluster", "destroy", admin.file, "--yes")
+    for host, traces in untouched.items():
+        expect_equal(f"what {host.name} has of Godwit", host.traces(), traces)
+    expect_equal("the job's processes", d2.run("pgrep --full '^/sh ' || true"), "")
+    expect_equal("the user's file", d2.run("cat /var/lib/homes/godwit-volumes/ada/home.*/text"), "thesis")
+    expect_equal("the other cluster", other.members(), {"foreign": "north"})
+
+    again = setting.administrator(setting.document(nodes, web=False))
+    again.godwit("cluster", "create", again.file)
+    again.invite("ada").expect_result("prepared")
+
+
+CHECKS = [refusals, two_sites, killed, changes, upgrade, destroy]
+
+
+def main(programs: str, folder: str, seed: str, is_inside: str = "") -> int:
+    if not is_inside:
+        return run_isolated(__file__, [programs, folder, seed, "inside"], cgroups=f"{Path(folder).name}-*")
+    chosen = os.environ.get("GODWIT_CHECKS", "").split()
+    if unknown := set(chosen) - {check.__name__ for check in CHECKS}:
+        sys.exit(f"GODWIT_CHECKS: this scenario has no check {', '.join(sorted(unknown))}")
+    lab = Lab(Path(folder, "lab"), Path(programs).resolve())
+    failures = run_checks(
+        [check for check in CHECKS if check.__name__ in chosen or not chosen], Setting(lab, int(seed)), None
+    )
+    for name, error in failures.items():
+        print(f"{name}: {error}", file=sys.stderr)
+    return exit_status(failures)
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
