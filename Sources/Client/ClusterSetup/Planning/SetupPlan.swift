@@ -25,6 +25,7 @@ package struct SetupStep: Sendable, Equatable {
         case startMachine(ClusterFile.Node)
         case makeImages(SiteID)
         case install(ClusterFile.Node)
+        case installProvider(SiteID)
         case initialize(ClusterFile.Node)
         /// Nodes of one site and role, which share an invitation.
         case join([ClusterFile.Node])

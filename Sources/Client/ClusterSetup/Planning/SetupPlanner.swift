@@ -54,6 +54,10 @@ struct SetupPlanner {
         var plan = SetupPlan()
         let bare = newcomers.filter { file.package != nil && found.facts[$0.name]?.hasPackage != true }
         plan.then(bare.map { SetupStep(.install($0), "install the package on \($0.name)") } + images())
+        // One after another, because each may need the package manager.
+        for site in cloudSites where !site.classes.isEmpty {
+            plan.then(.installProvider(site.name), "prepare \(file.firstNode.name) to start machines at \(site.name)")
+        }
         if members.isEmpty {
             plan.then(.initialize(file.firstNode), "found the cluster \(file.name) on \(file.firstNode.name)")
         }

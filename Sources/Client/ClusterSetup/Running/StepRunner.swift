@@ -21,6 +21,7 @@ struct StepRunner: Sendable {
                 try await hosts.install(on: host)
             }
         case .install(let node): try await hosts.install(on: host(node.name))
+        case .installProvider(let site): try await cloud(site).installProvider(on: host(file.firstNode.name))
         case .initialize(let node): try await hosts.initialize(setup(node), on: host(node.name))
         case .join(let nodes): try await join(nodes)
         case .configure(let node): try await hosts.configure(setup(node), on: host(node.name))

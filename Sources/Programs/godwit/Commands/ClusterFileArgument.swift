@@ -35,7 +35,7 @@ struct ClusterFileArgument: ParsableArguments {
             sleep: context.sleep,
             report: { context.diagnostics.write(Self.line(for: $0, after: context.now() - start) + "\n") }
         )
-        context.onInterrupt("run the same command again to continue")
+        context.onInterrupt("godwit: run the same command again to continue\n")
         var cluster = ClusterOperator(file, dependencies)
         do { try await body(file, &cluster) } catch {
             await hosts.close()
