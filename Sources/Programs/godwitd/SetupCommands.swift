@@ -49,6 +49,9 @@ struct InitCommand: AsyncParsableCommand {
             prints the command that starts the agent. The CA's key stays on this node, so that the agent can answer \
             invitations and renew certificates.
 
+            It can be repeated. The first node of that cluster keeps its certificate, takes the values of --set and \
+            --port, and restarts its agent only if they have changed.
+
             Exit codes: 0 done, 1 refused or failed, 64 usage error, 78 invalid configuration.
             """
     )
@@ -95,6 +98,9 @@ struct JoinCommand: AsyncParsableCommand {
             Creates a key, gets its certificate from the cluster, and writes both and the configuration to \
             /etc/godwit (~/.config/godwitd without root). Then it starts the systemd service, or prints the command that starts the agent. After a \
             failure, run the same command again: it does not count as another use of the token.
+
+            It can be repeated. A node of that cluster keeps its certificate and needs no token. It takes the values \
+            of --set and --port, and restarts its agent only if they have changed.
 
             Other users of this machine can see a token on the command line. Use --token-file or - to keep it from \
             them.

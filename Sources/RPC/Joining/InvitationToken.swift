@@ -25,7 +25,7 @@ package struct InvitationToken: Sendable {
     /// Agents to ask, as `HOST:PORT`.
     package let addresses: [String]
     /// The fingerprint of the cluster's root CA, 64 hexadecimal digits.
-    let caFingerprint: String
+    package let caFingerprint: String
     package let key: TokenKey
 
     private static let prefix = "godwit1-"

@@ -18,6 +18,9 @@ extension AgentProgram {
         administrator: UserID,
         options: SetupOptions
     ) async throws {
+        if let node = try ExistingNode(options) {
+            return try await node.initialize(cluster: cluster, site: site, role: role)
+        }
         let setup = try NodeSetup(options, cluster: cluster, role: role) {
             ["identity.issuer=\($0)/ca", "cluster.join="]
         }
@@ -31,12 +34,6 @@ extension AgentProgram {
             throw Failure("HOME is empty, so there is no place for the administrator's certificate", exitCode: 64)
         }
         let name = cluster.rawValue
-        guard !contexts.contains(name) else {
-            throw Failure(
-                "\(contexts.identityFile(of: name)) exists: choose another name with --cluster, or run `godwit context "
-                    + "remove \(name)` if that cluster is gone"
-            )
-        }
         let hasAuthority = FileSystem.exists(issuer)
         let now = WallClock.now()
         let authority =
@@ -47,20 +44,29 @@ extension AgentProgram {
                 "\(issuer) is the CA of cluster \(authority.cluster): name that with --cluster, or move it aside"
             )
         }
+        // An earlier run that was killed may have left a context with this very CA.
+        let hasContext = contexts.contains(name)
+        let contextAuthority = try? IdentityBundle.load(contexts.identityFile(of: name)).ownAuthority
+        guard !hasContext || contextAuthority?.fingerprint == authority.root.fingerprint else {
+            throw Failure(
+                "\(contexts.identityFile(of: name)) exists: choose another name with --cluster, or run `godwit context "
+                    + "remove \(name)` if that cluster is gone"
+            )
+        }
         let node = try authority.issueNode(setup.node, site: site, role: role, now: now)
         let user = try authority.issueUser(administrator, right: .admin, now: now)
         let agent = try ((try? PeerAddress(listen.address)) ?? PeerAddress("127.0.0.1")).text(port: listen.port)
         let previous = contexts.current
         try await setup.withFolders {
             do {
-                if !hasAuthority { try authority.save(to: issuer) }
+                if !hasAuthority { try saveAtomically(authority, to: issuer) }
                 try asOwner(of: home, contexts) { try contexts.save(name, identity: user, agents: [agent]) }
                 try setup.write(node)
             } catch {
                 if !hasAuthority { bestEffort("remove the new CA") { try FileSystem.removeAll(issuer) } }
                 bestEffort("restore the previous context") {
                     try asOwner(of: home, contexts) {
-                        try contexts.remove(name)
+                        if !hasContext { try contexts.remove(name) }
                         try contexts.use(previous)
                     }
                 }
@@ -77,6 +83,15 @@ extension AgentProgram {
             """
         )
         try await setup.finish()
+    }
+
+    /// Saves a new CA so that a kill cannot leave its key without its certificate.
+    private static func saveAtomically(_ authority: CertificateAuthority, to folder: String) throws {
+        let unfinished = (folder.hasSuffix("/") ? String(folder.dropLast()) : folder) + ".unfinished"
+        try FileSystem.removeAll(unfinished)
+        defer { bestEffort("remove an unfinished CA") { try FileSystem.removeAll(unfinished) } }
+        try authority.save(to: unfinished)
+        try FileSystem.move(unfinished, to: folder)
     }
 
     /// Runs `body` as the owner of the home folder.
@@ -96,8 +111,10 @@ extension AgentProgram {
 
     /// Joins this machine to a cluster with an invitation token.
     ///
-    /// The token comes from the argument, from standard input if the argument is `-`, or from a file.
+    /// The token comes from the argument, from standard input if the argument is `-`, or from a file. A machine that
+    /// has joined needs none.
     package static func join(token argument: String?, file: String?, options: SetupOptions) async throws {
+        if argument == nil, file == nil, let node = try ExistingNode(options) { return try await node.join() }
         let token: InvitationToken
         do { token = try InvitationToken.read(argument: argument, file: file) } catch {
             throw Failure("\(error)", exitCode: 64)
@@ -110,17 +127,22 @@ extension AgentProgram {
             }
         var options = options
         if let owner { options.name = (options.name ?? Machine.nodeName).map { NodeID($0, ownedBy: owner).rawValue } }
+        func identity(of node: NodeID) -> PeerIdentity {
+            owner == nil
+                ? .node(cluster: token.cluster, site: site, node: node, role: role)
+                : .owned(cluster: token.cluster, site: site, node: node)
+        }
+        if let node = try ExistingNode(options) {
+            try node.require(authority: token.caFingerprint)
+            return try await node.join(identity, through: token.addresses)
+        }
         let setup = try NodeSetup(options, cluster: token.cluster, role: role) { _ in
             ["cluster.join=" + token.addresses.joined(separator: ",")]
         }
         guard owner == nil || setup.node.owner == owner else {
             throw Failure("give a --name that does not contain --", exitCode: 64)
         }
-        let identity: PeerIdentity =
-            owner == nil
-            ? .node(cluster: token.cluster, site: site, node: setup.node, role: role)
-            : .owned(cluster: token.cluster, site: site, node: setup.node)
-        let enrolment = try Enrolment(token, for: identity, file: setup.configuration.identity.bundle)
+        let enrolment = try Enrolment(token, for: identity(of: setup.node), file: setup.configuration.identity.bundle)
         _ = try await setup.withFolders { try await run(enrolment, setup.configuration, store: setup.write) }
         let kind = owner.map { "\($0)'s own node in" } ?? "a \(role.rawValue) of"
         write(

@@ -21,6 +21,12 @@ package struct SetupOptions: Sendable {
         self.settings = settings
         self.startsService = startsService
     }
+
+    /// The folder that contains `agent.yaml`.
+    var configurationFolder: String {
+        folder.map { absolute($0, from: FileManager().currentDirectoryPath) }
+            ?? (Privileges.current.isRoot ? "/etc/godwit" : UserFolders.configuration)
+    }
 }
 
 /// Writes the files of a new node, after checks that run before any file is written or an invitation token is used.
@@ -32,13 +38,13 @@ struct NodeSetup {
     let folder: String
     let configuration: AgentConfiguration
     private let role: NodeRole
-    private let startsService: Bool
+    private let options: SetupOptions
     /// The existing configuration file, and whether it differs from the defaults.
     private let existingFile: (bytes: [UInt8], isEdited: Bool)?
 
-    private static var standardFolder: String { Privileges.current.isRoot ? "/etc/godwit" : UserFolders.configuration }
+    static let backupSuffix = ".before-setup"
     var configurationFile: String { folder + "/agent.yaml" }
-    private var backupFile: String { configurationFile + ".before-setup" }
+    private var backupFile: String { configurationFile + Self.backupSuffix }
 
     /// Prepares and checks the setup.
     ///
@@ -53,8 +59,8 @@ struct NodeSetup {
         }
         node = NodeID(rawValue: name)
         self.role = role
-        folder = options.folder.map { absolute($0, from: FileManager().currentDirectoryPath) } ?? Self.standardFolder
-        startsService = options.startsService && options.folder == nil
+        self.options = options
+        folder = options.configurationFolder
         let file = folder + "/agent.yaml"
         let fileExists = FileSystem.exists(file)
         // Ignore an unedited file. The package installs one with a worker's defaults, which must not override a
@@ -70,7 +76,7 @@ struct NodeSetup {
         try UserFolders.prepare(configuration)
     }
 
-    private static func read(_ file: String?, _ role: NodeRole, _ settings: [String]) throws -> AgentConfiguration {
+    static func read(_ file: String?, _ role: NodeRole, _ settings: [String]) throws -> AgentConfiguration {
         try AgentProgram.readConfiguration(path: file, role: role, settings: settings, environment: [:])
     }
 
@@ -135,14 +141,7 @@ struct NodeSetup {
             if let existingFile, existingFile.isEdited {
                 try FileSystem.writeAtomically(existingFile.bytes, to: backupFile, mode: 0o600)
             }
-            let header =
-                "# Written for node \(node) when it was set up. Values that differ from their defaults are its own.\n"
-            let mode = FileSystem.status(configurationFile)?.mode ?? 0o644
-            try FileSystem.writeAtomically(
-                header + configuration.documentText(role: role),
-                to: configurationFile,
-                mode: mode
-            )
+            try Self.write(configuration, role: role, to: configurationFile)
             let marker = StartedMarker(configuration).marker
             if FileSystem.exists(marker) { try FileSystem.removeAll(marker) }
             try identity.save(to: configuration.identity.bundle)
@@ -159,25 +158,39 @@ struct NodeSetup {
         }
     }
 
+    static func write(_ configuration: AgentConfiguration, role: NodeRole, to file: String) throws {
+        let header = "# Written when this node was set up. Values that differ from their defaults are its own.\n"
+        let mode = FileSystem.status(file)?.mode ?? 0o644
+        try FileSystem.writeAtomically(header + configuration.documentText(role: role), to: file, mode: mode)
+    }
+
     /// Prints which files were written, and starts the service or explains how to start the agent.
     func finish() async throws {
         AgentProgram.write("Wrote \(configuration.identity.bundle) and \(configurationFile).\n")
         if existingFile?.isEdited == true {
             AgentProgram.write("Your settings are kept. The earlier file, with its comments, is \(backupFile).\n")
         }
-        let hasService = Privileges.current.isRoot && folder == Self.standardFolder ? await Self.hasService() : false
-        guard hasService, startsService else {
+        try await Self.startAgent(options, restarts: false)
+    }
+
+    /// Starts the service unless it runs, or explains how to start the agent.
+    static func startAgent(_ options: SetupOptions, restarts: Bool) async throws {
+        let folder = options.configurationFolder
+        let hasService = Privileges.current.isRoot && folder == "/etc/godwit" ? await Self.hasService() : false
+        guard hasService, options.startsService, options.folder == nil else {
             let service = hasService ? " with `systemctl enable --now godwitd`, or in the foreground" : ""
-            AgentProgram.write("Start the agent\(service):\n  godwitd run --config \(configurationFile)\n")
+            AgentProgram.write("Start the agent\(service):\n  godwitd run --config \(folder)/agent.yaml\n")
             return
         }
-        let start = ProgramCommand("systemctl", ["enable", "--now", "godwitd.service"])
-        let result = try await ProcessRunner.run(start, timeout: .seconds(180))
-        guard result.isSuccess else {
-            throw Failure(
-                "node \(node) is set up, but its service did not start (\(result.errorMessage)); see `journalctl -u "
-                    + "godwitd`, then run `systemctl enable --now godwitd`"
-            )
+        for verb in (restarts ? [["try-restart"]] : []) + [["enable", "--now"]] {
+            let command = ProgramCommand("systemctl", verb + ["godwitd.service"])
+            let result = try await ProcessRunner.run(command, timeout: .seconds(180))
+            guard result.isSuccess else {
+                throw Failure(
+                    "this node is set up, but its service did not start (\(result.errorMessage)); see `journalctl -u "
+                        + "godwitd`, then run `systemctl enable --now godwitd`"
+                )
+            }
         }
         AgentProgram.write("Started godwitd.service. `godwit node list` shows the cluster's nodes.\n")
     }

@@ -14,8 +14,7 @@ struct Invitations: Scenario {
         let lab = InvitationLab(run: run)
         // The cgroups of its nodes then have the names that the end of a scenario removes.
         let founding = try "godwitd init --cluster scenario-\(getpid()) " + lab.setup("n1")
-        try await lab.done(founding)
-        try await lab.refused(founding, because: "set up already")
+        try await found(lab, with: founding)
         let first = try lab.start("n1")
         try await lab.expect("godwit invite list", says: "no invitations")
         try await addWorkers(lab)
@@ -25,6 +24,34 @@ struct Invitations: Scenario {
         try await changeLeader(lab, stopping: first)
         try await addUser(lab, token: user)
         try await addSite(lab, token: gateway)
+    }
+
+    private func found(_ lab: InvitationLab, with command: String) async throws {
+        let (identity, authority) = (lab.run.folder + "/n1/node.pem", lab.run.folder + "/n1/ca/ca.key")
+        try await lab.done(command)
+        let key = try FileSystem.read(authority)
+        // What a kill before the last write leaves.
+        try FileSystem.removeAll(identity)
+        try await lab.done(command)
+        let first = try FileSystem.read(identity)
+        try await lab.done(command)
+        try expect(FileSystem.read(identity) == first, "a repeated init has replaced the node's certificate")
+        try expect(FileSystem.read(authority) == key, "a repeated init has replaced the CA")
+        for other in ["--cluster other", "--site other", "--role gateway", "--name other"] {
+            try await lab.refused("\(command) \(other)", because: "set up already")
+        }
+    }
+
+    private func repeatJoin(_ lab: InvitationLab, usedUp token: String) async throws {
+        let folder = lab.run.folder + "/n2"
+        let identity = try FileSystem.read(folder + "/node.pem")
+        try await lab.done("godwitd join \(token) --folder \(folder)")
+        try await lab.done("godwitd join --folder \(folder) --set limits.endedJobs=4321")
+        try expect(FileSystem.read(folder + "/node.pem") == identity, "a repeated join has replaced the certificate")
+        try expect(FileSystem.readText(folder + "/agent.yaml").contains("endedJobs: 4321"), "--set was not applied")
+        let foreign = try await lab.invite("node invite --site elsewhere")
+        try await lab.refused("godwitd join \(foreign) --folder \(folder)", because: "set up already")
+        try await lab.refused("godwitd init --cluster scenario-\(getpid()) --folder \(folder)", because: "first node")
     }
 
     private func addWorkers(_ lab: InvitationLab) async throws {
@@ -49,6 +76,7 @@ struct Invitations: Scenario {
         try await lab.expect("godwit cluster events", says: "Node n3 redeemed invitation")
         try expect(!FileSystem.exists(lab.run.folder + "/n3/node.pem.key"), "the spare copy of the key is left")
         try await lab.refused("godwitd join \(token) \(lab.setup("n4"))", because: "used up")
+        try await repeatJoin(lab, usedUp: token)
         for node in ["n2", "n3"] { _ = try lab.start(node) }
         for node in ["n2", "n3"] { try await lab.expectActive(node) }
         lab.run.note("two workers joined with one token, one of them at its second try")
