@@ -8,6 +8,7 @@ struct MessageTests {
     /// These parse what other programs print, or files of other systems.
     static let foreign = [
         "Sources/System/", "Sources/Client/ForeignJobs/", "Sources/Subsystems/Jobs/Scans/ScanReport.swift",
+        "Sources/Client/ClusterSetup/SSH/SSHFailure.swift",
     ]
 
     private static let message = #"([mM]essage|[sS]entence|[rR]eason|\.what|\.exit)\??"#

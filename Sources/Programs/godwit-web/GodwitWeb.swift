@@ -179,9 +179,7 @@ struct GodwitWeb: AsyncParsableCommand {
     }
 
     private func pageFolder() throws -> String {
-        let program = FileSystem.parent(of: FileSystem.linkTarget("/proc/self/exe") ?? "/usr/bin/godwit-web")
-        // The second path is for a development build, which runs from .build/PLATFORM/CONFIGURATION in a checkout.
-        let candidates = pages.map { [$0] } ?? [program + "/../share/godwit/web", program + "/../../../agents/web"]
+        let candidates = pages.map { [$0] } ?? BundledPrograms.sharedPaths(of: "web")
         guard let folder = candidates.first(where: { FileSystem.exists($0 + "/index.html") }) else {
             throw RPCFailure(.invalid, "\(candidates[0]) has no index.html; name the page's folder with --pages")
         }

@@ -200,7 +200,7 @@ package struct PendingCertificate: Sendable {
 
 extension Certificate {
     /// Returns the CA in `authorities` that this certificate chains to, ignoring validity periods; nil if none.
-    func authority(among authorities: [Certificate], through chain: [Certificate]) -> Certificate? {
+    package func authority(among authorities: [Certificate], through chain: [Certificate]) -> Certificate? {
         LibSSL.prepareCall()
         let intermediates = unsafe chain.map { unsafe Optional($0.pointer) }
         let anchors = unsafe authorities.map { unsafe Optional($0.pointer) }

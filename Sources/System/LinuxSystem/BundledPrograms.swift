@@ -17,6 +17,13 @@ package enum BundledPrograms {
     /// The candidate folders of the ssh server for containers, in order of preference.
     package static let sshServer: [String] = (archive.map { [$0] } ?? installFolders).map { $0 + "/ssh/lib" }
 
+    /// The candidate paths of a file or folder of `share/godwit`, in order of preference.
+    package static func sharedPaths(of name: String) -> [String] {
+        let programs = FileSystem.parent(of: FileSystem.linkTarget("/proc/self/exe") ?? "/usr/bin/godwit")
+        // The second path is for a development build, which runs from .build/PLATFORM/CONFIGURATION in a checkout.
+        return ["\(programs)/../share/godwit/\(name)", "\(programs)/../../../agents/\(name)"]
+    }
+
     /// The shell for Godwit's own scripts.
     package static let shell = archive.map { $0 + "/libexec/sh" } ?? "/bin/sh"
 
