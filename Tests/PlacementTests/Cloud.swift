@@ -192,6 +192,7 @@ struct Cloud {
         let step = MachinePhaseID(record)
         let name = record.name
         switch record.power {
+        case .booting where state.awaitsGateway(settings): break
         case .booting where ordered.insert(step).inserted && running[name] == nil:
             let first = record.suspends ? record.since : tokens[record.token] ?? record.since
             if record.token.isEmpty || first != record.since { Issue.record("no new token: \(record)") }

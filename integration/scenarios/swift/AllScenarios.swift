@@ -54,5 +54,5 @@ let scenarios: [any Scenario.Type] = [
     PythonCommands.self, PythonLibrary.self,
     TESRequests.self, TESPipelines.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self,
     SlurmCommandFaults.self, SiteScripts.self,
-    WithoutRoot.self, FilesInAndOut.self, MachinesComeAndGo.self, RollingUpgrade.self,
+    WithoutRoot.self, FilesInAndOut.self, MachinesComeAndGo.self, GatewayOnDemand.self, RollingUpgrade.self,
 ]
