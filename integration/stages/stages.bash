@@ -106,7 +106,7 @@ readonly scanner_folder=${XDG_CACHE_HOME:-$HOME/.cache}/godwit/${scanner_release
 readonly real='^(Agent|Containers|Control|Jobs|LinuxSystem|Runtime|Sites|Subsystems|Transport)Tests\.'
 
 # These need the servers that the stage `providers` starts.
-readonly clouds='\.Real(Cloud|Storage)Tests/'
+readonly clouds='\.Real(Cloud|Site|Storage)Tests/'
 
 # These test the simulations' checkers, by searching many seeds. The stage `simulations` runs them.
 readonly planted='\.Planted(Cluster)?BugTests/'
@@ -255,7 +255,7 @@ providers() {
     before_tests=(integration/stages/providers/with-clouds)
     tests .build-debug --filter "$clouds" | tee "$logs/clouds.log"
     # A filter that finds no test is no failure to `swift test`.
-    [[ $(grep -acE 'Suite Real(Cloud|Storage)Tests passed' "$logs/clouds.log") == 2 ]]
+    [[ $(grep -acE 'Suite Real(Cloud|Site|Storage)Tests passed' "$logs/clouds.log") == 3 ]]
 }
 
 # A failure prints its input.
