@@ -29,12 +29,12 @@ struct ClusterOutline {
             return .mapping([])
         }
         guard groups.reduce(0, { $0 + ($1.isClass ? 0 : $1.count) }) <= Self.nodeLimit else {
-            draft.refuse(.wholeFile, "", "the template has more than \(Self.nodeLimit) permanent nodes; make them workers")
+            draft.refuse(
+                .wholeFile,
+                "",
+                "the template has more than \(Self.nodeLimit) permanent nodes; make them workers"
+            )
             return .mapping([])
-        }
-        if !first.isPublic {
-            let reason = "it gets a public address, which the template does not ask for; restrict it with `allow`"
-            draft.remark(first.line, first.name, .access, reason)
         }
         if groups.contains(where: { $0.gpus > 0 }) {
             draft.remark(0, "", nil, "the image of machines with GPUs must have their driver")
@@ -55,7 +55,9 @@ struct ClusterOutline {
 
     /// The groups that have machines, beginning with the one that founds the cluster.
     private func orderedGroups() -> [MachineGroup] {
-        func rank(_ group: MachineGroup) -> Int { group.isClass ? 4 : (group.isFrontEnd ? 0 : 2) + (group.isPublic ? 0 : 1) }
+        func rank(_ group: MachineGroup) -> Int {
+            group.isClass ? 4 : (group.isFrontEnd ? 0 : 2) + (group.isPublic ? 0 : 1)
+        }
         var groups: [MachineGroup] = []
         for group in topology.groups {
             if group.count == 0, !(group.isClass && group.isElastic) {
@@ -69,13 +71,19 @@ struct ClusterOutline {
 
     private func sites(of groups: [MachineGroup]) -> [Site] {
         func image(of group: MachineGroup) -> TemplateCloud.Image? {
-            group.image?.node.scalar.flatMap(TemplateCloud.Image.init).flatMap { $0.cloud == cloud ?? $0.cloud ? $0 : nil }
+            group.image?.node.scalar.flatMap(TemplateCloud.Image.init).flatMap {
+                $0.cloud == cloud ?? $0.cloud ? $0 : nil
+            }
         }
         // Machines whose image names no cloud go where the first other ones are.
         let fallback = groups.lazy.compactMap(image).first
         guard let usualCloud = cloud ?? fallback?.cloud else {
             let names = TemplateCloud.allCases.map(\.rawValue).joined(separator: ", ")
-            draft.refuse(.wholeFile, "", "the template names no cloud that Godwit supports; add --cloud with one of \(names)")
+            draft.refuse(
+                .wholeFile,
+                "",
+                "the template names no cloud that Godwit supports; add --cloud with one of \(names)"
+            )
             return []
         }
         var sites: [Site] = []
@@ -88,7 +96,7 @@ struct ClusterOutline {
                 group.type = nil
             }
             if let field = group.image, own?.id == nil {
-                field.remark(nil, "the provider cannot use this name; the site's image is taken")
+                field.remark(nil, "it is left out, because the provider cannot use this name")
                 group.image = nil
             } else {
                 group.image?.remark(nil, "it must be \(Self.imageHint)")
@@ -110,12 +118,16 @@ struct ClusterOutline {
 
     private func outline(of site: Site, named name: String, isFirst: Bool) -> Outline {
         let first = site.groups[0]
+        if !first.isPublic, !first.isClass {
+            let reason = "it gets a public address, which the template does not ask for; restrict it with `allow`"
+            draft.remark(first.line, first.name, .access, reason)
+        }
         let image = imageID(of: first)
         var settings: Pairs = [("provider", site.cloud.provider(at: site.place))]
         if isFirst, let network = topology.network { settings.append(("network", .value(network))) }
         if !topology.sshSources.isEmpty { settings.append(("allow", .value(.list(topology.sshSources)))) }
         let imageValue = image.map { Outline.text($0, at: first.position) } ?? .blank(hint: Self.imageHint)
-        settings.append(("options", .mapping([("image", imageValue)])))
+        settings.append(("options", .mapping([("image", imageValue)] + site.cloud.siteOptions)))
         var nodes: [Outline] = []
         var classes: [Outline] = []
         for (index, group) in site.groups.enumerated() {
@@ -146,6 +158,7 @@ struct ClusterOutline {
     private func gateway(of site: Site, named name: String) -> Outline {
         draft.remark(0, "", nil, "the site \(name) gets a gateway, which runs while it has workers")
         var group = MachineGroup(name: name, line: 0)
+        group.count = 0
         group.cpus = 1
         group.memory = 0x1p30
         group.isElastic = true
@@ -167,7 +180,10 @@ struct ClusterOutline {
         let place = group.position
         var pairs: Pairs = [
             ("cpus", cpus(of: group).map(Outline.value) ?? .blank(hint: "the vCPUs of one machine", example: "1")),
-            ("memory", memory(of: group).map(Outline.value) ?? .blank(hint: "the memory of one machine", example: "1GiB")),
+            (
+                "memory",
+                memory(of: group).map(Outline.value) ?? .blank(hint: "the memory of one machine", example: "1GiB")
+            ),
         ]
         if group.gpus > 0 { pairs.append(("gpus", .count(group.gpus, at: place))) }
         if group.gpus > 0, let model = group.gpuModel?.text { pairs.append(("gpuModel", .text(model, at: place))) }
@@ -175,7 +191,7 @@ struct ClusterOutline {
         let unlimited = Outline.blank(hint: "the most machines at once; the template sets no limit", example: "1000")
         pairs.append(("minimum", .count(group.isElastic ? group.minimum : group.count, at: place)))
         pairs.append(("maximum", maximum.map { .count($0, at: place) } ?? unlimited))
-        if group.isElastic, group.count > group.minimum, group.line > 0 {
+        if group.isElastic, group.count > group.minimum {
             draft.remark(group.line, group.name, nil, "machines above the minimum start only when jobs need them")
         }
         if group.spare > 0 { pairs.append(("spare", .count(group.spare, at: place))) }
@@ -189,7 +205,8 @@ struct ClusterOutline {
     private func options(of group: MachineGroup, in cloud: TemplateCloud) -> Pairs {
         var pairs: Pairs = []
         if let key = cloud.typeOption {
-            let gpus = "\(group.gpus) GPU\(group.gpus == 1 ? "" : "s")" + (group.gpuModel?.text.map { " (\($0))" } ?? "")
+            let gpus =
+                "\(group.gpus) GPU\(group.gpus == 1 ? "" : "s")" + (group.gpuModel?.text.map { " (\($0))" } ?? "")
             let needs: [String?] = [
                 cpus(of: group)?.scalar.map { $0 == "1" ? "1 vCPU" : $0 + " vCPUs" }, memory(of: group)?.scalar,
                 group.gpus > 0 ? gpus : nil,
@@ -199,9 +216,13 @@ struct ClusterOutline {
             pairs.append((key, group.type?.text.map { .text($0, at: group.position) } ?? blank))
         } else {
             group.type?.remark(.limits, "this cloud has no instance types")
-            if group.gpus > 0 { draft.remark(group.line, group.name, .limits, "GPUs are not requested from this cloud") }
+            if group.gpus > 0 {
+                draft.remark(group.line, group.name, .limits, "GPUs are not requested from this cloud")
+            }
             if !group.isClass {
-                if let count = cpus(of: group) { pairs.append(("cpus", .value(count))) }
+                if let count = group.cpus, count > 0 {
+                    pairs.append(("cpus", .value(.cpus(count.rounded(.up), at: group.position))))
+                }
                 if let size = memory(of: group) { pairs.append(("memory", .value(size))) }
             }
         }

@@ -26,12 +26,14 @@ package struct ForeignCluster: Sendable {
             let source = all.map { $0.position.line / linesPerSource }.min() ?? 0
             var seen: Set<String> = []
             self.source = source
-            problems = all.filter { $0.position.line / linesPerSource == source && seen.insert($0.description).inserted }
-                .map { problem in
-                    var problem = problem
-                    problem.position.line %= linesPerSource
-                    return problem
-                }
+            problems = all.filter {
+                $0.position.line / linesPerSource == source && seen.insert($0.description).inserted
+            }
+            .map { problem in
+                var problem = problem
+                problem.position.line %= linesPerSource
+                return problem
+            }
         }
     }
 
@@ -118,7 +120,8 @@ package struct ForeignCluster: Sendable {
                 }
             } else {
                 let firstLine = index * linesPerSource + 1
-                do { parsed.append(try RADL(source.text, firstLine: firstLine, inputs: draft.submitter.inputs)) } catch {
+                do { parsed.append(try RADL(source.text, firstLine: firstLine, inputs: draft.submitter.inputs)) } catch
+                {
                     throw DocumentProblems([error])
                 }
             }

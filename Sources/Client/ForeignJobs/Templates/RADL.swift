@@ -175,7 +175,9 @@ struct RADL {
         guard key.text == "soft" || ["=", ">=", "<=", ">", "<", "contains"].contains(relation) else {
             throw problem("expected =, >=, <= or contains")
         }
-        if consume("(") { return Feature(key: key.text, relation: relation, value: .text(try skipGroup(), at: position)) }
+        if consume("(") {
+            return Feature(key: key.text, relation: relation, value: .text(try skipGroup(), at: position))
+        }
         // A value can refer to a definition, as in `system wn`.
         _ = consume("system") || consume("network")
         let value = try next("a value", .word, .text)

@@ -24,6 +24,8 @@ struct RADLMachines {
 
     let draft: Draft
     let statements: [RADL.Statement]
+    /// Whether EC3's conventions apply: the system `front` is deployed, and `wn` is elastic.
+    private let isEC3: Bool
     private var topology = Topology()
     private var publicNetworks: Set<String> = []
 
@@ -39,6 +41,7 @@ struct RADLMachines {
     private init(draft: Draft, statements: [RADL.Statement]) {
         self.draft = draft
         self.statements = statements
+        isEC3 = statements.contains { $0.keyword == "description" || $0.features.contains { $0.key.hasPrefix("ec3_") } }
     }
 
     private func remark(on statement: RADL.Statement, fileNames: [String]) {
@@ -63,7 +66,11 @@ struct RADLMachines {
             } else if merged.count < Self.definitionLimit {
                 merged.append((statement.name, statement.position.line, statement.features))
             } else {
-                draft.refuse(statement.position, "", "there are more than \(Self.definitionLimit) of these; remove some")
+                draft.refuse(
+                    statement.position,
+                    "",
+                    "there are more than \(Self.definitionLimit) of these; remove some"
+                )
                 break
             }
         }
@@ -89,7 +96,9 @@ struct RADLMachines {
 
     private func remark(onUnsupported field: Field) {
         let path = field.key.parts(between: ".").map { Int($0) ?? 0 > 0 ? "N" : $0 }
-        let omission = Self.unsupportedKeys.first { $0.keys.fields.contains { path.starts(with: $0.parts(between: ".")) } }
+        let omission = Self.unsupportedKeys.first {
+            $0.keys.fields.contains { path.starts(with: $0.parts(between: ".")) }
+        }
         guard let omission else { return field.remark(.unknown, RemarkText.unknown) }
         field.remark(omission.difference, omission.reason)
     }
@@ -97,7 +106,7 @@ struct RADLMachines {
     private mutating func read(network: Definition) {
         let fields = network.features.map(field)
         // EC3's components add ports to the network `public`, and leave `outbound` to the main template.
-        let isPublic = fields.last { $0.key == "outbound" }?.flag ?? (network.name == "public")
+        let isPublic = fields.last { $0.key == "outbound" }?.flag ?? (isEC3 && network.name == "public")
         if isPublic {
             publicNetworks.insert(network.name)
         } else {
@@ -125,9 +134,6 @@ struct RADLMachines {
         for statement in statements
         where statement.keyword == "deploy" && !systems.contains(where: { $0.name == statement.name }) {
             draft.refuse(statement.position, "deploy", "there is no system '\(statement.name.prefix(80))'; define it")
-        }
-        let isEC3 = statements.contains {
-            $0.keyword == "description" || $0.features.contains { $0.key.hasPrefix("ec3_") }
         }
         for system in systems {
             var counts: [(cloud: String?, count: Int)] = []
@@ -195,7 +201,8 @@ struct RADLMachines {
         case "ec3_reuse_nodes": group.suspends = field.flag == true
         case "ec3_node_keywords":
             let pairs = (field.text?.replacing(",", with: " ").fields ?? []).map { $0.cut(at: "=") }
-            group.labels = pairs.map { ($0.head, .text($0.tail ?? "yes", at: field.position)) }
+            let labels = Dictionary(pairs.map { ($0.head, $0.tail ?? "yes") }) { $1 }
+            group.labels = labels.sorted { $0.key < $1.key }.map { ($0.key, .text($0.value, at: field.position)) }
         case "disk.0.os.version", "ec3_templates", "ec3_node_type", "ec3_golden_images", "ec3_additional_vm": break
         case "ec3_if_fail" where field.text == "": break
         case let key where key.hasPrefix("net_interface.") && key.hasSuffix(".connection"):
@@ -206,10 +213,8 @@ struct RADLMachines {
 
     /// Reads a size; every unit is taken as binary, which also satisfies a decimal lower bound.
     private func bytes(_ field: Field) -> Double? {
-        var units: [String: Double] = ["": 1, "b": 1]
-        for (prefix, size) in [("k", 0x1p10), ("m", 0x1p20), ("g", 0x1p30), ("t", 0x1p40)] {
-            for suffix in ["", "b", "i", "ib"] { units[prefix + suffix] = size }
-        }
-        return field.text.flatMap { amount($0, units: units) ?? field.reportInvalid("a size such as 512M") }
+        guard let text = field.text?.lowercased() else { return nil }
+        let bytes = binaryBytes(text.hasSuffix("i") ? text + "b" : text, unit: 1)
+        return bytes.flatMap { $0 <= 1e18 ? $0 : nil } ?? field.reportInvalid("a size such as 512M")
     }
 }

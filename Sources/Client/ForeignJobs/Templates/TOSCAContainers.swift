@@ -43,7 +43,10 @@ struct TOSCAContainers {
         } else if documents.count == 1 {
             MesosJob(draft: draft).readChronos(Field(documents[0], draft: draft))
         } else {
-            try ChronosWorkflow(draft: draft).read(documents, needsSchedule: documents.contains { $0["schedule"] != nil })
+            try ChronosWorkflow(draft: draft).read(
+                documents,
+                needsSchedule: documents.contains { $0["schedule"] != nil }
+            )
         }
     }
 
@@ -57,7 +60,9 @@ struct TOSCAContainers {
         let place = SourcePosition(line: node.field.line, column: 1)
         let runtime = template.target(of: node, "host", .runtime)
         let host = runtime?.properties(of: "host")
-        var pairs: Pairs = [isApp ? ("id", .text(label(from: node.name), at: place)) : ("name", .text(node.name, at: place))]
+        var pairs: Pairs = [
+            isApp ? ("id", .text(label(from: node.name), at: place)) : ("name", .text(node.name, at: place))
+        ]
         func copy(_ field: Field?, to key: String) {
             guard let field = template.value(field) else { return }
             field.markHandled()

@@ -52,7 +52,12 @@ struct TOSCAFunctions {
         return result
     }
 
-    private mutating func value(of name: String, _ arguments: [DocumentNode], in owner: String, depth: Int)
+    private mutating func value(
+        of name: String,
+        _ arguments: [DocumentNode],
+        in owner: String,
+        depth: Int
+    )
         -> DocumentNode?
     {
         if name == "join" {

@@ -116,7 +116,8 @@ struct TOSCAMachines {
         }
         for rule in template.value(endpoint?["ports"], else: .access)?.entries ?? []
         where template.isKnown(rule, else: .access) {
-            let bounds = template.value(rule["source", "source_range", "target", "target_range"], else: .access)
+            let written = rule["source", "source_range"] ?? rule["target", "target_range"]
+            let bounds = template.value(written, else: .access)
             topology.open(
                 (bounds?.elements ?? []).compactMap { template.value($0, else: .access)?.text }.joined(separator: ":"),
                 transport: template.value(rule["protocol"])?.text ?? "tcp",
@@ -135,7 +136,10 @@ struct TOSCAMachines {
         case .software: node.remarkAsSoftware()
         case .marathon, .chronos:
             let command = TOSCAContainers.command(for: node.kind)
-            node.field.remark(.documents, "it is not started with the cluster; afterwards give the template to \(command)")
+            node.field.remark(
+                .documents,
+                "it is not started with the cluster; afterwards give the template to \(command)"
+            )
         case .disk:
             let properties = node.field.node["properties"]
             let isNew = ["volume_id", "snapshot_id"].allSatisfy { properties?[$0].map { $0.scalar == "" } ?? true }
@@ -150,7 +154,10 @@ struct TOSCAMachines {
             node.remarkAsSoftware("; the machines are Godwit's workers")
         case .autoscaler:
             if let index = hostIndex(of: node) { topology.groups[index].isFrontEnd = true }
-            node.field.remark(nil, "Godwit's autoscaling replaces CLUES; only IDLE_TIME and EXTRA_NODES_FREE are converted")
+            node.field.remark(
+                nil,
+                "Godwit's autoscaling replaces CLUES; only IDLE_TIME and EXTRA_NODES_FREE are converted"
+            )
         }
     }
 

@@ -197,7 +197,12 @@ struct TOSCATemplate {
             "b": 1, "kb": 1e3, "mb": 1e6, "gb": 1e9, "tb": 1e12, "kib": 0x1p10, "mib": 0x1p20, "gib": 0x1p30,
             "tib": 0x1p40,
         ]
-        return text == "0" ? 0 : amount(text, units: units)
+        let text = text.lowercased().filter { $0 != " " }
+        let digits = text.prefix { !$0.isLetter }
+        guard let unit = units[String(text.dropFirst(digits.count))], let number = decimalNumber(String(digits)),
+            (0...1e18).contains(number * unit)
+        else { return text == "0" ? 0 : nil }
+        return number * unit
     }
 
     /// The number of instances that a `scalable` capability starts with.
@@ -212,16 +217,6 @@ struct TOSCATemplate {
         let recipes = UnsupportedKeys("interfaces artifacts", .software, RemarkText.recipe)
         root.remarkOnUnreadFields(omissions + [recipes])
     }
-}
-
-/// Reads a number and one of these units, in any case and perhaps after a space; nil if it is negative or huge.
-func amount(_ text: String, units: [String: Double]) -> Double? {
-    let text = text.lowercased().filter { $0 != " " }
-    let digits = text.prefix { !$0.isLetter }
-    guard let unit = units[String(text.dropFirst(digits.count))], let number = decimalNumber(String(digits)),
-        (0...1e18).contains(number * unit)
-    else { return nil }
-    return number * unit
 }
 
 extension Draft {
@@ -242,7 +237,9 @@ extension DocumentNode {
             moved.content = .sequence(items.map { $0.moving(change) })
         } else if scalar == nil {
             moved.content = .mapping(
-                pairs.map { (DocumentKey(text: $0.key.text, position: change($0.key.position)), $0.value.moving(change)) }
+                pairs.map {
+                    (DocumentKey(text: $0.key.text, position: change($0.key.position)), $0.value.moving(change))
+                }
             )
         }
         return moved

@@ -46,6 +46,11 @@ package enum TemplateCloud: String, Sendable, CaseIterable {
     var hasSpotInstances: Bool { [.ec2, .azure, .gcp].contains(self) }
     var choosesDiskSize: Bool { self != .openstack }
 
+    /// The options that a site needs besides its image.
+    var siteOptions: [(String, Outline)] {
+        self == .opennebula ? [("parentNetwork", .blank(hint: "the ID of a virtual network with free addresses"))] : []
+    }
+
     /// The provider's settings for the region or zone of an image.
     func provider(at place: String) -> Outline {
         func located(_ hint: String) -> Outline { place.isEmpty ? .blank(hint: hint) : .text(place) }

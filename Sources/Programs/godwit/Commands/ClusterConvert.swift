@@ -40,7 +40,13 @@ struct ClusterConvert: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let contents = try paths.map { try File.read($0) }
         func failure(_ problems: [DocumentProblem], in index: Int) throws -> CommandFailure {
-            try .invalid(problems, file: paths[index], content: contents[index], outcome: "nothing was converted", in: context)
+            try .invalid(
+                problems,
+                file: paths[index],
+                content: contents[index],
+                outcome: "nothing was converted",
+                in: context
+            )
         }
         var sources: [ForeignCluster.Source] = []
         for (index, path) in paths.enumerated() {
@@ -55,7 +61,9 @@ struct ClusterConvert: GodwitCommand {
         }
         try context.output.send(cluster.text)
         let names = cluster.differences.map(\.rawValue).joined(separator: ", ")
-        if !names.isEmpty { context.diagnostics.write("godwit: the cluster differs in \(names); its comments say how\n") }
+        if !names.isEmpty {
+            context.diagnostics.write("godwit: the cluster differs in \(names); its comments say how\n")
+        }
         context.diagnostics.write(
             "godwit: complete the \(cluster.blankCount) values that are marked 'fill in', and check the file with "
                 + "'godwit cluster plan FILE'\n"
@@ -69,7 +77,10 @@ extension TemplateCloud: ExpressibleByArgument {}
 /// A parsed `--input NAME=VALUE` argument.
 struct TemplateInput {
     static var help: ArgumentHelp {
-        ArgumentHelp("The value of a template's input, in place of its default; may be repeated.", valueName: "name=value")
+        ArgumentHelp(
+            "The value of a template's input, in place of its default; may be repeated.",
+            valueName: "name=value"
+        )
     }
 
     let name: String

@@ -9,8 +9,8 @@ struct JobConvert: GodwitCommand {
         commandName: "convert",
         abstract: "Convert a job file of another system to a Godwit job file.",
         discussion: """
-            Reads Slurm and PBS scripts, Kubernetes Jobs and CronJobs, Marathon and Chronos JSON, Nomad jobs and \
-            Compose files. Comments in the output explain each difference. No agent is needed. See \
+            Reads Slurm and PBS scripts, Kubernetes Jobs and CronJobs, Marathon and Chronos JSON or TOSCA nodes, Nomad \
+            jobs and Compose files. Comments in the output explain each difference. No agent is needed. See \
             using/other-systems.md in the manual.
 
               godwit job convert job.yaml > godwit.yaml
