@@ -14,7 +14,9 @@ struct ClusterFileTests {
     }
 
     @Test func `The shortest file has the network and the page`() throws {
-        let file = try ClusterFile(yaml: "cluster: lab\nsites: [{name: main, nodes: [ada@N1.example.org:22, 10.0.0.2]}]")
+        let file = try ClusterFile(
+            yaml: "cluster: lab\nsites: [{name: main, nodes: [ada@N1.example.org:22, 10.0.0.2]}]"
+        )
         #expect(file.nodes.map(\.name.rawValue) == ["n1", "node-10-0-0-2"])
         #expect(file.nodes.map(\.role) == [.worker, .worker])
         #expect(file.firstNode.ssh == SSHDestination(user: "ada", host: "N1.example.org", port: 22))
@@ -42,7 +44,10 @@ struct ClusterFileTests {
         ("sites: [{name: main, nodes: [-oProxyCommand=x]}]", "sites[0].nodes[0].ssh", "[USER@]HOST[:PORT]"),
         ("sites: [{name: main, nodes: [\"n1; reboot\"]}]", "sites[0].nodes[0].ssh", "[USER@]HOST[:PORT]"),
         ("sites: [{name: main, nodes: [n1.a, n1.b]}]", "sites[0].nodes[1]", "the node 'n1' occurs twice"),
-        ("sites: [{name: main, nodes: [n1, {name: n2, ssh: n1}]}]", "sites[0].nodes[1]", "machine 'n1:22' occurs twice"),
+        (
+            "sites: [{name: main, nodes: [n1, {name: n2, ssh: n1}]}]", "sites[0].nodes[1]",
+            "machine 'n1:22' occurs twice"
+        ),
         ("sites: [{name: main, \(cloud), nodes: [{name: a, ssh: b}]}]", "sites[0].nodes[0].ssh", "the cloud makes"),
         ("sites: [{name: a, nodes: [n1]}, {name: b, \(cloud)}]", "sites[1].nodes", "role: gateway"),
         (
@@ -62,7 +67,10 @@ struct ClusterFileTests {
         ("\(site)\nnetwork: false\nworkspaces: [jupyter]", "network", "need the cluster network"),
         ("\(site)\nstorage: [{name: s, path: \"/srv/a b\"}]", "storage[0].path", "an absolute path"),
         ("\(site)\naccounts: [{name: a, sites: [moon]}]", "accounts[0].sites[0].name", "no site 'moon'"),
-        ("\(site)\nlogin: [{name: s, issuer: i, clientId: c, admit: [{role: admin}]}]", "login[0].admit[0]", "exactly one"),
+        (
+            "\(site)\nlogin: [{name: s, issuer: i, clientId: c, admit: [{role: admin}]}]", "login[0].admit[0]",
+            "exactly one"
+        ),
     ])
     func `A mistake is reported at its key`(yaml: String, path: String, words: String) {
         let found = problems("cluster: lab\n" + yaml)
@@ -79,7 +87,8 @@ struct ClusterFileTests {
         var accepted = 0
         for _ in 0..<300 {
             var text = Array(OperationTests.yaml)
-            text[Int.random(in: text.indices, using: &generator)] = Array("-0 9[}:.x").randomElement(using: &generator) ?? "x"
+            text[Int.random(in: text.indices, using: &generator)] =
+                Array("-0 9[}:.x").randomElement(using: &generator) ?? "x"
             guard let file = try? ClusterFile(yaml: String(text)) else { continue }
             accepted += 1
             let planner = SetupPlanner(file: file, found: Findings())

@@ -175,7 +175,13 @@ private struct InMemoryHosts: Hosts {
         guard machine.version != nil else { throw SetupFailure("godwitd: not found") }
         guard machine.identity == nil else { throw SetupFailure("set up already") }
         let node = setup.node
-        machine.identity = .init(cluster: file.name, node: node.name, site: node.site, role: node.role, authority: "ours")
+        machine.identity = .init(
+            cluster: file.name,
+            node: node.name,
+            site: node.site,
+            role: node.role,
+            authority: "ours"
+        )
         machine.files = setup.files
         machine.isAgentRunning = true
     }

@@ -60,7 +60,10 @@ struct ClusterFileCommandTests {
     }
 
     @Test func `The manual's example is planned with its cost`() async throws {
-        let example = try String(contentsOfFile: "\(repository)/agents/docs/operating/cluster-example.yaml", encoding: .utf8)
+        let example = try String(
+            contentsOfFile: "\(repository)/agents/docs/operating/cluster-example.yaml",
+            encoding: .utf8
+        )
         let run = try await run(["plan", "--offline"], on: example)
         #expect(run.diagnostics == "")
         #expect(run.output.contains("Cost: 0.03 to 16.23 EUR per hour, 21.90 to 1521.90 EUR per month"))

@@ -108,6 +108,7 @@ extension ClusterFileReader {
         if let ssh { claim("\(ssh.host.lowercased()):\(ssh.port ?? 22)", of: "machine", at: entry) }
         guard let name = nodeName(keys, ssh: ssh, isInCloud: site.cloud != nil, at: entry) else { return nil }
         var node = ClusterFile.Node(name: NodeID(rawValue: name), site: site.name)
+        if node.name.owner != nil { report("name", in: keys, "only nodes that users own have -- in their name") }
         let role = role(in: keys)
         node.role = role ?? .worker
         node.ssh = ssh
@@ -134,7 +135,8 @@ extension ClusterFileReader {
     ) -> String? {
         if isInCloud || keys["name"] != nil { return ownName(of: "node", in: keys) }
         guard let host = ssh?.host.lowercased() else { return nil }
-        let name = IPv4Address(host) == nil ? String(host.prefix { $0 != "." }) : "node-" + host.replacing(".", with: "-")
+        let name =
+            IPv4Address(host) == nil ? String(host.prefix { $0 != "." }) : "node-" + host.replacing(".", with: "-")
         guard isDNSLabel(name) else {
             report("name", in: keys, "\(quoted(host)) cannot name a node; write {name: NAME, ssh: ...}")
             return nil

@@ -1,5 +1,5 @@
-package import ClusterFile
-package import ClusterModel
+import ClusterFile
+import ClusterModel
 
 /// What a command will do, in order.
 package struct SetupPlan: Sendable, Equatable {

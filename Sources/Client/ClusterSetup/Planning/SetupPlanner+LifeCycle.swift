@@ -118,7 +118,9 @@ extension SetupPlanner {
         plan.then(existing.filter(late.contains).map(remove))
         if !foreign.isEmpty {
             let names = listed(foreign.map(\.name))
-            plan.notes.append("These machines are not the nodes that the file describes, and stay as they are: \(names).")
+            plan.notes.append(
+                "These machines are not the nodes that the file describes, and stay as they are: \(names)."
+            )
         }
         return plan
     }
@@ -133,7 +135,8 @@ extension SetupPlanner {
         }
         guard let (status, datasets) = contents else {
             let mayHaveData = file.nodes.contains { found.identity(of: $0) != nil && !isForeign($0) } || !lines.isEmpty
-            let warning = "lost: all jobs, checkpoints, data sets, secrets, and volumes in clouds; the cluster does not "
+            let warning =
+                "lost: all jobs, checkpoints, data sets, secrets, and volumes in clouds; the cluster does not "
             return lines + (mayHaveData ? [warning + "answer, so they cannot be listed"] : [])
         }
         let jobs = status.jobsRunning + status.jobsQueued + status.jobsSuspended
@@ -146,7 +149,8 @@ extension SetupPlanner {
         }
         for storage in found.cluster.volumes.storages where storage.volumeCount > 0 {
             let site = storage.node.isEmpty ? storage.site : found.member(NodeID(rawValue: storage.node))?.site
-            let volumes = "the volumes on \(storage.name) (\(storage.volumeCount), \(ByteCount.bytes(storage.usedBytes)))"
+            let volumes =
+                "the volumes on \(storage.name) (\(storage.volumeCount), \(ByteCount.bytes(storage.usedBytes)))"
             let isInCloud = cloudSites.contains { $0.name.rawValue == site }
             lines.append(isInCloud ? "lost: \(volumes)" : "kept: the files of \(volumes), in \(storage.path)")
         }

@@ -5,7 +5,7 @@ import ControlMessages
 extension SetupPlanner {
     /// Everything that is set through the running cluster, and the web server.
     ///
-    /// What the file lists in full, such as an account's members, becomes exactly that. Whole objects are never removed.
+    /// What the file lists in full, such as an account's members, becomes exactly that. No whole object is removed.
     func settings() -> SetupPlan {
         var plan = SetupPlan()
         if let options = file.network, !found.cluster.network.enabled || !options.isEmpty {
@@ -78,10 +78,12 @@ extension SetupPlanner {
         let summary = "\(verb(existing != nil)) the login provider \(login.name)"
         steps.append(SetupStep(.command(set, input: login.caFile), summary))
         for admission in login.admissions {
-            let map = ["access", "login", "map", login.name] + (admission.group.map { [$0] } ?? []) + admission.arguments
+            let map =
+                ["access", "login", "map", login.name] + (admission.group.map { [$0] } ?? []) + admission.arguments
             steps.append(SetupStep(.command(map), "admit \(admission.name) at \(login.name)"))
         }
-        for group in (existing?.mappings ?? []).map(\.group) where !login.admissions.contains(where: { $0.name == group }) {
+        for group in (existing?.mappings ?? []).map(\.group)
+        where !login.admissions.contains(where: { $0.name == group }) {
             let unmap = ["access", "login", "unmap", login.name, "--", group]
             steps.append(SetupStep(.command(unmap), "no longer admit \(group) at \(login.name)"))
         }
@@ -136,7 +138,9 @@ extension SetupPlanner {
     /// The configuration of the web server, without its files; nil while its address is not known.
     func webSetup(_ web: ClusterFile.Web) -> (url: String, setup: WebSetup)? {
         guard let node = file.nodes.first(where: { $0.name == web.node }) else { return nil }
-        let own = found.outerAddress(of: node).map { "https://\($0.bracketedHost)" + (web.port == 443 ? "" : ":\(web.port)") }
+        let own = found.outerAddress(of: node).map {
+            "https://\($0.bracketedHost)" + (web.port == 443 ? "" : ":\(web.port)")
+        }
         guard let url = web.url ?? own else { return nil }
         let near = [node] + file.nodes.filter { $0.site == node.site && $0.name != node.name }.prefix(2)
         let listen = web.certificate == .none ? "127.0.0.1" : "0.0.0.0"
@@ -185,13 +189,13 @@ extension SetupPlanner {
         var notes = [
             note(
                 "nodes",
-                cluster.members.map(\.node).filter { !autoscaled.contains($0) && !$0.contains("--") },
+                cluster.members.map(\.node).filter { !autoscaled.contains($0) && NodeID(rawValue: $0).owner == nil },
                 file.nodes.map(\.name.rawValue),
                 "Remove one with 'godwit node drain NODE' and 'godwit node leave NODE'."
             ),
             note(
                 "classes",
-                cluster.scaling.classes.map(\.name).filter { !$0.contains("--") },
+                cluster.scaling.classes.map(\.name).filter { NodeID(rawValue: $0).owner == nil },
                 file.classes.map(\.name),
                 "They still start machines; see 'godwit scale remove CLASS'."
             ),

@@ -49,10 +49,12 @@ struct ClusterAPI: Sendable {
     }
 
     /// The jobs that have a container; a job on several nodes is represented by its members.
+    ///
+    /// Those on nodes that users own are left out, because such nodes can be neither reserved nor stopped.
     func jobsOnNodes() async throws(SetupFailure) -> [WireJobSummary] {
         let states = ["starting", "restoring", "running", "checkpointing", "migrating", "stopping"]
         let reply: WireJobListReply = try await read(["job", "list"] + states.map { "--state=\($0)" })
-        return reply.jobs.filter { !$0.hasCounts && !$0.node.isEmpty }
+        return reply.jobs.filter { !$0.hasCounts && !$0.node.isEmpty && NodeID(rawValue: $0.node).owner == nil }
     }
 
     /// Why these nodes cannot be relied on yet; nil if they can.

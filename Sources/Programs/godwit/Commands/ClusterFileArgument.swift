@@ -11,7 +11,10 @@ import YAML
 
 /// The cluster file of a command, and what all such commands do before and after their work.
 struct ClusterFileArgument: ParsableArguments {
-    @Argument(help: ArgumentHelp("The cluster file.", valueName: "file"), completion: .file(extensions: ["yaml", "yml"]))
+    @Argument(
+        help: ArgumentHelp("The cluster file.", valueName: "file"),
+        completion: .file(extensions: ["yaml", "yml"])
+    )
     var path: String
 
     /// Reads the file, and runs `body` with real machines and clouds.
@@ -67,7 +70,13 @@ struct ClusterFileArgument: ParsableArguments {
                 let remedy = "make one of it with 'godwit cluster convert FILE'"
                 throw CommandFailure(.failure, "\(path) is a template and not a cluster file; \(remedy)")
             }
-            throw try CommandFailure.invalid(error.problems, file: path, content: bytes, outcome: "nothing was changed", in: context)
+            throw try CommandFailure.invalid(
+                error.problems,
+                file: path,
+                content: bytes,
+                outcome: "nothing was changed",
+                in: context
+            )
         } catch let failure as SetupFailure {
             throw CommandFailure(.failure, failure.description)
         }
@@ -76,7 +85,10 @@ struct ClusterFileArgument: ParsableArguments {
     /// Reads the files that will be sent, so that a missing one is found before anything is made.
     private static func inputs(of file: ClusterFile) throws -> [String: [UInt8]] {
         if case .file(let path)? = file.package, !File.exists(path) {
-            throw CommandFailure(.failure, "the package \(path) does not exist; operating/install.md says how to get it")
+            throw CommandFailure(
+                .failure,
+                "the package \(path) does not exist; operating/install.md says how to get it"
+            )
         }
         var inputs: [String: [UInt8]] = [:]
         for path in file.inputFiles { inputs[path] = try File.read(path) }
@@ -96,7 +108,13 @@ struct ClusterFileArgument: ParsableArguments {
 
 extension CommandFailure {
     /// The failure for a file that this program has checked, with an excerpt for each problem.
-    static func invalid(_ found: [DocumentProblem], file path: String, content: [UInt8], outcome: String, in context: CommandContext) throws -> Self {
+    static func invalid(
+        _ found: [DocumentProblem],
+        file path: String,
+        content: [UInt8],
+        outcome: String,
+        in context: CommandContext
+    ) throws -> Self {
         let problems = found.map { problem in
             WireDocumentProblem.with {
                 $0.line = UInt32(clamping: problem.position.line)

@@ -6,7 +6,9 @@ import Reports
 extension Presentation {
     /// The numbered stages, the costs and the notes of a plan.
     func clusterPlan(_ plan: SetupPlan, of file: ClusterFile) -> [String] {
-        var lines = ["Cluster \(file.name): \(count(file.sites.count, "site")), \(count(file.nodes.count, "node"))", ""]
+        var lines = [
+            "Cluster \(file.name): \(count(file.sites.count, "site")), \(count(file.nodes.count, "node"))", "",
+        ]
         let width = String(plan.stages.count).count + 1
         for (index, stage) in plan.stages.enumerated() {
             for (position, step) in stage.enumerated() {
@@ -28,12 +30,16 @@ extension Presentation {
         table.rows = costs.items.map { item in
             let (least, most) = (item.machines.lowerBound, item.machines.upperBound)
             let amounts = item.price.map { [money($0...$0), money(item.month)] } ?? ["no price", "-"]
-            return ([item.name, item.site, least == most ? "\(least)" : "\(least) to \(most)"] + amounts).map { .init($0) }
+            return ([item.name, item.site, least == most ? "\(least)" : "\(least) to \(most)"] + amounts).map {
+                .init($0)
+            }
         }
         let unpriced = costs.items.filter { $0.price == nil }.map(\.name)
         guard unpriced.count < costs.items.count else { return table.lines(self) }
         let omitted = (unpriced.isEmpty ? "" : "\(abbreviatedList(unpriced)), ") + "disks, addresses and traffic"
-        return table.lines(self) + ["", "Cost: \(money(costs.hour)) per hour, \(money(costs.month)) per month, without \(omitted)."]
+        return table.lines(self) + [
+            "", "Cost: \(money(costs.hour)) per hour, \(money(costs.month)) per month, without \(omitted).",
+        ]
     }
 }
 
