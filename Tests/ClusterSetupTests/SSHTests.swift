@@ -80,7 +80,8 @@ struct SSHTests {
         (255, true, "", "failed", "was lost"),
         (1, true, "Host key verification failed.\n\u{1B}[2J", "failed", "failed. "),
     ])
-    func onlyAScriptThatHasNotBegunIsRepeated(code: Int32, hasBegun: Bool, printed: String, kind: String, says: String) {
+    func onlyAScriptThatHasNotBegunIsRepeated(code: Int32, hasBegun: Bool, printed: String, kind: String, says: String)
+    {
         let failure = SSHFailure(exit: .exited(code: code), hasBegun: hasBegun, printed: printed, host: host())
         #expect("\(failure.kind)" == kind)
         #expect(failure.text.contains(says))
@@ -92,7 +93,9 @@ struct SSHTests {
         let now = WallClock.now()
         let own = try CertificateAuthority.create(cluster: cluster, now: now)
         let other = try CertificateAuthority.create(cluster: cluster, now: now)
-        let certificates = try [own.issueNode(node, site: site, role: .gateway, now: now).certificate, other.root, own.root]
+        let certificates = try [
+            own.issueNode(node, site: site, role: .gateway, now: now).certificate, other.root, own.root,
+        ]
         let report = try "version 0.6.0\npackage abc\nidentity yes\n" + certificates.map { try $0.pem }.joined()
         let facts = try HostFacts(report: report) { $0 == "abc" }
         let authority = own.root.fingerprintDigits

@@ -28,7 +28,9 @@ struct ExistingNode {
     /// Repeats `godwitd init`.
     func initialize(cluster: ClusterID, site: SiteID, role: NodeRole) async throws {
         try require { .node(cluster: cluster, site: site, node: $0, role: role) }
-        guard !stored.identity.issuer.isEmpty else { throw refusal("has joined its cluster, and is not the first node") }
+        guard !stored.identity.issuer.isEmpty else {
+            throw refusal("has joined its cluster, and is not the first node")
+        }
         try await update(adding: [])
     }
 

@@ -11,6 +11,9 @@ struct ClusterOverSSH: Scenario {
     func run(_ run: ScenarioRun) async throws {
         let checks = ["python3", "-B", "integration/scenarios/python/hosts/over_ssh.py"]
         let words = checks + [run.programs, run.folder, "\(run.options.seed)"]
-        try await run.runChecks(ProgramCommand("integration/harness/python/with-harness", words), within: .seconds(1200))
+        try await run.runChecks(
+            ProgramCommand("integration/harness/python/with-harness", words),
+            within: .seconds(1200)
+        )
     }
 }

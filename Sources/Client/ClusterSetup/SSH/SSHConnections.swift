@@ -107,7 +107,7 @@ final class SSHConnections: Sendable {
     }
 
     /// Removes the sockets; each connection ends by itself once it has been idle.
-    func close() {
+    func close() async {
         guard let folder = state.withLock({ exchange(&$0, with: State()).folder }) else { return }
         bestEffort("remove the sockets of ssh") { try FileSystem.removeAll(folder) }
     }

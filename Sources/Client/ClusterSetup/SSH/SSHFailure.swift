@@ -32,7 +32,10 @@ struct SSHFailure: Error, Equatable {
             let lost = "the connection to \(place) was lost; run the command again"
             self.init(.failed, exit == Self.ownStatus ? lost : said.isEmpty ? "a step has ended with \(exit)" : said)
         } else if exit != Self.ownStatus {
-            self.init(.refused, "cannot run bash as root on \(place) (\(said)); log in as root, or allow sudo without a password")
+            self.init(
+                .refused,
+                "cannot run bash as root on \(place) (\(said)); log in as root, or allow sudo without a password"
+            )
         } else if printed.contains("Host key verification failed") {
             self.init(.refused, Self.hostKeyAdvice(printed, host, byHand: byHand))
         } else if printed.contains("Permission denied (") {
@@ -48,7 +51,8 @@ struct SSHFailure: Error, Equatable {
 
     private static func hostKeyAdvice(_ printed: String, _ host: Host, byHand: String) -> String {
         guard host.hostKeys.isEmpty else {
-            return "\(host.ssh) does not have the expected host key, so it may be another machine; nothing was sent to it"
+            return
+                "\(host.ssh) does not have the expected host key, so it may be another machine; nothing was sent to it"
         }
         guard !printed.contains("HAS CHANGED") else {
             return "the host key of \(host.ssh) has changed, so it may be another machine; if it was reinstalled, "

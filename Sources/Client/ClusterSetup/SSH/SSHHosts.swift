@@ -121,7 +121,7 @@ package final class SSHHosts: Hosts {
 
     package func remove(from host: Host) async throws(SetupFailure) { try await run("remove", on: host) }
 
-    package func close() async { connections.close() }
+    package func close() async { await connections.close() }
 
     // MARK: Steps
 
