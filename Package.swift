@@ -294,7 +294,7 @@ let layers: [[Target]] = [
             module(
                 "ClusterSetup",
                 [
-                    "ClusterFile", "Waiting", "LinuxSystem", "Digests", "YAML", "HTTPClient", "Providers", "TLS",
+                    "ClusterFile", "Waiting", "LinuxSystem", "Digests", "HTTPClient", "Providers", "TLS",
                     "ControlMessages", protobuf,
                 ]
             ),
@@ -399,7 +399,7 @@ let layers: [[Target]] = [
         tests("SubsystemsTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["Ignore"]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
         tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["StoredSchema.txt"]),
-        tests("ClusterSetupTests", ["ClusterSetup", protobuf]),
+        tests("ClusterSetupTests", ["YAML", "ClusterSetup", protobuf]),
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),
         tests(
             "GodwitTests",

@@ -175,7 +175,7 @@ struct OperationTests {
         machine.power = "on"
         world.state.withLock { [machine] in $0.answers.scaling.machines = [machine] }
         try await run { try await $0.suspend(isForced: false) }
-        #expect(!world.machines.values.contains(where: \.isAgentRunning))
+        #expect(!world.machines.values.contains { $0.isAgentRunning })
         try await run { try await $0.resume() }
         expectOrder([
             "godwit job checkpoint train", "godwit queue reserve", "godwit scale pause", "godwit scale stop large-1",
@@ -191,14 +191,14 @@ struct OperationTests {
         #expect(await failure { try await $0.suspend(isForced: false) }.contains("ada/gpu: CRIU cannot dump it"))
         #expect(world.log == [])
         try await run { try await $0.suspend(isForced: true) }
-        #expect(!world.machines.values.contains(where: \.isAgentRunning))
+        #expect(!world.machines.values.contains { $0.isAgentRunning })
     }
 
     @Test func `No machine stops under a job that keeps running`() async throws {
         try await create()
         addJob("stubborn")
         #expect(await failure { try await $0.suspend(isForced: true) }.contains("still running: ada/stubborn"))
-        #expect(world.machines.values.allSatisfy(\.isAgentRunning))
+        #expect(world.machines.values.allSatisfy { $0.isAgentRunning })
     }
 
     @Test(arguments: 0..<7) func `A killed suspend can be repeated or undone`(survived: Int) async throws {

@@ -35,6 +35,7 @@ extension ClusterFile {
         package var hostKey: String?
         /// The `HOST[:PORT]` at which users and other sites reach the agent, if not at the host of `ssh`.
         package var address: String?
+        /// The labels to set; the node keeps any others.
         package var labels: [String: String] = [:]
         /// Values for the agent's configuration by `section.key`, including those for all nodes.
         package var settings: [String: String] = [:]
@@ -49,17 +50,23 @@ extension ClusterFile {
 
     /// A class of machines that the cluster starts and stops by itself.
     package struct MachineClass: Sendable, Equatable {
+        /// A DNS label, after which its machines are named.
         package var name: String
         package var site: SiteID
         package var role = NodeRole.worker
         /// The provider's options, including those of the site.
         package var options: [String: String] = [:]
+        /// All labels of its machines.
         package var labels: [String: String] = [:]
+        /// The number of machines that always run.
         package var minimum = 0
+        /// The most machines at once, which is at least the minimum.
         package var maximum = 0
         /// The price of one machine for an hour.
         package var price: Double?
+        /// The most that the class may cost in a day.
         package var dayBudget: Double?
+        /// The most that it may cost in a month.
         package var monthBudget: Double?
         /// The options of `godwit scale set` for all keys but `name`, `role`, `options` and `labels`.
         package var arguments: [String] = []
@@ -68,9 +75,11 @@ extension ClusterFile {
 
 /// A machine as `ssh` reaches it; no part begins with `-` or has a character that a shell interprets.
 package struct SSHDestination: Sendable, Hashable, CustomStringConvertible {
+    /// Nil leaves the user to the defaults.
     package var user: String?
     /// A name, an alias from ssh's configuration, or an address without brackets.
     package var host: String
+    /// Nil leaves the port to the defaults.
     package var port: Int?
 
     package init(user: String? = nil, host: String, port: Int? = nil) {

@@ -3,6 +3,7 @@ package import ClusterModel
 extension ClusterFile {
     /// An OpenID Connect provider, and who may log in through it.
     package struct Login: Sendable, Equatable {
+        /// A DNS label, which ends the names of the provider's users.
         package var name: String
         /// The options of `godwit access login set`.
         package var arguments: [String] = []
@@ -36,7 +37,9 @@ extension ClusterFile {
             case exported(by: NodeID, to: SiteID)
         }
 
+        /// A DNS label.
         package var name: String
+        /// An absolute path on the nodes, of letters, digits and `._-/`.
         package var path: String
         package var place: Place
         /// Whether users get their home here.
@@ -47,6 +50,7 @@ extension ClusterFile {
 
     /// A group of users with a share and quotas.
     package struct Account: Sendable, Equatable {
+        /// A DNS label.
         package var name: String
         /// All members, or nil to leave them as they are.
         package var members: [String]?

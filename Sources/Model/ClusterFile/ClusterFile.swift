@@ -14,7 +14,9 @@ package struct ClusterFile: Sendable, Equatable {
 
     /// How `ssh` is called; what is nil is left to its own configuration.
     package struct SSH: Sendable, Equatable {
+        /// The user for nodes that name none.
         package var user: String?
+        /// The port for nodes that name none.
         package var port: Int?
         /// The file of a private key.
         package var key: String?
@@ -47,6 +49,7 @@ package struct ClusterFile: Sendable, Equatable {
         /// The port to listen on: at the loopback without a certificate, and otherwise at all addresses.
         package var port: Int
         package var certificate: Certificate
+        /// The domain below which work spaces get their host names.
         package var workspaceDomain: String?
     }
 

@@ -103,6 +103,7 @@ package struct HostFacts: Sendable, Equatable {
     package var hasPackage = false
     /// Nil until `godwitd init` or `godwitd join` has written both certificate and configuration.
     package var identity: Identity?
+    /// Whether the agent runs, with or without contact to a leader.
     package var isAgentRunning = false
 
     package init() {}
