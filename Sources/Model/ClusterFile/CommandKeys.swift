@@ -36,6 +36,7 @@ struct CommandKey: Sendable {
         Self("idle", .duration, isRemovable: true), Self("suspend", .flag), Self("boot", .duration),
         Self("bootLimit", .duration, isRemovable: true), Self("price", .number),
         Self("dayBudget", .number, isRemovable: true), Self("monthBudget", .number, isRemovable: true),
+        Self("external", .flag),
     ]
 
     /// The keys for `godwit account set`.
