@@ -202,12 +202,12 @@ package struct PlacementCandidate: Sendable {
         PlatformMismatch.first(from: platform, to: node.platform, isStrict: isMigrating)
     }
 
-    /// The account that the job is charged to, if its submitter is known.
-    var account: AccountID? { specification.scheduling.account ?? submitter.map { AccountID(rawValue: $0.rawValue) } }
+    /// The account that the job is charged to.
+    var account: AccountID { specification.scheduling.account ?? AccountID(rawValue: submitter?.rawValue ?? "") }
 
     /// Why the agreements of the job's account keep it from a site, or nil.
     func agreementBlocker(at site: SiteID, _ agreements: SiteUsage?) -> UnschedulableReason? {
-        guard let agreements, let account else { return nil }
+        guard let agreements else { return nil }
         return switch agreements.denial(of: id, in: account, siteCharge, at: site) {
         case .otherSites(let sites): .accountSites(account, sites)
         case .limit(let limit): .siteLimit(account, site, limit: limit)

@@ -76,10 +76,6 @@ extension NodeView {
 }
 
 extension PlacementCandidate {
-    fileprivate var account: AccountID {
-        specification.scheduling.account ?? AccountID(rawValue: submitter?.rawValue ?? "")
-    }
-
     func claims(on ids: [String]) -> [GPUClaim] {
         ids.map { GPUClaim(device: $0, share: gpuRequest?.share, account: account) }
     }

@@ -83,7 +83,7 @@ struct DeadlineProvisioner {
     }
 
     private mutating func charge(_ job: PlacementCandidate, at site: SiteID) {
-        if let account = job.account { agreements?.add(job.id, of: account, job.siteCharge, at: site) }
+        agreements?.add(job.id, of: job.account, job.siteCharge, at: site)
     }
 
     /// Seconds until a job would finish on the best existing node, or nil if none can take it.
@@ -126,7 +126,7 @@ struct DeadlineProvisioner {
     ///
     /// New ones are in the order of the account's preference for their sites, and then of price.
     private func candidates(for job: PlacementCandidate) -> [Int] {
-        let account = job.account.map(inventory.state.shares.effectiveSettings)
+        let account = inventory.state.shares.effectiveSettings(of: job.account)
         let fleet = inventory.fleet
         let now = inventory.now.seconds
         var tried: Set<[Int]> = []
@@ -153,7 +153,7 @@ struct DeadlineProvisioner {
         func rank(_ number: Int) -> (Int, Int, Double, Double, Int) {
             let classIndex = fleet.machines[number].classIndex
             guard isNew(number) else { return (0, 0, 0, secondsUntilReady(for: number), number) }
-            let preference = account?.preference(for: inventory.classes[classIndex].site) ?? 0
+            let preference = account.preference(for: inventory.classes[classIndex].site)
             return (
                 fleet.isBackingOff(classIndex, now: now) ? 2 : 1, -preference, fleet.classes[classIndex].price,
                 secondsUntilReady(for: number),
