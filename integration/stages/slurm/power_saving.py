@@ -7,6 +7,7 @@ import argparse
 import json
 import os
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -114,6 +115,7 @@ class Site:
             SlurmctldPidFile={folder}/slurmctld.pid
             SlurmdPidFile={folder}/slurmd-%n.pid
             MinJobAge=3600
+            SlurmdTimeout=30
             ProctrackType=proctrack/linuxproc
             TaskPlugin=task/none
             MpiDefault=none
@@ -132,6 +134,8 @@ class Site:
             NodeName=batch-[1-3] State=CLOUD CPUs=1
             PartitionName=cloud Nodes=ALL Default=YES
             """)
+        # No cgroups are used, but with version 2 slurmd would ask systemd for one.
+        (folder / "cgroup.conf").write_text("CgroupPlugin=cgroup/v1\n")
         key = folder / "munge.key"
         key.touch(0o600)
         key.write_bytes(os.urandom(256))
@@ -197,11 +201,14 @@ def burst(site: Site) -> None:
     job = site.submit("pair", "until [ -e pair.go ]; do sleep 0.2; done", "--nodes=2")
     eventually("the job on two nodes", lambda: len(site.output("pair")) == 2, seconds=120)
     expect_equal("the job's nodes", sorted(site.output("pair")), ["batch-1", "batch-2"])
-    eventually("the agent of a machine", lambda: site.godwit("node show batch-1"))
-    stray = {"name": "stray", "image": "none", "constraints": {"node": "batch-1"}}
-    site.godwit("job submit -", input=json.dumps(stray))
-    eventually("the refusal", lambda: "another scheduler" in " ".join(site.godwit("job explain stray").split()))
-    site.godwit("job cancel stray")
+    stray = json.dumps({"name": "stray", "image": "none", "command": ["true"], "constraints": {"node": "batch-1"}})
+
+    def is_kept_off() -> bool:
+        said = site.run("sh", "-c", "godwit job plan - 2>&1 || true", input=stray)
+        expect("another scheduler" in " ".join(said.split()), said)
+        return True
+
+    eventually("the refusal of a job of Godwit", is_kept_off)
     (site.folder / "work/pair.go").touch()
     site.await_end(job)
     site.await_rest()
@@ -262,7 +269,21 @@ def lost_call(site: Site) -> None:
     site.await_rest()
 
 
-CHECKS = {check.__name__: check for check in (burst, spent_budget, failed_start, lost_call)}
+def dead_node(site: Site) -> None:
+    """A node whose slurmd has died is powered down, and comes back with a new machine for its requeued job."""
+    job = site.submit("victim", "until [ -e victim.go ]; do sleep 0.2; done", "--nodelist=batch-1")
+    eventually("the job", lambda: site.output("victim"), seconds=120)
+    os.kill(int((site.folder / "slurmd-batch-1.pid").read_text()), signal.SIGKILL)
+    eventually("the end of its machine", lambda: not site.machines(), seconds=180, pause=1)
+    (site.folder / "work/victim.go").touch()
+    eventually("the requeued job", lambda: site.job_state(job) == "PENDING", seconds=60, pause=1)
+    site.run("scontrol", "update", f"JobId={job}", "StartTime=now")
+    site.await_end(job)
+    expect_equal("the runs of the job", site.output("victim"), ["batch-1", "batch-1"])
+    site.await_rest()
+
+
+CHECKS = {check.__name__: check for check in (burst, spent_budget, failed_start, lost_call, dead_node)}
 
 
 def check_all(names: list[str], programs: Path, folder: Path) -> int:
@@ -275,7 +296,8 @@ def check_all(names: list[str], programs: Path, folder: Path) -> int:
             CHECKS[name](site)
             print(f"passed  {name} in {time.monotonic() - began:.0f} s", flush=True)
     except Failure as failure:
-        print(f"FAILED  {name}: {failure}", site.run("sinfo", "-N", "-o", "%N %T %E"), site.godwit("scale explain"), sep="\n")
+        print(f"FAILED  {name}: {failure}")
+        print(site.run("sinfo", "-N", "-o", "%N %T %E"), site.godwit("scale explain"), sep="")
         return 1
     finally:
         # The provider's machines have cgroups and folders that outlast the namespaces.
