@@ -131,6 +131,32 @@ struct AgreementTests {
         }
     }
 
+    @Test(arguments: 0..<10 as Range<UInt64>)
+    mutating func `Random jobs never exceed a limit, and all get their turn`(seed: UInt64) {
+        var random = SeededGenerator(seed: seed)
+        let limits: [SiteID: Double] = [Self.north: 3, Self.south: 5]
+        agree(SiteAgreement(site: Self.north, preference: 1, vcpus: 3), SiteAgreement(site: Self.south, vcpus: 5))
+        for number in 1...15 { submit(number...number, cpus: VCPUCount(Double(Int.random(in: 1...4, using: &random)))) }
+        var scheduler = Scheduler()
+        for step in 1...15 {
+            let time = Bench.at(Double(step))
+            scheduler.sync(to: bench.state, now: time)
+            for command in scheduler.plan() { bench.apply(command) }
+            let placed = (1...15).compactMap { bench.state.job(Bench.id($0)) }.filter {
+                !$0.state.isFinal && $0.assignedNode != nil
+            }
+            for (site, limit) in limits {
+                let local = placed.filter { $0.assignedNode.flatMap(bench.state.node)?.site == site }
+                #expect(local.map(\.demand.vcpus).reduce(0, +) <= limit)
+            }
+            guard let job = placed.randomElement(using: &random) else {
+                Issue.record("nothing runs in step \(step)")
+                return
+            }
+            bench.apply(.job(.requestCancel(job: job.id, grace: nil, by: Bench.user, time: time)))
+        }
+    }
+
     /// Class `a` is cheap and at north, and class `b` is expensive and at south.
     private func cloud(_ sites: SiteAgreement...) -> Cloud {
         var cloud = Cloud()

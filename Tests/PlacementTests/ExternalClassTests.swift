@@ -17,7 +17,9 @@ struct ExternalClassTests {
         cloud.ask(.holdMachines(names, isHeld: isHeld, by: Bench.user, time: cloud.time))
     }
 
-    @Test mutating func `A machine runs from its hold to its release, also under a new leader, and takes no job`() throws {
+    @Test mutating func `A machine runs from its hold to its release, also under a new leader, and takes no job`()
+        throws
+    {
         let job = cloud.submit()
         cloud.run(60, "")
         hold(Self.second)

@@ -73,7 +73,8 @@ struct DatasetReplicaTests {
         try apply(change(.release(version: 1)))
         let stranger = UserID(rawValue: "eve")
         for command in [
-            change(.copy(version: 1, site: south), by: stranger), change(.copy(version: 1, site: SiteID(rawValue: "x"))),
+            change(.copy(version: 1, site: south), by: stranger),
+            change(.copy(version: 1, site: SiteID(rawValue: "x"))),
             change(.removeCopy(version: nil, site: south)),
         ] {
             let refusal = state.apply(command).refusal
