@@ -41,7 +41,8 @@ struct SSHTests {
     @Test func aScriptThatIsCutOffDoesNothing() async throws {
         let bytes = RemoteScript(command: "echo first second").bytes
         for missing in [2, 8, 15] {
-            #expect(RemoteScript.output(in: try await bash(bytes.dropLast(missing)).output) == "")
+            let result = try await bash(Array(bytes.dropLast(missing)))
+            #expect(RemoteScript.output(in: result.output) == "")
         }
     }
 
@@ -80,9 +81,9 @@ struct SSHTests {
         (255, true, "", "failed", "was lost"),
         (1, true, "Host key verification failed.\n\u{1B}[2J", "failed", "failed. "),
     ])
-    func onlyAScriptThatHasNotBegunIsRepeated(code: Int32, hasBegun: Bool, printed: String, kind: String, says: String)
+    func onlyAScriptThatHasNotBegunIsRepeated(code: Int, hasBegun: Bool, printed: String, kind: String, says: String)
     {
-        let failure = SSHFailure(exit: .exited(code: code), hasBegun: hasBegun, printed: printed, host: host())
+        let failure = SSHFailure(exit: .exited(code: Int32(code)), hasBegun: hasBegun, printed: printed, host: host())
         #expect("\(failure.kind)" == kind)
         #expect(failure.text.contains(says))
         #expect(!failure.text.contains("\u{1B}"))
@@ -106,7 +107,8 @@ struct SSHTests {
     }
 
     @Test func aDamagedIdentityIsNotTakenForAFreshMachine() throws {
-        #expect(try HostFacts(report: "") { $0 != nil } == HostFacts())
+        let fresh = try HostFacts(report: "") { $0 != nil }
+        #expect(fresh == HostFacts())
         #expect(throws: SetupFailure.self) { try HostFacts(report: "identity yes\n") { _ in true } }
     }
 }

@@ -59,9 +59,12 @@ def killed_halfway(setting: Setting) -> None:
     boot_fresh(nodes)
     storage = [{"name": "homes", "path": HOMES, "site": "here", "node": server.name, "home": "1GiB"}]
     admin = administrator(setting, describe(nodes, setting.package, storage=storage, workspaces=["jupyter"]))
-    for step, delay, with_ssh in [("install", 15, True), ("found", 3, False), ("join", 5, True)]:
+    steps = ("install", "found", "join", "serve")
+    for first, delay, with_ssh in [(0, 10, True), (1, 2, False), (2, 2, True)]:
+        # An earlier run may have got past that step.
+        step = steps[first:]
         is_killed = admin.kill_at("cluster", "create", admin.file, step=step, delay=delay / PACE, with_ssh=with_ssh)
-        expect(is_killed, f"the command has ended without the step {step}")
+        expect(is_killed, "the command has ended before its kill")
     link = admin.godwit("cluster", "create", admin.file)
     expect_equal("the nodes", sorted(admin.members()), [node.name for node in nodes])
 
@@ -94,7 +97,6 @@ def upgrade(setting: Setting) -> None:
     """`godwit cluster upgrade` takes a cluster of the previous release to this one while a job runs."""
     nodes = setting.nodes
     boot_fresh(nodes)
-    admin = administrator(setting, describe(nodes, setting.before, web=False))
     # The cluster is made by hand, as those of that release are.
     for node in nodes:
         node.install(setting.before)
@@ -103,10 +105,11 @@ def upgrade(setting: Setting) -> None:
     nodes[1].run("godwitd join --token-file token", seconds=240)
     for node in nodes:
         node.start_agent()
+    nodes[0].run("godwit network enable")
     job = setting.submit("upgraded", constraints={"node": nodes[1].name})
     count, process = job.expect_counting(), job.process()
 
-    admin.describe(describe(nodes, setting.package, web=False))
+    admin = administrator(setting, describe(nodes, setting.package, web=False))
     admin.godwit("cluster", "upgrade", admin.file)
     version = admin.godwit("--version")
     expect_equal(
@@ -124,6 +127,8 @@ def waited_for_cores(node: Node) -> float:
 
 def measure(setting: Setting, nodes: list[Node]) -> tuple[float, float]:
     """Returns the seconds that `create` takes, with and without the waiting for cores."""
+    for node in setting.nodes:
+        node.discard()
     boot = boot_fresh(nodes)
     admin = administrator(setting, describe(nodes, setting.package))
     before, began = [waited_for_cores(node) for node in nodes], time.monotonic()

@@ -26,7 +26,6 @@ package final class SSHHosts: Hosts {
         let report = try await connections.run(
             script("inspect", isBooting ? ["booting=yes"] : []),
             on: host,
-            timeout: .seconds(isBooting ? 720 : 180),
             waiting: .seconds(isBooting ? 600 : 0)
         )
         let digest = await package?.digest()

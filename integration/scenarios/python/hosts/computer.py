@@ -62,8 +62,8 @@ class Computer:
         members = json.loads(self.godwit("cluster", "members", "--output", "json"))["members"]
         return {member["node"]: member["site"] for member in members if member["state"] == "active"}
 
-    def kill_at(self, *words: object, step: str, delay: float, with_ssh: bool) -> bool:
-        """Kills a command so long after a step has begun, and returns False if it ends without that step."""
+    def kill_at(self, *words: object, step: str | tuple[str, ...], delay: float, with_ssh: bool) -> bool:
+        """Kills a command so long after one of these steps has begun, and returns False if it has ended by then."""
         limited = ["timeout", "--foreground", str(self.seconds), *self._command(words)]
         pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE}
         with subprocess.Popen(limited, env=self.environment, text=True, **pipes) as process:

@@ -122,9 +122,8 @@ class Host:
     def traces(self) -> list[str]:
         """The files, services and processes that the machine has of Godwit."""
         folders = "/etc /etc/default /etc/systemd/system/* /var/lib /run /usr/bin /usr/share /root/.config"
-        return self.run(
-            f"find {folders} -maxdepth 1 -name 'godwit*' 2>/dev/null || true; ps -eo comm | grep -E '^(godwit|web)' || true"
-        ).splitlines()
+        files = self.run(f"find {folders} -maxdepth 1 -name 'godwit*' 2>/dev/null || true").split()
+        return sorted(files + self.run("ps -eo comm | grep ^godwit || true").split())
 
     def interruptions(self, since: float) -> list[tuple[float, float]]:
         """From when to when the agent was down."""

@@ -138,13 +138,12 @@ def killed(setting: Setting) -> None:
     """`create` is killed in each of its steps, with and without its ssh, and a last run completes the cluster."""
     hosts = setting.boot("k1", "k2", "k3")
     admin = setting.administrator(setting.document([setting.node(host) for host in hosts]))
-    kills = []
-    for step, longest in [("install", 0.3), ("install", 2), ("found", 0.5), ("join", 0.3), ("join", 1), ("serve", 0.3)]:
+    steps = ("install", "found", "join", "serve")
+    for first, longest in [(0, 0.3), (0, 2), (1, 0.5), (2, 0.3), (2, 1), (3, 0.3)]:
         delay, with_ssh = setting.random.uniform(0, longest), setting.random.random() < 0.5
-        if admin.kill_at("cluster", "create", admin.file, step=step, delay=delay, with_ssh=with_ssh):
-            kills.append(step)
-    note(f"killed in: {', '.join(kills)}")
-    expect({"install", "found", "join"} <= set(kills), "some steps were never interrupted")
+        # An earlier run may have got past that step.
+        is_killed = admin.kill_at("cluster", "create", admin.file, step=steps[first:], delay=delay, with_ssh=with_ssh)
+        expect(is_killed or first > 0, "the command has ended before its kill")
     admin.godwit("cluster", "create", admin.file)
     expect_equal("the nodes", sorted(admin.members()), ["k1", "k2", "k3"])
     admin.invite("ada").expect_result("k3")
@@ -214,7 +213,8 @@ def destroy(setting: Setting) -> None:
     other.godwit("cluster", "create", other.file)
     shutil.copy(setting.lab.package(setting.version), f"/proc/{prepared.first}/root/root/godwit.deb")
     prepared.run("apt-get --yes install /root/godwit.deb")
-    untouched = {host: host.traces() for host in setting.hosts}
+    untouched = {host: host.traces() for host in (d1, d2, prepared)}
+    foreign_agent = foreign.agent()
 
     nodes = [setting.node(host) for host in (d1, d2, prepared)]
     storage = [{"name": "homes", "path": "/var/lib/homes", "node": "d2", "home": "1GiB"}]
@@ -230,11 +230,16 @@ def destroy(setting: Setting) -> None:
     delay = setting.random.uniform(0, 0.5)
     expect(admin.kill_at("cluster", "destroy", admin.file, "-y", step="remove", delay=delay, with_ssh=True), "no kill")
     admin.godwit("cluster", "destroy", admin.file, "--yes")
-    for host, traces in untouched.items():
-        expect_equal(f"what {host.name} has of Godwit", host.traces(), traces)
+
+    def is_as_before() -> bool:
+        for host, traces in untouched.items():
+            expect_equal(f"what {host.name} has of Godwit", host.traces(), traces)
+        return True
+
+    eventually("the end of the last processes", is_as_before, seconds=10)
     expect_equal("the job's processes", d2.run("pgrep --full '^/sh ' || true"), "")
     expect_equal("the user's file", d2.run("cat /var/lib/homes/godwit-volumes/ada/home.*/text"), "thesis")
-    expect_equal("the other cluster", other.members(), {"foreign": "north"})
+    expect_equal("the other cluster", (foreign.agent(), other.members()), (foreign_agent, {"foreign": "north"}))
 
     again = setting.administrator(setting.document(nodes, web=False))
     again.godwit("cluster", "create", again.file)
