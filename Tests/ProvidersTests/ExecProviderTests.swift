@@ -96,6 +96,36 @@ final class ExecProviderTests: Sendable {
         #expect(found == [ProviderMachine(machineIdentity("a"), .stopping), ProviderMachine(bare, .suspended)])
     }
 
+    @Test func aFailedMachineMayHaveAReason() async throws {
+        let found = try await provider("echo a failed 0123456789abcdef no host is free").list(of: "test")
+        #expect(found == [ProviderMachine(machineIdentity("a"), .failed("no host is free"))])
+    }
+
+    @Test func oneProgramServesEveryActionWithTheSettings() async throws {
+        let path = try bench.script("program", "echo $MACHINE_ACTION $MACHINE_SETTING_RESOURCE_GROUP >>$bench/calls")
+        func read(_ settings: [(String, String)]) throws(DocumentProblems) -> any Provider {
+            let place = SourcePosition(line: 1, column: 1)
+            func text(_ text: String) -> DocumentNode {
+                DocumentNode(content: .scalar(text: text, isQuoted: true), position: place)
+            }
+            func mapping(_ pairs: [(String, DocumentNode)]) -> DocumentNode {
+                let entries = pairs.map { (key: DocumentKey(text: $0.0, position: place), value: $0.1) }
+                return DocumentNode(content: .mapping(entries), position: place)
+            }
+            let values = mapping(settings.map { ($0.0, text($0.1)) })
+            let document = mapping([("kind", text("exec")), ("program", text(path)), ("settings", values)])
+            return try ProviderKind.provider(from: document, folder: bench.folder, environment: [:])
+        }
+        let provider = try #require(try read([("resourceGroup", "lab")]) as? any CloudProvider)
+        try await provider.start(machineIdentity("a"), launch)
+        try await provider.destroy(machineIdentity("a"))
+        _ = try await provider.list(of: "test")
+        _ = try await provider.resources(of: "test")
+        #expect(bench.lines("calls") == ["start lab", "destroy lab", "list lab", "resources lab"])
+        #expect(throws: DocumentProblems.self) { try read([("caFile", "a"), ("ca-file", "b")]) }
+        #expect(throws: DocumentProblems.self) { try read([("zone", "a\0b")]) }
+    }
+
     @Test(arguments: ["b", "b up", "b running 12", "../b running", "b running 0123456789abcdef c", "a failed"])
     func aBadLineIsNamed(line: String) async throws {
         let provider = try await provider("echo a running; echo; echo '\(line)'")

@@ -87,8 +87,8 @@ struct ExecCall {
         }
     }
 
-    /// Converts an option's key to a variable name: `diskSize` and `disk-size` become `DISK_SIZE`.
-    private static func variable(of key: String) -> String {
+    /// Converts the key of an option or setting to a variable name: `diskSize` and `disk-size` become `DISK_SIZE`.
+    static func variable(of key: String) -> String {
         var name = ""
         var followsLowercase = false
         for character in key {

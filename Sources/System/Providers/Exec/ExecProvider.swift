@@ -8,7 +8,7 @@ internal import LinuxSystem
 /// therefore be idempotent and check machine tokens, as ``Provider`` requires.
 package struct ExecProvider: Provider {
     /// The allowed keys of the provider's configuration file.
-    package static let keys = ["kind", "start", "stop", "list", "cloud", "timeout", "folder"]
+    package static let keys = ["kind", "program", "start", "stop", "list", "cloud", "settings", "timeout", "folder"]
     /// The exit status that says "refused, nothing was done": EX_UNAVAILABLE of sysexits(3).
     package static let refusalStatus: Int32 = 69
     /// The limit on concurrent programs; waiting for a slot does not count towards the timeout.
@@ -26,11 +26,14 @@ package struct ExecProvider: Provider {
     private let slots = AsyncSemaphore(limit: programLimit)
 
     /// Creates the provider from absolute paths, without accessing them.
+    ///
+    /// Every program gets each of `settings` as an environment variable.
     package init(
         start: String,
         stop: String,
         list: String? = nil,
         cloud: String? = nil,
+        settings: [String: String] = [:],
         timeout: Duration = defaultTimeout,
         folder: String,
         environment: [String] = ProcessRunner.environment
@@ -41,7 +44,9 @@ package struct ExecProvider: Provider {
         cloudProgram = cloud
         self.timeout = timeout
         self.folder = folder
-        self.environment = Programs.environment(from: environment)
+        self.environment =
+            Programs.environment(from: environment)
+            + settings.map { "MACHINE_SETTING_\(ExecCall.variable(of: $0.key))=\($0.value)" }.sorted()
     }
 
     /// Reads settings whose keys were checked against ``keys``; returns nil after reporting a problem to `reader`.
@@ -49,17 +54,50 @@ package struct ExecProvider: Provider {
     /// Without `defaultFolder` the settings must contain `folder`.
     package init?(_ settings: DocumentMapping, reader: inout DocumentReader, defaultFolder: String? = nil) {
         let problemCount = reader.problems.count
-        let start = reader.program("start", of: settings, example: "/usr/local/sbin/start-machine")
-        let stop = reader.program("stop", of: settings, example: "/usr/local/sbin/stop-machine")
-        let list = reader.program("list", of: settings)
-        let cloud = reader.program("cloud", of: settings)
+        let program = reader.program("program", of: settings)
+        func example(of key: String) -> String? { settings["program"] == nil ? "/usr/local/sbin/\(key)-machine" : nil }
+        let start = reader.program("start", of: settings, example: example(of: "start")) ?? program
+        let stop = reader.program("stop", of: settings, example: example(of: "stop")) ?? program
+        let list = reader.program("list", of: settings) ?? program
+        let cloud = reader.program("cloud", of: settings) ?? program
+        let values = settings["settings"].map { Self.values($0, path: settings.path("settings"), reader: &reader) }
         let timeout = settings["timeout"].flatMap {
             reader.duration($0, path: settings.path("timeout"), in: .seconds(1) ... .seconds(3600))
         }
-        let example = defaultFolder == nil ? "/var/lib/godwit-exec" : nil
-        let folder = reader.absolutePath("folder", of: settings, example: example) ?? defaultFolder
+        let folderExample = defaultFolder == nil ? "/var/lib/godwit-exec" : nil
+        let folder = reader.absolutePath("folder", of: settings, example: folderExample) ?? defaultFolder
         guard let start, let stop, let folder, reader.problems.count == problemCount else { return nil }
-        self.init(start: start, stop: stop, list: list, cloud: cloud, timeout: timeout ?? Self.defaultTimeout, folder: folder)
+        self.init(
+            start: start,
+            stop: stop,
+            list: list,
+            cloud: cloud,
+            settings: values ?? [:],
+            timeout: timeout ?? Self.defaultTimeout,
+            folder: folder
+        )
+    }
+
+    /// Reads the mapping `settings`, whose keys the programs define.
+    private static func values(_ node: DocumentNode, path: String, reader: inout DocumentReader) -> [String: String] {
+        guard case .mapping(let pairs) = node.content else {
+            reader.report(node.position, path, "expected a mapping such as {zone: a}, found \(node.kindText)")
+            return [:]
+        }
+        var values: [String: String] = [:]
+        var variables: Set<String> = []
+        for (key, value) in pairs where !value.isNull {
+            let keyPath = "\(path).\(printable(key.text))"
+            let variable = ExecCall.variable(of: key.text)
+            guard let text = reader.text(value, path: keyPath) else { continue }
+            if !variables.insert(variable).inserted {
+                reader.report(key.position, keyPath, "two settings would be MACHINE_SETTING_\(variable); rename one")
+            } else if text.unicodeScalars.contains(where: \.isControl) {
+                reader.report(value.position, keyPath, "has a control character; write it on one line")
+            }
+            values[key.text] = text
+        }
+        return values
     }
 
     package var canList: Bool { listProgram != nil }
@@ -148,12 +186,15 @@ package struct ExecProvider: Provider {
             func parseError(_ remedy: String) -> ProviderError {
                 ProviderError(.uncertain, "line \(index + 1) of \(program), '\(printable(String(line)))': \(remedy)")
             }
-            guard (2...3).contains(fields.count) else { throw parseError("print NAME CONDITION [TOKEN]") }
+            guard fields.count >= 2, fields.count <= 3 || fields[1] == "failed" else {
+                throw parseError("print NAME CONDITION [TOKEN]")
+            }
             guard MachineIdentity.isName(fields[0]) else { throw parseError("a name has only letters, digits and -") }
-            guard let condition = conditions[fields[1]] else {
+            guard var condition = conditions[fields[1]] else {
                 throw parseError("the condition is running, stopping, suspended or failed")
             }
-            let token = fields.count == 3 ? fields[2] : ""
+            if fields.count > 3 { condition = .failed(printable(fields[3...].joined(separator: " "))) }
+            let token = fields.count >= 3 ? fields[2] : ""
             guard token.isEmpty || (token.utf8.count == 16 && token.allSatisfy(\.isHexDigit)) else {
                 throw parseError("print the 16 digits of MACHINE_TOKEN, or no token")
             }
