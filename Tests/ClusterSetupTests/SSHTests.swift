@@ -81,8 +81,7 @@ struct SSHTests {
         (255, true, "", "failed", "was lost"),
         (1, true, "Host key verification failed.\n\u{1B}[2J", "failed", "failed. "),
     ])
-    func onlyAScriptThatHasNotBegunIsRepeated(code: Int, hasBegun: Bool, printed: String, kind: String, says: String)
-    {
+    func onlyAScriptThatHasNotBegunIsRepeated(code: Int, hasBegun: Bool, printed: String, kind: String, says: String) {
         let failure = SSHFailure(exit: .exited(code: Int32(code)), hasBegun: hasBegun, printed: printed, host: host())
         #expect("\(failure.kind)" == kind)
         #expect(failure.text.contains(says))
