@@ -52,7 +52,7 @@ final class ExampleTests: Sendable {
             """#
         )
         let provider = try await provider("libvirt")
-        try await Conformance(provider: provider, launch: launch).run()
+        try await testContract(provider, launch)
         #expect(
             try await failure { try await provider.start(machineIdentity("a"), LaunchParameters(className: "b")) }.kind
                 == .refused

@@ -56,7 +56,7 @@ struct LocalProviderTests {
     private func address(_ number: UInt32) -> IPv4Address { IPv4Address(rawValue: subnet.address.rawValue + number) }
 
     @Test func itConforms() async throws {
-        try await trying { _, provider in try await Conformance(provider: provider(), launch: launch).run() }
+        try await trying { _, provider in try await testContract(provider(), launch) }
     }
 
     @Test func eachAddressIsGivenOnce() async throws {

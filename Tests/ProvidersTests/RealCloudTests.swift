@@ -52,7 +52,13 @@ struct RealCloudTests {
         return OpenStackProvider(configuration)
     }
 
-    @Test func ec2Conforms() async throws { try await Conformance(provider: try ec2(), launch: instance).run() }
+    @Test func ec2Conforms() async throws {
+        try await testContract(ec2 { $0.credentials = .file("\(folder)/ec2-site-credentials") }, instance)
+    }
+
+    @Test func ec2ScalesWithSixPermissions() async throws {
+        try await testContract(ec2(), instance, isMachinesOnly: true)
+    }
 
     @Test mutating func ec2ListsSpotMachinesOverSeveralPages() async throws {
         instance.options.merge(["spot": "true", "spotPrice": "0.05"]) { $1 }
@@ -77,7 +83,7 @@ struct RealCloudTests {
         await expectFailure(.refused, saying: "InvalidAMIID") { try await ec2().start(machine, instance) }
     }
 
-    @Test func openStackConforms() async throws { try await Conformance(provider: openStack(), launch: server).run() }
+    @Test func openStackConforms() async throws { try await testContract(openStack(), server) }
 
     @Test mutating func aServerWithoutAHostHasFailed() async throws {
         server.options["flavor"] = "2"

@@ -21,7 +21,7 @@ struct Godwitd: AsyncParsableCommand {
         version: productVersion,
         subcommands: [
             InitCommand.self, JoinCommand.self, RunCommand.self, ConfigCommand.self, DoctorCommand.self,
-            RecoverCommand.self, RestoreCommand.self,
+            RecoverCommand.self, RestoreCommand.self, TestProviderCommand.self,
         ]
     )
 

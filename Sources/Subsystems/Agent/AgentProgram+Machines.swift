@@ -1,5 +1,6 @@
 import AgentConfiguration
 import BatchSystem
+import ClusterModel
 import JobModel
 import Control
 import LinuxSystem
@@ -47,21 +48,71 @@ extension AgentProgram {
                     exitCode: 78
                 )
             }
-            do {
-                let document = try YAMLDocument.read(FileSystem.read(path, limit: YAMLDocument.byteLimit + 1))
-                providers[name] = try ProviderKind.provider(
+            providers[name] = try readProvider(path) { document in
+                try ProviderKind.provider(
                     from: document,
                     folder: "\(configuration.folders.state)/providers/\(name)",
                     environment: environment,
                     batch: batch,
                     inherited: ["cluster.partitionTimeout=\(configuration.cluster.partitionTimeout.documentText)"]
                 )
-            } catch let error as DocumentProblems {
-                throw Failure(error.problems.map { "\(path): \($0)" }.joined(separator: "\ngodwitd: "), exitCode: 78)
-            } catch {
-                throw Failure("\(path): \(error)", exitCode: 78)
             }
         }
         return providers
+    }
+
+    /// Runs the contract test on the provider in a file, or only removes what the run `leftoversOf` has left.
+    package static func testProvider(
+        path: String,
+        options: [String: String],
+        isMachinesOnly: Bool,
+        leftoversOf: String?
+    ) async throws {
+        if let leftoversOf, !ProviderContract.isOwner(leftoversOf) {
+            throw Failure("--clean takes the name that the test printed, such as contract-0123456789ab", exitCode: 64)
+        }
+        let owner = leftoversOf ?? ProviderContract.newOwner()
+        let folder = "/tmp/godwit-\(owner)"
+        let provider = try readProvider(path) { document in
+            if case .mapping(let pairs) = document.content,
+                case .scalar("slurm", _)? = pairs.first(where: { $0.key.text == "kind" })?.value.content
+            {
+                throw Failure("pilots cannot be suspended, so the test does not apply to the kind slurm")
+            }
+            return try ProviderKind.provider(from: document, folder: folder, environment: environment)
+        }
+        guard provider.canList else { throw Failure("\(path): the test needs the program `list`", exitCode: 78) }
+        var launch = LaunchParameters(className: "contract", options: options)
+        launch.userData = "#cloud-config\nhostname: contract\n"
+        var contract = ProviderContract(provider, launch: launch, owner: owner, isMachinesOnly: isMachinesOnly)
+        contract.report = { write("\($0)\n") }
+        let remedy = "godwitd test-provider \(path) --clean \(owner)\(isMachinesOnly ? " --machines-only" : "")"
+        if leftoversOf == nil {
+            write("This starts up to three machines at a time. If it is interrupted, remove them with:\n  \(remedy)\n")
+        }
+        do throws(ProviderContract.Failure) {
+            if leftoversOf == nil { try await contract.run() } else { try await contract.cleanUp() }
+        } catch {
+            guard error.hasLeftovers else {
+                try? FileSystem.removeAll(folder)
+                throw Failure("\(error)")
+            }
+            throw Failure("\(error). Something may be left and be billed; remove it with: \(remedy)")
+        }
+        try? FileSystem.removeAll(folder)
+        write(leftoversOf == nil ? "The provider has passed, and nothing is left.\n" : "Nothing is left.\n")
+    }
+
+    private static func readProvider(
+        _ path: String,
+        _ make: (DocumentNode) throws -> any Provider
+    ) throws -> any Provider {
+        do {
+            return try make(YAMLDocument.read(FileSystem.read(path, limit: YAMLDocument.byteLimit + 1)))
+        } catch let error as DocumentProblems {
+            throw Failure(error.problems.map { "\(path): \($0)" }.joined(separator: "\ngodwitd: "), exitCode: 78)
+        } catch {
+            throw Failure("\(path): \(error)", exitCode: 78)
+        }
     }
 }

@@ -8,7 +8,7 @@ package struct SiteProvider: Provider {
     /// The keys that this adds to the file of a cloud provider.
     static let keys = ["owner", "site", "route"]
 
-    private let cloud: any CloudProvider
+    let cloud: any CloudProvider
     private let network: CloudNetwork
     /// The addresses that the network routes to an autoscaled gateway.
     private let route: String?
