@@ -1,18 +1,19 @@
 # The stages of integration/test. Each is a function; that of a stage with parts gets the chosen part as its argument.
 # shellcheck shell=bash
 
-readonly usual=(prerequisites build format tidy client unit scenarios tutorials quickstart)
+readonly usual=(prerequisites build format tidy client sdks unit scenarios tutorials quickstart)
 readonly further=(release agents library providers simulations fuzz slurm engines programs hpc gpu monitoring model thread address long upgrades acts machines)
 
 describe_stages() {
     cat <<'TEXT'
 Default stages:
 
-  prerequisites  Debian packages that are missing, ruff, mypy, Playwright, Biome, actionlint, and CRIU and wireguard-go beside the system
+  prerequisites  Debian packages that are missing, ruff, mypy, the clouds' SDKs, Playwright, Biome, actionlint, and CRIU and wireguard-go beside the system
   build          everything; warnings are errors. It reuses a part of the quickstart's build
   format         swift format, shellcheck, ruff, tsc, Biome and actionlint find nothing
   tidy           the repository's own rules: layers, imports, purity, comments, layout, links
   client         the Python package: mypy --strict, and its unit tests
+  sdks           the providers for Azure, Google Cloud and OpenNebula: mypy --strict with their SDKs, and a site in each stand-in
   unit           the unit tests; those that need root, runc and CRIU fail without them
   scenarios      the short scenarios, with real agents, containers and checkpoints
   tutorials      the commands of the manual's two tutorials, on machines made of namespaces
@@ -23,7 +24,8 @@ Slow stages:
   release        the programs as they are shipped: optimised, with the Swift library inside
   agents         units, completions, manual pages, scripts and the Debian package
   library        the example of ControlAPI, built as another package by a git URL, against a real agent
-  providers      EC2 and S3 against moto, OpenStack against Keystone and Nova; the first run installs them from PyPI
+  providers      EC2 and S3 against moto, OpenStack against Keystone and Nova, the other clouds against stand-ins;
+                 the first run installs them from PyPI
   simulations    more seeds of the random tests (RAFT_SEEDS, GODWIT_SEEDS), and the search for each planted bug
   fuzz           mutated job files, scripts, HCL, schedules, time zones, multipart bodies, ID tokens, SIF files and
                  data set manifests; GODWIT_FUZZ_SECONDS (60) of CPU time for each parser
@@ -106,7 +108,8 @@ readonly scanner_folder=${XDG_CACHE_HOME:-$HOME/.cache}/godwit/${scanner_release
 readonly real='^(Agent|Containers|Control|Jobs|LinuxSystem|Runtime|Sites|Subsystems|Transport)Tests\.'
 
 # These need the servers that the stage `providers` starts.
-readonly clouds='\.Real(Cloud|Site|Storage)Tests/'
+readonly servers='\.Real(Cloud|Site|Storage)Tests/' stand_ins='\.StandInCloudTests/'
+readonly clouds="$servers|$stand_ins"
 
 # These test the simulations' checkers, by searching many seeds. The stage `simulations` runs them.
 readonly planted='\.Planted(Cluster)?BugTests/'
@@ -174,13 +177,15 @@ prerequisites() {
     local installer process processes=() status=0
     agents/packaging/prerequisites
     # Side by side, because they mostly wait for downloads.
-    for installer in agents/packaging/install-{criu,wireguard,ssh} integration/scenarios/python/login/install integration/stages/python/install install_tools; do
+    for installer in agents/packaging/install-{criu,wireguard,ssh} integration/scenarios/python/login/install integration/stages/python/install install_sdks install_tools; do
         "$installer" &
         processes+=($!)
     done
     for process in "${processes[@]}"; do wait "$process" || status=$?; done
     return "$status"
 }
+
+install_sdks() { integration/stages/providers/with-stand-ins --install; }
 
 install_tools() {
     integration/scenarios/python/web/tools install
@@ -231,6 +236,11 @@ client() {
     bounded env PYTHONPATH=agents/python/src "$tools/bin/python" -B -m unittest discover --start-directory agents/python/tests
 }
 
+sdks() {
+    integration/stages/providers/with-stand-ins --types
+    bounded integration/stages/providers/with-stand-ins --tests -k a_site_is_made
+}
+
 unit() {
     build
     if (($#)); then
@@ -253,9 +263,14 @@ simulations() {
 providers() {
     build
     before_tests=(integration/stages/providers/with-clouds)
-    tests .build-debug --filter "$clouds" | tee "$logs/clouds.log"
+    # One at a time, because some tests count what is left in a server.
+    tests .build-debug --no-parallel --filter "$servers" | tee "$logs/clouds.log"
     # A filter that finds no test is no failure to `swift test`.
     [[ $(grep -acE 'Suite Real(Cloud|Site|Storage)Tests passed' "$logs/clouds.log") == 3 ]]
+    bounded integration/stages/providers/with-stand-ins --tests
+    before_tests=(integration/stages/providers/with-stand-ins)
+    tests .build-debug --filter "$stand_ins" | tee "$logs/stand-ins.log"
+    grep -aq 'Suite StandInCloudTests passed' "$logs/stand-ins.log"
 }
 
 # A failure prints its input.
