@@ -121,7 +121,7 @@ struct ManagedSiteTests {
         let narrow = try bench.file(cloud: "provider: {kind: ec2}, allow: [192.0.2.0/24]")
         try await bench.site(narrow, cloud).makeNetwork()
         let ports = await cloud.networks.values.flatMap(\.openPorts).map(\.description)
-        #expect(ports == ["tcp:22:192.0.2.0/24", "tcp:7420:192.0.2.0/24", "udp:7421:192.0.2.0/24"])
+        #expect(ports == ["tcp:22:192.0.2.0/24", "tcp:443:0.0.0.0/0", "tcp:7420:192.0.2.0/24", "udp:7421:192.0.2.0/24"])
         let moved = try bench.site(bench.file(cloud: "provider: {kind: ec2}, network: 10.1.0.0/24"), cloud)
         #expect(await failure { try await moved.makeNetwork() }.contains("cannot be changed"))
     }
@@ -133,14 +133,19 @@ struct ManagedSiteTests {
         func files(_ provider: String) async throws -> [String: String] {
             let file = try bench.file(cloud: "provider: {\(provider)}")
             let files = try await siteCloud(for: file.sites[0], of: file, environment: environment).providerFiles()
-            return Dictionary(uniqueKeysWithValues: files.map { ($0.path, String(decoding: $0.content, as: UTF8.self)) })
+            return Dictionary(
+                uniqueKeysWithValues: files.map { ($0.path, String(decoding: $0.content, as: UTF8.self)) }
+            )
         }
         let sent = try await files("kind: ec2, region: eu-central-1, credentials: ~/aws, profile: a")
         let stem = "/etc/godwit/providers/aws"
         #expect(sent[stem + ".credentials"] == "[default]\naws_access_key_id = A\naws_secret_access_key = mine\n")
         #expect(sent[stem + ".yaml"]?.contains(stem + ".credentials") == true)
         #expect(sent[stem + ".yaml"]?.contains("profile") == false)
-        #expect(await failure { _ = try await files("kind: ec2, region: eu-central-1") }.contains("credentials: is missing"))
-        #expect(await failure { _ = try await files("kind: local") }.contains("cannot make networks"))
+        #expect(
+            await failure { _ = try await files("kind: ec2, region: eu-central-1") }.contains("credentials: is missing")
+        )
+        let programs = "kind: exec, start: /usr/bin/true, stop: /usr/bin/true"
+        #expect(await failure { _ = try await files(programs) }.contains("cannot make networks"))
     }
 }

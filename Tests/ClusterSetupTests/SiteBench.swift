@@ -43,7 +43,8 @@ final class SiteBench: Sendable {
 
     func site(_ file: ClusterFile, _ provider: any CloudProvider) throws -> ManagedSite {
         let limits = limits.withLock { $0 }
-        return try ManagedSite(file.sites[0], of: file, provider: provider, folder: folder + "/records", limits: limits) {
+        return try ManagedSite(file.sites[0], of: file, provider: provider, folder: folder + "/records", limits: limits)
+        {
             [self] script, host, _ in
             logins.withLock { $0.append((script, host)) }
             if let part = failing.withLock({ $0 }), script.contains(part) { throw SetupFailure("cut off") }

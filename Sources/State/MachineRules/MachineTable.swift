@@ -135,7 +135,10 @@ package struct MachineTable: Sendable, Codable, Equatable {
         }
         try requireUniqueNames(new, beside: others, nodes)
         if new.isGateway == true, let other = others.first(where: { $0.isGateway == true && $0.site == new.site }) {
-            throw Refusal(.conflict, "Site \(new.site) has the gateway class \(other.name). Raise its --maximum instead.")
+            throw Refusal(
+                .conflict,
+                "Site \(new.site) has the gateway class \(other.name). Raise its --maximum instead."
+            )
         }
         if let old {
             let isSame =

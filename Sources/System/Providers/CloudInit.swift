@@ -49,7 +49,9 @@ package enum CloudInit {
     }
 
     /// The setting and the file that make an ssh server use the host key of its user data.
-    package static let firstHostKeyFiles = ["/etc/ssh/sshd_config.d/godwit-first-key.conf", "/etc/ssh/godwit-first-key"]
+    package static let firstHostKeyFiles = [
+        "/etc/ssh/sshd_config.d/godwit-first-key.conf", "/etc/ssh/godwit-first-key",
+    ]
 
     /// The setting that lets root log in with a key, which some images forbid.
     package static let rootLoginFile = "/etc/ssh/sshd_config.d/00-godwit.conf"

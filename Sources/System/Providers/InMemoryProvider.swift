@@ -75,7 +75,9 @@ package actor InMemoryProvider: CloudProvider {
     }
 
     package func createImage(_ name: String, from machine: MachineIdentity) throws(ProviderError) {
-        guard !resources(of: machine.clusterID).contains(where: { $0.kind == .image && $0.name == name }) else { return }
+        guard !resources(of: machine.clusterID).contains(where: { $0.kind == .image && $0.name == name }) else {
+            return
+        }
         guard machines[machine]?.condition == .suspended else { throw .notReady("machine \(machine.name)") }
         add(.image, name, of: machine.clusterID)
     }

@@ -33,7 +33,9 @@ struct CloudRecords: Sendable {
             // A link fails if another site's step was first.
             _ = FileSystem.hardLink(idFile, to: draft)
         }
-        guard let id else { throw SetupFailure("\(idFile) must hold the cluster's ID of 8 hexadecimal digits; restore it") }
+        guard let id else {
+            throw SetupFailure("\(idFile) must hold the cluster's ID of 8 hexadecimal digits; restore it")
+        }
         return id
     }
 

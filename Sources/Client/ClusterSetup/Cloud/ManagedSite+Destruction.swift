@@ -8,7 +8,9 @@ extension ManagedSite {
         // A second round finds the machines that the cloud had not listed yet, and that held their network back.
         for isLast in [false, true] {
             // The permanent machines go first, because their autoscaler would replace the others.
-            for owner in [owner, SiteProvider.machineOwner(owner)] { try await destroyMachines(of: owner) { _ in true } }
+            for owner in [owner, SiteProvider.machineOwner(owner)] {
+                try await destroyMachines(of: owner) { _ in true }
+            }
             do {
                 try await remove(try await ownResources())
             } catch {
@@ -23,7 +25,9 @@ extension ManagedSite {
         var requested: [MachineIdentity: ContinuousClock.Instant] = [:]
         try await wait(for: "the removal of machines", within: limits.machine) { () -> Void? in
             // Without a token, a machine is not marked as this cluster's.
-            let found = try await machines(of: owner).map(\.identity).filter { isSelected($0.name) && !$0.token.isEmpty }
+            let found = try await machines(of: owner).map(\.identity).filter {
+                isSelected($0.name) && !$0.token.isEmpty
+            }
             for machine in found where requested[machine].map({ $0 + limits.request <= .now }) ?? true {
                 try await provider.destroy(machine)
                 records.forget(machine.name, token: machine.token)

@@ -16,7 +16,7 @@ extension ManagedSite {
         done
         cloud-init clean --logs
         rm -f /etc/ssh/ssh_host_* /root/.ssh/authorized_keys /home/*/.ssh/authorized_keys \(CloudInit.rootLoginFile)
-        rm -f /var/lib/systemd/random-seed /var/lib/systemd/credential.secret /var/lib/dbus/machine-id
+        rm -f /var/lib/systemd/credential.secret /var/lib/dbus/machine-id
         : >/etc/machine-id
         sync
         """

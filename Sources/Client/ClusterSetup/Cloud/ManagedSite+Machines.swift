@@ -52,13 +52,17 @@ extension ManagedSite {
             let addresses = try await wait(for: "the addresses of \(identity.name)", within: limits.request / 4) {
                 [try await provider.addresses(of: identity)]
             }[0]
-            var entry = CloudMachine(name: NodeID(rawValue: identity.name), publicAddress: addresses?.external?.description)
-            // A node that the file now wants to be public counts as not started until it is.
-            let lacksAddress = addresses?.external == nil && site.nodes.contains { $0.name == entry.name && isPublic($0) }
-            if let addresses, machine.condition == .running, addresses.external != nil || entrance != nil, !lacksAddress,
-                !records.hostKeys(of: identity.token).isEmpty, !FileSystem.exists(records.firstHostKey(of: identity.token))
-            {
-                entry.host = host(identity, at: addresses, behind: addresses.external == nil ? entrance : nil)
+            var entry = CloudMachine(
+                name: NodeID(rawValue: identity.name),
+                publicAddress: addresses?.external?.description
+            )
+            let isDirect = site.nodes.contains { $0.name == entry.name && isPublic($0) }
+            let isReachable = isDirect ? addresses?.external != nil : entrance != nil
+            let isTrusted =
+                !records.hostKeys(of: identity.token).isEmpty
+                && !FileSystem.exists(records.firstHostKey(of: identity.token))
+            if let addresses, machine.condition == .running, isReachable, isTrusted {
+                entry.host = host(identity, at: addresses, behind: isDirect ? nil : entrance)
             }
             if identity.name == first { entrance = entry.host }
             found.append(entry)
@@ -72,10 +76,15 @@ extension ManagedSite {
         options: [String: String],
         behind jump: Host?
     ) async throws(SetupFailure) -> (identity: MachineIdentity, machine: CloudMachine) {
-        var launch = LaunchParameters(className: "permanent", options: options.merging(try await networkOptions()) { $1 })
+        var launch = LaunchParameters(
+            className: "permanent",
+            options: options.merging(try await networkOptions()) { $1 }
+        )
         let listed = try await machines(of: owner).filter { $0.identity.name == name }
         guard listed.count <= 1 else {
-            throw SetupFailure("the cloud has \(listed.count) machines \(name) of this cluster; delete all but one there")
+            throw SetupFailure(
+                "the cloud has \(listed.count) machines \(name) of this cluster; delete all but one there"
+            )
         }
         let identity = if let machine = listed.first { machine.identity } else { try await create(name, launch) }
         launch.isResuming = true
@@ -90,7 +99,9 @@ extension ManagedSite {
         let addresses = try await wait(for: "the addresses of \(name)", within: limits.machine) {
             try await provider.addresses(of: identity).flatMap { jump != nil || $0.external != nil ? $0 : nil }
         }
-        try await attempt { try await replaceFirstHostKey(of: identity, on: host(identity, at: addresses, behind: jump)) }
+        try await attempt {
+            try await replaceFirstHostKey(of: identity, on: host(identity, at: addresses, behind: jump))
+        }
         let machine = CloudMachine(
             name: NodeID(rawValue: name),
             host: host(identity, at: addresses, behind: jump),
@@ -101,7 +112,10 @@ extension ManagedSite {
 
     private func host(_ machine: MachineIdentity, at addresses: MachineAddresses, behind jump: Host?) -> Host {
         let address = jump == nil ? addresses.external ?? addresses.internal : addresses.internal
-        var host = Host(name: NodeID(rawValue: machine.name), ssh: SSHDestination(user: "root", host: "\(address)", port: 22))
+        var host = Host(
+            name: NodeID(rawValue: machine.name),
+            ssh: SSHDestination(user: "root", host: "\(address)", port: 22)
+        )
         host.jump = jump.map { [$0] } ?? []
         host.hostKeys = records.hostKeys(of: machine.token)
         host.key = records.key
@@ -178,7 +192,9 @@ extension ManagedSite {
             host.hostKeys = try await shell(script, host, limits.machine).split(separator: "\n").compactMap { line in
                 line.prefixMatch(of: /[a-z][a-z0-9@.-]+ [A-Za-z0-9+\/]{16,}=*/).map { String($0.0) }
             }
-            guard !host.hostKeys.isEmpty else { throw SetupFailure("machine \(machine.name) has no host key of its own") }
+            guard !host.hostKeys.isEmpty else {
+                throw SetupFailure("machine \(machine.name) has no host key of its own")
+            }
             try records.store(hostKeys: host.hostKeys, of: machine.token)
         }
         var either = host

@@ -1,5 +1,5 @@
 package import ClusterFile
-package import ClusterModel
+import ClusterModel
 package import Providers
 import Synchronization
 

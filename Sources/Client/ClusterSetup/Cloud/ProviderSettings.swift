@@ -36,7 +36,8 @@ struct ProviderSettings: Sendable {
         }
         let isComplete = text("kind") != "exec" || text("program") ?? text("cloud") != nil && provider.canList
         guard let cloud = provider as? any CloudProvider, isComplete else {
-            let remedy = "cannot make networks; use ec2, openstack, or exec with `list` and `cloud`, and without `owner`"
+            let remedy =
+                "cannot make networks; use ec2, openstack, or exec with `list` and `cloud`, and without `owner`"
             throw DocumentProblems([problem("kind", remedy)])
         }
         return cloud

@@ -76,7 +76,9 @@ struct MachineInventory {
         let dependents = classes.indices.filter {
             state.machines.gatewayClass(for: classes[$0])?.name == classes[classIndex].name
         }
-        return dependents.flatMap { fleet.machines(of: $0) }.first { records[$0].power.isBilled }.map { records[$0].name }
+        return dependents.flatMap { fleet.machines(of: $0) }.first { records[$0].power.isBilled }.map {
+            records[$0].name
+        }
     }
 
     /// Why a machine must stop regardless of demand, or nil if it need not.

@@ -217,7 +217,9 @@ package struct ScalingPlan: Sendable {
             let end = fleet.idleDeadline(of: number)
             let settings = inventory.settings(of: number)
             if record.power == .booting, inventory.state.awaitsGateway(settings) {
-                lines.append("Machine \(record.name) is requested when the gateway of site \(settings.site) has joined.")
+                lines.append(
+                    "Machine \(record.name) is requested when the gateway of site \(settings.site) has joined."
+                )
             } else if record.power == .booting {
                 let limit = text(until: (record.since + settings.effectiveBootTimeout).seconds)
                 let ready = text(until: fleet.readyTime(of: number, now: now))

@@ -34,19 +34,31 @@ extension EC2Client {
 
     /// Calls an action whose resources may have been created or released a moment ago.
     ///
-    /// An error with the code `done` counts as success.
+    /// It returns nil after an error with the code `done`, and if what it removes is missing.
     @discardableResult
     func perform(
         _ action: String,
         _ parameters: [String: String],
         unless done: String? = nil
-    ) async throws(ProviderError) -> XMLElement {
-        do { return try await call(action, parameters) } catch {
-            if error.code == done { return XMLElement() }
-            let isEarly = error.code.hasSuffix("NotFound") || error.code.hasSuffix(".InUse")
-            throw isEarly && !error.code.hasPrefix("InvalidAMIID") ? error.error.asUncertain : error.error
+    ) async throws(ProviderError) -> XMLElement? {
+        let isRemoval = ["Delete", "Release", "Deregister", "Detach"].contains { action.hasPrefix($0) }
+        var attempt = 0
+        while true {
+            let failure: Failure
+            do { return try await call(action, parameters) } catch { failure = error }
+            let isMissing = failure.code.hasSuffix(".NotFound")
+            if failure.code == done || isMissing && isRemoval { return nil }
+            guard isMissing, !failure.code.hasPrefix("InvalidAMIID") else {
+                throw Self.conflicts.contains(where: failure.code.hasSuffix) ? failure.error.asUncertain : failure.error
+            }
+            // Waiting here is safer than starting over, which would not see the new resource either and make another.
+            guard try await configuration.timeouts.waitForRetry(after: attempt) else { throw failure.error.asUncertain }
+            attempt += 1
         }
     }
+
+    /// The endings of error codes that mean that a listing was behind.
+    private static let conflicts = [".InUse", ".Duplicate", ".Conflict", "AlreadyAssociated", "AlreadyExists"]
 
     /// The resources of one kind that have this owner, and this name if one is given, sorted by their IDs.
     func items(
@@ -59,7 +71,8 @@ extension EC2Client {
         var parameters = ["Filter.1.Name": "tag:\(EC2Instance.clusterTag)", "Filter.1.Value.1": owner]
         if kind == .image || kind == .disk { parameters["Owner.1"] = "self" }
         // The tag is checked again, because a server that ignored the filter would have foreign resources deleted.
-        return try await perform(names.describe, parameters)[names.list].children.filter {
+        let found = try await perform(names.describe, parameters)?[names.list].children ?? []
+        return found.filter {
             $0.tag(EC2Instance.clusterTag) == owner && (name == nil || $0.tag(EC2Instance.nameTag) == name)
         }.sorted { $0[names.id].text < $1[names.id].text }
     }
@@ -87,7 +100,7 @@ extension EC2Client {
         name: String
     ) async throws(ProviderError) -> String {
         let reply = try await perform(action, parameters.merging(Self.tags(kind, owner: owner, name: name)) { $1 })
-        guard let id = reply.descendant(Names(kind).id)?.text, !id.isEmpty else {
+        guard let id = reply?.descendant(Names(kind).id)?.text, !id.isEmpty else {
             throw ProviderError(.uncertain, "EC2 \(action): the response has no ID")
         }
         return id

@@ -22,7 +22,11 @@ struct EC2Instance {
     init(_ item: XMLElement) {
         id = item["instanceId"].text
         state = item["instanceState"]["name"].text
-        identity = MachineIdentity(clusterID: item.tag(Self.clusterTag), name: item.tag(Self.nameTag), token: item.tag(Self.tokenTag))
+        identity = MachineIdentity(
+            clusterID: item.tag(Self.clusterTag),
+            name: item.tag(Self.nameTag),
+            token: item.tag(Self.tokenTag)
+        )
         canHibernate = item["hibernationOptions"]["configured"].text == "true"
         reason = item["stateReason"]["message"].text
         vpc = item["vpcId"].text
@@ -76,7 +80,9 @@ struct RunInstancesRequest {
         parameters["Placement.AvailabilityZone"] = options["availabilityZone"]
         if let text = options["disk"] {
             guard let size = try? ByteCount(text: text), (1 << 30...1 << 46).contains(size.rawValue) else {
-                throw options.configurationError("the option 'disk' is '\(printable(text))'; write a size such as 50GiB")
+                throw options.configurationError(
+                    "the option 'disk' is '\(printable(text))'; write a size such as 50GiB"
+                )
             }
             diskGibibytes = (size.rawValue + (1 << 30) - 1) >> 30
         }

@@ -82,7 +82,10 @@ extension EC2Provider: CloudProvider {
     package func createImage(_ name: String, from machine: MachineIdentity) async throws(ProviderError) {
         if let image = try await client.items(.image, of: machine.clusterID, named: name).first {
             guard !["pending", "available"].contains(image["imageState"].text) else { return }
-            throw ProviderError(.refused, "image \(name) has failed: \(printable(image["stateReason"]["message"].text))")
+            throw ProviderError(
+                .refused,
+                "image \(name) has failed: \(printable(image["stateReason"]["message"].text))"
+            )
         }
         guard let instance = try await instances(of: machine).first(where: { $0.condition == .suspended }) else {
             throw .notReady("machine \(machine.name)")
@@ -110,7 +113,10 @@ extension EC2Provider: CloudProvider {
 
     package func remove(_ resource: CloudResource, of owner: String) async throws(ProviderError) {
         let names = EC2Client.Names(resource.kind)
-        guard let item = try await client.items(resource.kind, of: owner).first(where: { $0[names.id].text == resource.id })
+        guard
+            let item = try await client.items(resource.kind, of: owner).first(where: {
+                $0[names.id].text == resource.id
+            })
         else { return }
         // A terminated instance has given its address up, so an address that is still attached serves another machine.
         if resource.kind == .address, !item["associationId"].text.isEmpty {
@@ -125,7 +131,8 @@ extension EC2Provider: CloudProvider {
 
     /// A machine that has left the state `pending`, in which EC2 attaches nothing to it.
     private func bootedInstance(_ machine: MachineIdentity) async throws(ProviderError) -> EC2Instance {
-        guard let instance = try await instances(of: machine).first(where: { ["running", "stopped"].contains($0.state) })
+        guard
+            let instance = try await instances(of: machine).first(where: { ["running", "stopped"].contains($0.state) })
         else { throw .notReady("machine \(machine.name)") }
         return instance
     }
@@ -145,12 +152,19 @@ extension EC2Provider: CloudProvider {
             if let item = existing.first(where: { $0["cidrBlock"].text == network.subnet }) {
                 item["vpcId"].text
             } else {
-                try await client.create(.network, with: "CreateVpc", parameters, owner: network.owner, name: network.name)
+                try await client.create(
+                    .network,
+                    with: "CreateVpc",
+                    parameters,
+                    owner: network.owner,
+                    name: network.name
+                )
             }
         parameters["VpcId"] = vpc
         parameters["AvailabilityZone"] = zone
         return (
-            vpc, try await client.create(.subnet, with: "CreateSubnet", parameters, owner: network.owner, name: network.name)
+            vpc,
+            try await client.create(.subnet, with: "CreateSubnet", parameters, owner: network.owner, name: network.name)
         )
     }
 
@@ -163,7 +177,13 @@ extension EC2Provider: CloudProvider {
             if let free = gateways.first(where: { $0["attachmentSet"].children.isEmpty }) {
                 free["internetGatewayId"].text
             } else {
-                try await client.create(.router, with: "CreateInternetGateway", [:], owner: network.owner, name: network.name)
+                try await client.create(
+                    .router,
+                    with: "CreateInternetGateway",
+                    [:],
+                    owner: network.owner,
+                    name: network.name
+                )
             }
         try await client.perform("AttachInternetGateway", ["InternetGatewayId": id, "VpcId": vpc])
         return id
@@ -175,7 +195,7 @@ extension EC2Provider: CloudProvider {
             "Filter.1.Name": "vpc-id", "Filter.1.Value.1": vpc, "Filter.2.Name": "association.main",
             "Filter.2.Value.1": "true",
         ]
-        let tables = try await client.perform("DescribeRouteTables", filters)["routeTableSet"].children
+        let tables = try await client.perform("DescribeRouteTables", filters)?["routeTableSet"].children ?? []
         guard let table = tables.first(where: { $0["vpcId"].text == vpc }) else { throw .notReady("VPC \(vpc)") }
         let exists = table["routeSet"].children.contains { $0["destinationCidrBlock"].text == destination }
         let parameters = ["RouteTableId": table["routeTableId"].text, "DestinationCidrBlock": destination]

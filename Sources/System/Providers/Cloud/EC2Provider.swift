@@ -92,7 +92,7 @@ package struct EC2Provider: Provider {
         if request.diskGibibytes != nil {
             // The root disk is sized by its device's name, which differs between images.
             let images = try await client.perform("DescribeImages", ["ImageId.1": launch.options["image"] ?? ""])
-            request.sizeDisk(named: images.descendant("rootDeviceName")?.text ?? "")
+            request.sizeDisk(named: images?.descendant("rootDeviceName")?.text ?? "")
         }
         let response: XMLElement
         do { response = try await client.call("RunInstances", request.parameters, hiding: request.secrets) } catch {

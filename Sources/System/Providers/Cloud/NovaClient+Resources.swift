@@ -151,7 +151,9 @@ extension NovaClient {
 
     func put(_ path: String, _ body: String) async throws(ProviderError) {
         let reply = try await call("PUT", path, of: .network, body: body)
-        guard reply.response.isSuccess else { throw reply.response.status == 409 ? reply.error.asUncertain : reply.error }
+        guard reply.response.isSuccess else {
+            throw reply.response.status == 409 ? reply.error.asUncertain : reply.error
+        }
     }
 
     func delete(_ collection: String, _ id: String) async throws(ProviderError) {

@@ -90,7 +90,9 @@ extension OpenStackProvider: CloudProvider {
         let fields = NovaClient.object(["name": jsonString(NovaClient.mark(machine.clusterID, name))])
         let path = "/servers/\(percentEncoded(server.id))/action"
         let reply = try await nova.call("POST", path, body: NovaClient.object(["createImage": fields]))
-        guard reply.response.isSuccess else { throw reply.response.status == 409 ? reply.error.asUncertain : reply.error }
+        guard reply.response.isSuccess else {
+            throw reply.response.status == 409 ? reply.error.asUncertain : reply.error
+        }
     }
 
     package func resources(of owner: String) async throws(ProviderError) -> [CloudResource] {
@@ -152,7 +154,9 @@ extension OpenStackProvider: CloudProvider {
     }
 
     private func createRouter(_ network: CloudNetwork, external: String?) async throws(ProviderError) -> OpenStackItem {
-        if let router = try await nova.items(.router, of: network.owner, named: network.name).first { return router.item }
+        if let router = try await nova.items(.router, of: network.owner, named: network.name).first {
+            return router.item
+        }
         let all = try await nova.items("networks", where: "router:external=true")
         let matching = all.filter { external == nil || $0.id == external || $0.name == external }
         guard matching.count == 1 else {
@@ -165,7 +169,8 @@ extension OpenStackProvider: CloudProvider {
         return try await nova.create("routers", fields)
     }
 
-    private func createSubnet(_ network: CloudNetwork, nameServers: String) async throws(ProviderError) -> OpenStackItem {
+    private func createSubnet(_ network: CloudNetwork, nameServers: String) async throws(ProviderError) -> OpenStackItem
+    {
         let servers = NovaClient.array(nameServers.split(separator: ",").map { jsonString(trimmed($0)) })
         if let subnet = try await nova.items(.subnet, of: network.owner, named: network.name).first?.item {
             try network.requireSubnet(printable(subnet.cidr ?? ""))
@@ -182,7 +187,11 @@ extension OpenStackProvider: CloudProvider {
         return try await nova.create("subnets", fields)
     }
 
-    private func createGroup(_ name: String, admitting rules: [Rule], owner: String) async throws(ProviderError) -> String {
+    private func createGroup(
+        _ name: String,
+        admitting rules: [Rule],
+        owner: String
+    ) async throws(ProviderError) -> String {
         let found = try await nova.items(.firewall, of: owner, named: name).first?.item
         let group = if let found { found } else { try await nova.create("security-groups", Self.fields(owner, name)) }
         var missing = Set(rules)

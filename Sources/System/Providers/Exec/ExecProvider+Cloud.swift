@@ -1,5 +1,6 @@
 internal import HTTPClient
 internal import ClusterModel
+internal import LinuxSystem
 
 // The actions of the program `cloud`.
 extension ExecProvider: CloudProvider {
