@@ -2,11 +2,12 @@
 
 Keystone has a process of its own, because its options and Nova's are both global. All services of Nova share the other
 and talk through memory, so no message broker is needed. The hypervisor is Nova's fake one; Glance and Neutron are
-stand-ins that know one image and one network. The flavor `small` (1) runs, `huge` (2) fits on no host, and `greedy` (3)
-is beyond the quota.
+stand-ins that begin with one image, one shared network and one external one. The flavor `small` (1) runs, `huge` (2)
+fits on no host, and `greedy` (3) is beyond the quota.
 """
 import base64
 import gc
+import ipaddress
 import json
 import logging
 import os
@@ -22,6 +23,8 @@ from wsgiref import simple_server
 IMAGE = '11111111-1111-4111-8111-111111111111'
 NETWORK = '22222222-2222-4222-8222-222222222222'
 SUBNET = '33333333-3333-4333-8333-333333333333'
+EXTERNAL = '44444444-4444-4444-8444-444444444444'
+PROJECT = uuid.uuid4().hex
 PASSWORD = uuid.uuid4().hex
 FOLDER = pathlib.Path(sys.argv.pop())
 
@@ -76,7 +79,7 @@ def share_sqlite():
     event.listen(engine.Engine, 'before_cursor_execute', begin, retval=True)
 
 
-def start_keystone(server, compute_url):
+def start_keystone(server, compute_url, stand_ins_url):
     keys = FOLDER / 'keys'
     keys.mkdir()
     for name in '01':
@@ -101,11 +104,11 @@ def start_keystone(server, compute_url):
     first.bootstrap()
 
     def create(call, **fields):
-        name = uuid.uuid4().hex
-        call(name, {'id': name, 'enabled': True, **fields})
-        return name
+        fields = {'id': uuid.uuid4().hex, 'enabled': True, **fields}
+        call(fields['id'], fields)
+        return fields['id']
 
-    project = create(apis.resource_api.create_project, name='demo', domain_id='default')
+    project = create(apis.resource_api.create_project, id=PROJECT, name='demo', domain_id='default')
     user = apis.identity_api.create_user({'name': 'demo', 'domain_id': 'default', 'password': PASSWORD, 'enabled': True})
     apis.assignment_api.add_role_to_user_and_project(user['id'], project, first.member_role_id)
     secret = uuid.uuid4().hex
@@ -115,13 +118,14 @@ def start_keystone(server, compute_url):
     (FOLDER / 'openrc-application').write_text(
         f'OS_AUTH_URL={server.url}\nOS_APPLICATION_CREDENTIAL_ID={credential["id"]}\n'
         f'OS_APPLICATION_CREDENTIAL_SECRET={secret}\n')
-    service = create(apis.catalog_api.create_service, type='compute', name='nova')
-    create(apis.catalog_api.create_endpoint, service_id=service, interface='public', region_id='RegionOne', url=compute_url)
+    for kind, url in [('compute', compute_url), ('network', stand_ins_url), ('image', stand_ins_url)]:
+        service = create(apis.catalog_api.create_service, type=kind, name=kind)
+        create(apis.catalog_api.create_endpoint, service_id=service, interface='public', region_id='RegionOne', url=url)
     server.serve(application)
 
 
 class StandIns:
-    """What Nova asks of Glance (/v2) and Neutron (/v2.0) to make a server."""
+    """What Nova and Godwit ask of Glance (/v2) and Neutron (/v2.0). Like Neutron, it keeps what is in use."""
     image: typing.ClassVar = {
         'id': IMAGE, 'name': 'test', 'status': 'active', 'visibility': 'public', 'size': 1, 'min_ram': 0, 'min_disk': 0,
         'container_format': 'bare', 'disk_format': 'raw', 'owner': 'x', 'checksum': 'x', 'protected': False, 'tags': [],
@@ -137,53 +141,101 @@ class StandIns:
             'id': SUBNET, 'name': 'private', 'network_id': NETWORK, 'cidr': '10.9.0.0/16', 'ip_version': 4,
             'enable_dhcp': False, 'gateway_ip': '10.9.0.1', 'dns_nameservers': [], 'host_routes': [],
             'allocation_pools': []}
-        self.tables = {'networks': {NETWORK: network}, 'subnets': {SUBNET: subnet}}
+        external = {**network, 'id': EXTERNAL, 'name': 'public', 'subnets': [], 'shared': False, 'router:external': True}
+        self.tables = {
+            'networks': {NETWORK: network, EXTERNAL: external}, 'subnets': {SUBNET: subnet}, 'images': {IMAGE: self.image},
+            'ports': {}, 'floatingips': {}, 'security-group-rules': {}}
+        self.defaults = {
+            'networks': {**network, 'shared': False, 'port_security_enabled': True}, 'subnets': subnet,
+            'images': self.image, 'routers': {'routes': []}, 'floatingips': {'floating_ip_address': '192.0.2.1'},
+            'ports': {
+                'name': '', 'status': 'ACTIVE', 'binding:vif_type': 'ovs', 'binding:vnic_type': 'normal',
+                'binding:vif_details': {}, 'security_groups': [], 'device_id': '', 'device_owner': ''}}
+        self.note()
 
     def __call__(self, request, respond):
         version, *path = request['PATH_INFO'].strip('/').split('/')
         body = json.loads(request['wsgi.input'].read(int(request.get('CONTENT_LENGTH') or 0)) or '{}')
         query = urllib.parse.parse_qs(request['QUERY_STRING'])
         with self.lock:
-            status, answer = self.glance(path) if version == 'v2' else self.neutron(request['REQUEST_METHOD'], path, query, body)
+            status, answer = self.answer(request['REQUEST_METHOD'], path, query, body, is_glance=version == 'v2')
             data = b'' if answer is None else json.dumps(answer).encode()
+            self.note()
         respond(status, [('Content-Type', 'application/json')])
         return [data]
 
-    def glance(self, path):
+    def note(self):
+        lines = [
+            f'{table} {row.get("name")} {row.get("description")}\n' for table, rows in self.tables.items()
+            for row in rows.values() if table not in ('ports', 'security-group-rules')]
+        (FOLDER / 'resources.new').write_text(''.join(lines))
+        (FOLDER / 'resources.new').replace(FOLDER / 'openstack-resources')
+
+    def answer(self, method, path, query, body, is_glance):
         if path == ['schemas', 'image']:
             words = {str: 'string', int: 'integer', bool: 'boolean', list: 'array'}
             properties = {key: {'type': words[type(value)]} for key, value in self.image.items()}
             return '200 OK', {'name': 'image', 'properties': properties, 'additionalProperties': {'type': 'string'}}
-        return ('200 OK', self.image) if path == ['images', IMAGE] else ('404 Not Found', {'message': 'no such image'})
-
-    def neutron(self, method, path, query, body):
         if path[0] == 'quotas':
             return '200 OK', {'quota': {'port': -1}}
-        rows, singular = self.tables.setdefault(path[0], {}), path[0].removesuffix('s')
+        rows, plural = self.tables.setdefault(path[0], {}), path[0].replace('-', '_')
+        fields = body if is_glance or len(path) > 2 else body.get(plural.removesuffix('s'), {})
+
+        def wrapped(row):
+            return row if is_glance else {plural.removesuffix('s'): row}
+
         if method == 'POST':
-            self.port_count += 1
-            high, low = divmod(self.port_count, 256)
-            port = {
-                'name': '', 'mac_address': f'fa:16:3e:00:{high:02x}:{low:02x}', **body[singular], 'id': str(uuid.uuid4()),
-                'status': 'ACTIVE', 'fixed_ips': [{'subnet_id': SUBNET, 'ip_address': f'10.9.{high}.{low}'}],
-                'binding:vif_type': 'ovs', 'binding:vnic_type': 'normal', 'binding:vif_details': {}}
-            rows[port['id']] = port
-            return '201 Created', {singular: port}
+            return '201 Created', wrapped(self.create(path[0], fields))
         if len(path) == 1:
             def matches(row):
                 return all(str(row[key]).lower() in map(str.lower, query[key]) for key in query if key in row)
-            return '200 OK', {path[0]: list(filter(matches, rows.values()))}
+            return '200 OK', {plural: list(filter(matches, rows.values()))}
         if path[1] not in rows:
             return '404 Not Found', {'NeutronError': {'type': 'NotFound', 'message': path[1], 'detail': ''}}
+        row = rows[path[1]]
         if method == 'DELETE':
-            del rows[path[1]]
-            return '204 No Content', None
-        rows[path[1]].update(body.get(singular, {}))
-        return '200 OK', {singular: rows[path[1]]}
+            return self.delete(path[0], row)
+        if path[2:] == ['add_router_interface']:
+            network = self.tables['subnets'][fields['subnet_id']]['network_id']
+            self.create('ports', {'network_id': network, 'device_id': row['id'], 'device_owner': 'network:router_interface'})
+        elif path[2:] == ['remove_router_interface']:
+            return self.in_use(row) if row['routes'] else self.delete('ports', self.tables['ports'][fields['port_id']])
+        else:
+            row.update(fields)
+        return '200 OK', wrapped(row)
+
+    def create(self, table, fields):
+        owner = {'owner': PROJECT, 'status': 'active'} if table == 'images' else {'project_id': PROJECT, 'tenant_id': PROJECT}
+        row = {**self.defaults.get(table, {}), **fields, **owner, 'id': str(uuid.uuid4())}
+        if table == 'subnets':
+            row['gateway_ip'] = str(ipaddress.ip_network(row['cidr'])[1])
+            self.tables['networks'][row['network_id']]['subnets'] = [row['id']]
+        if table == 'ports':
+            self.port_count += 1
+            subnet = self.tables['subnets'][self.tables['networks'][row['network_id']]['subnets'][0]]
+            address = ipaddress.ip_network(subnet['cidr'])[self.port_count]
+            row['fixed_ips'] = [{'subnet_id': subnet['id'], 'ip_address': str(address)}]
+            row['mac_address'] = 'fa:16:3e:00:{:02x}:{:02x}'.format(*divmod(self.port_count, 256))
+        self.tables[table][row['id']] = row
+        return row
+
+    def delete(self, table, row):
+        if any(row['id'] in (port['network_id'], port['device_id'], port['fixed_ips'][0]['subnet_id'], *port['security_groups'])
+               for port in self.tables['ports'].values()):
+            return self.in_use(row)
+        for address in self.tables['floatingips'].values():
+            if address['port_id'] == row['id']:
+                address['port_id'] = None
+        del self.tables[table][row['id']]
+        return '204 No Content', None
+
+    @staticmethod
+    def in_use(row):
+        return '409 Conflict', {'NeutronError': {'type': 'InUse', 'message': f'{row["id"]} is in use', 'detail': ''}}
 
 
-def start_nova(server, keystone_url):
-    stand_ins, placement = Server(), Server()
+def start_nova(server, keystone_url, stand_ins):
+    placement = Server()
     stand_ins.serve(StandIns())
     admin = {
         'auth_type': 'password', 'auth_url': f'{keystone_url}/v3', 'username': 'admin', 'password': PASSWORD,
@@ -247,7 +299,7 @@ def start_nova(server, keystone_url):
 def main():
     # Imports make millions of objects that all stay; looking for garbage among them only takes time.
     gc.set_threshold(200_000)
-    keystone, nova = Server(), Server()
+    keystone, nova, stand_ins = Server(), Server(), Server()
     # What both need is imported once, before they part.
     share_sqlite()
     reading, writing = os.pipe()
@@ -255,13 +307,14 @@ def main():
     if child == 0:
         os.close(writing)
         nova.server_close()
+        stand_ins.server_close()
         # The pipe closes when the parent ends, however it does.
         watcher = threading.Thread(target=lambda: (os.read(reading, 1), os._exit(0)), daemon=True)
         watcher.start()
-        start_keystone(keystone, f'{nova.url}/v2.1')
+        start_keystone(keystone, f'{nova.url}/v2.1', stand_ins.url)
         watcher.join()
     keystone.server_close()
-    start_nova(nova, keystone.url)
+    start_nova(nova, keystone.url, stand_ins)
     (FOLDER / 'openrc').write_text(
         f'export OS_AUTH_URL={keystone.url}/v3\nexport OS_REGION_NAME=RegionOne\nexport OS_USERNAME=demo\n'
         f'export OS_PASSWORD={PASSWORD}\nexport OS_PROJECT_NAME=demo\n')
