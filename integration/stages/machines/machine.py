@@ -84,6 +84,8 @@ class Machine:
         self.name = f"node{number}"
         self.address = f"{SUBNET}.{number}"
         self.shell: Shell | None = None
+        # Where cloud-init fetches its user data; without it, cloud-init does not run.
+        self.seed: str | None = None
 
     def file(self, kind: str) -> Path:
         return self.lab.folder / f"{self.name}.{kind}"
@@ -100,13 +102,20 @@ class Machine:
         if not self.file("image").exists():
             self.file("image").symlink_to(image)
 
-    def boot(self) -> None:
-        if self.process():
-            return
+    def switch_on(self) -> None:
         self.disconnect()
         with self.lab.starting:
             expect(not self.lab.closed, "the run is ending")
             self._start()
+
+    def switch_off(self) -> None:
+        self.disconnect()
+        self._pull_plug()
+
+    def boot(self) -> None:
+        if self.process():
+            return
+        self.switch_on()
         end = time.monotonic() + BOOT_SECONDS / PACE
         while True:
             try:
@@ -123,6 +132,7 @@ class Machine:
             on_host("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", image / "disk", disk)
         # /dev/kvm alone is not enough: without these flags it is a paravirtual one, on which Debian's kernel crashes.
         has_kvm = os.access("/dev/kvm", os.W_OK) and re.search(r"\b(vmx|svm)\b", Path("/proc/cpuinfo").read_text())
+        cloud = f"ds=nocloud;s={self.seed}" if self.seed else "cloud-init=disabled"
         card = f"model=virtio-net-pci,mac=52:54:00:00:00:0{self.number}"
         on_host(
             *(*self.lab.inside, "env", *self.lab.clock(), "qemu-system-x86_64", "-nodefaults", "-display", "none"),
@@ -133,7 +143,7 @@ class Machine:
             *("-smp", "1", "-m", "1536", "-device", "virtio-rng-pci", "-drive", f"file={disk},if=virtio,cache=unsafe"),
             *("-nic", f"tap,ifname=tap{self.number},script=no,downscript=no,{card}"),
             *("-kernel", image / "kernel", "-initrd", image / "initrd", "-append"),
-            f"{KERNEL_OPTIONS} systemd.hostname={self.name}",
+            f"{KERNEL_OPTIONS} systemd.hostname={self.name} {cloud}",
         )
 
     def reboot(self, shutdown_seconds: float) -> None:
@@ -151,13 +161,11 @@ class Machine:
 
     def cut_power(self) -> None:
         """Loses what is only in the page cache, and boots again."""
-        self.disconnect()
-        self._pull_plug()
+        self.switch_off()
         self.boot()
 
     def discard(self) -> None:
-        self.disconnect()
-        self._pull_plug()
+        self.switch_off()
         self.file("disk").unlink(missing_ok=True)
 
     def _pull_plug(self) -> None:
@@ -179,15 +187,15 @@ class Machine:
         if not self.process():
             raise Failure(f"{self.name} is off; its console ends with:\n{self.console()}")
 
-    def ssh(self) -> list[str]:
+    def ssh(self, key: Path | None = None) -> list[str]:
         options = (
             *("BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=error"),
             "ConnectTimeout=30",
             # The cheapest under emulation.
             *("KexAlgorithms=curve25519-sha256", "Ciphers=chacha20-poly1305@openssh.com"),
         )
-        key = str(self.file("image") / "key")
-        return [*self.lab.inside, "ssh", "-F", "none", "-i", key, *(f"-o{o}" for o in options), f"root@{self.address}"]
+        login = ("-F", "none", "-i", str(key or self.file("image") / "key"), *(f"-o{option}" for option in options))
+        return [*self.lab.inside, "ssh", *login, f"root@{self.address}"]
 
     def run(self, script: str, seconds: float = 120) -> str:
         """Runs a bash script as root, which stops at the first command that fails, and returns its output."""

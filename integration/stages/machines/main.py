@@ -15,6 +15,7 @@ import time
 import traceback
 from pathlib import Path
 
+import cloud_checks
 import cluster_checks
 import file_checks
 import from_file_checks
@@ -86,6 +87,7 @@ CHECKS = [
     Check("from-file", (4, 5, 6), from_file_checks.killed_halfway, is_alone=True),
     Check("from-file", (4, 5), from_file_checks.upgrade, is_alone=True),
     Check("from-file", (4, 5, 6, 7, 8), from_file_checks.five_against_one, is_alone=True),
+    *(Check("cloud", (4, 5), body, is_alone=True) for body in (cloud_checks.user_data, cloud_checks.life_cycle)),
 ]
 
 
