@@ -121,7 +121,9 @@ struct ManagedSiteTests {
         let narrow = try bench.file(cloud: "provider: {kind: ec2}, allow: [192.0.2.0/24]")
         try await bench.site(narrow, cloud).makeNetwork()
         let ports = await cloud.networks.values.flatMap(\.openPorts).map(\.description)
-        #expect(ports == ["tcp:22:192.0.2.0/24", "tcp:443:0.0.0.0/0", "tcp:7420:192.0.2.0/24", "udp:7421:192.0.2.0/24"])
+        #expect(
+            ports == ["tcp:22:192.0.2.0/24", "tcp:443:0.0.0.0/0", "tcp:7420:192.0.2.0/24", "udp:7421:192.0.2.0/24"]
+        )
         let moved = try bench.site(bench.file(cloud: "provider: {kind: ec2}, network: 10.1.0.0/24"), cloud)
         #expect(await failure { try await moved.makeNetwork() }.contains("cannot be changed"))
     }
