@@ -59,6 +59,21 @@ struct AgreementTests {
         #expect(bench.state.job(Bench.id(2))?.waitReason?.names["fullSites"] == "south")
     }
 
+    @Test mutating func `An unconstrained job follows its own account, or else the default one`() {
+        var fallback = ShareAccount(name: ShareAccount.defaultName)
+        fallback.sites = [SiteAgreement(site: Self.south)]
+        for settings in [fallback, ShareAccount(name: AccountID(rawValue: "free"))] {
+            bench.apply(.share(.setAccountShare(settings, by: Bench.user, time: Bench.start)))
+        }
+        agree(SiteAgreement(site: Self.north))
+        let expected: [(String, [Int])] = [("ada", [3, 4]), ("free", []), ("unlisted", [1, 2])]
+        for (name, refused) in expected {
+            let choice = bench.choice { $0.scheduling.account = AccountID(rawValue: name) }
+            #expect(choice.refusals.map(\.node) == refused.map { Bench.node($0) })
+            #expect(choice.reason.contains("of \(4 - refused.count) nodes"))
+        }
+    }
+
     @Test mutating func `A job that shares vCPUs is limited too, and goes on when another one ends`() {
         agree(SiteAgreement(site: Self.south, vcpus: 1))
         for number in 1...2 { bench.job(number, at: Double(number) / 1000) { $0.resources.cpus = 1 } }

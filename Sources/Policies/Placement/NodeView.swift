@@ -39,7 +39,8 @@ package struct NodeView: Sendable {
     /// The agreements of accounts with sites, or nil if there are none.
     ///
     /// A ``Scheduler`` leaves out their limits, because its queue handles them.
-    @BoxedOptional private(set) var agreements: SiteUsage?
+    /// The views among which a job is placed all have the same value.
+    let agreements: SiteUsage?
 
     /// The number of unused container addresses, or 0 without a bridge.
     private(set) var freeAddresses = 0
@@ -55,7 +56,7 @@ package struct NodeView: Sendable {
 
     /// A node without jobs.
     package init(_ record: NodeRecord, isSuspect: Bool = false, agreements: SiteUsage? = nil) {
-        _agreements = BoxedOptional(wrappedValue: agreements)
+        self.agreements = agreements
         self.record = record
         self.isSuspect = isSuspect
         capacity = NodeCapacity(
@@ -64,8 +65,8 @@ package struct NodeView: Sendable {
             deviceLimit: record.deviceCount,
             isSchedulable: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             acceptsJobs: record.takesJobs,
-            isUnrestricted: record.missingFeatures.isEmpty && record.owner == nil && agreements == nil
-                && !record.isExternal && MountKey.unavailable(by: record.labels).isEmpty,
+            isUnrestricted: record.missingFeatures.isEmpty && record.owner == nil && !record.isExternal
+                && MountKey.unavailable(by: record.labels).isEmpty,
             machineRank: record.machineRank,
             seed: stableHash(record.node.rawValue)
         )
@@ -204,7 +205,7 @@ struct NodeCapacity: Sendable {
     /// Whether the node currently accepts new jobs.
     let isSchedulable: Bool
     let acceptsJobs: Bool
-    /// Whether no missing feature, owner, agreement, other scheduler or unavailable mount keeps any job away.
+    /// Whether no missing feature, owner, other scheduler or unavailable mount keeps any job away.
     let isUnrestricted: Bool
     let machineRank: Int?
     let seed: UInt64

@@ -83,7 +83,10 @@ extension Placement {
             (job.spread != .sites || job.role.spreadsOverMachines)
             && candidates.contains { nodes[$0].capacity.machineRank != nil }
         let size = preferredSize(for: job, among: candidates.lazy.map { nodes[$0].capacity })
-        for index in candidates where canTake(job, index, of: nodes) {
+        // Only the jobs of an account with agreements lose the fast path.
+        let hasAgreements = !nodes.isEmpty && nodes[0].agreements?.restricts(job.account) == true
+        let isUnconstrained = job.isUnconstrained && !hasAgreements
+        for index in candidates where canTake(job, isUnconstrained: isUnconstrained, index, of: nodes) {
             feasible.append(index)
             guard !isLate, nodes[index].capacity.meetsDeadlineByRates(of: job) else { continue }
             onTimeCount += 1
@@ -136,10 +139,15 @@ extension Placement {
     }
 
     /// Whether a node passes all filters, with fast paths for full nodes and unconstrained jobs.
-    private static func canTake(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView]) -> Bool {
+    private static func canTake(
+        _ job: PlacementCandidate,
+        isUnconstrained: Bool,
+        _ index: Int,
+        of nodes: [NodeView]
+    ) -> Bool {
         let capacity = nodes[index].capacity
         guard capacity.hasCapacity(for: job) else { return false }
-        return job.isUnconstrained && !capacity.isPilot && nodes[index].reservations.isEmpty && capacity.isUnrestricted
+        return isUnconstrained && !capacity.isPilot && nodes[index].reservations.isEmpty && capacity.isUnrestricted
             ? capacity.acceptsJobs : UnschedulableReason.firstBlocker(for: job, on: nodes[index]) == nil
     }
 

@@ -56,6 +56,7 @@ extension SchedulingQueue {
 
     /// What a job on these nodes counts against each site's quota; a migrating job counts once at each of its sites.
     func siteCharges(of entry: QueueEntry, on numbers: [Int]) -> [Int: ResourceVector] {
+        guard !accounts[entry.account].siteQuotas.isEmpty else { return [:] }
         var charges: [Int: ResourceVector] = [:]
         for node in numbers where accounts[entry.account].siteQuotas[sites[node]] != nil {
             let before = entry.gang == nil ? nil : charges[sites[node]]
@@ -66,7 +67,8 @@ extension SchedulingQueue {
 
     /// When each site whose quota is too full for the whole job will have capacity for it, if ever.
     func siteOpenings(for entry: QueueEntry, from: Double, now: Double) -> [Int: Double] {
-        accounts[entry.account].siteQuotas.compactMapValues { quota -> Double? in
+        guard !accounts[entry.account].siteQuotas.isEmpty else { return [:] }
+        return accounts[entry.account].siteQuotas.compactMapValues { quota -> Double? in
             let start = quota.firstGap(for: entry.accountCharge, duration: entry.duration, from: from, now: now)?.from
             return start == from ? nil : start
         }

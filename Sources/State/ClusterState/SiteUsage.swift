@@ -20,27 +20,37 @@ package struct SiteUsage: Sendable {
         var jobs: Set<JobID> = []
     }
 
-    private let shares: ShareTable
+    /// The agreements of each account that differs from `default`; an empty list allows every site.
+    private var agreements: [AccountID: [SiteAgreement]] = [:]
+    private let defaultAgreements: [SiteAgreement]
     /// Nil if limits are not checked.
     private var holdings: [Key: Holding]?
 
     /// Knows only which sites each account may use; nil if no account has agreements.
     package init?(withoutLimits shares: ShareTable) {
-        guard shares.hasAgreements else { return nil }
-        self.shares = shares
+        defaultAgreements = shares.account(ShareAccount.defaultName)?.sites ?? []
+        for account in shares.accounts where (account.sites ?? []) != defaultAgreements {
+            agreements[account.name] = account.sites ?? []
+        }
+        if agreements.isEmpty, defaultAgreements.isEmpty { return nil }
     }
 
-    /// Counts the jobs that are placed; nil if no account has agreements.
+    /// Counts the placed jobs of the accounts that have agreements; nil if there is no such account.
     package init?(in state: ClusterState) {
         self.init(withoutLimits: state.shares)
         holdings = [:]
-        for job in state.jobs(in: .active) {
+        for job in state.jobs(in: .active) where restricts(job.shareAccount) {
             for node in job.occupiedNodes {
                 guard let site = state.node(node)?.site else { continue }
                 add(job.id, of: job.shareAccount, job.demand, at: site)
             }
         }
     }
+
+    /// Whether an account may use only some sites.
+    package func restricts(_ account: AccountID) -> Bool { !sites(of: account).isEmpty }
+
+    private func sites(of account: AccountID) -> [SiteAgreement] { agreements[account] ?? defaultAgreements }
 
     /// Counts a job at a site, unless it counts there already.
     package mutating func add(_ job: JobID, of account: AccountID, _ demand: Amounts, at site: SiteID) {
@@ -56,7 +66,8 @@ package struct SiteUsage: Sendable {
 
     /// Why a job may not go to a site, or nil; a limit does not keep a job from moving within its site.
     package func denial(of job: JobID, in account: AccountID, _ demand: Amounts, at site: SiteID) -> Denial? {
-        guard let sites = shares.effectiveSettings(of: account).sites else { return nil }
+        let sites = sites(of: account)
+        guard !sites.isEmpty else { return nil }
         guard let agreement = sites.first(where: { $0.site == site }) else { return .otherSites(sites.map(\.site)) }
         guard let holdings, holdings[Key(account: account, site: site)]?.jobs.contains(job) != true else { return nil }
         return agreement.limitExceeded(by: demand, beside: held(by: account, at: site)).map(Denial.limit)

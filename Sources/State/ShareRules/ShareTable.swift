@@ -60,9 +60,6 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return settings
     }
 
-    /// Whether any account is limited to some sites.
-    package var hasAgreements: Bool { accounts.contains { $0.sites != nil } }
-
     /// The queue with this name.
     package func queue(_ name: QueueID) -> JobQueue? { queues.first { $0.name == name } }
 

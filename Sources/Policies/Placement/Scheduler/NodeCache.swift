@@ -228,7 +228,7 @@ struct NodeCache: Sendable {
         // The pool of a running job is used only to find the jobs that it competes with, so its key has fewer details.
         let isWaiting = record.state == .queued
         let entry = isWaiting ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil
-        let hasAgreements = agreements != nil && shares.effectiveSettings(of: record.shareAccount).sites != nil
+        let hasAgreements = agreements?.restricts(record.shareAccount) == true
         let key = PoolKey(
             constraints: record.specification.constraints,
             allowedSites: record.specification.allowedSites,
