@@ -147,10 +147,13 @@ struct TemplateTests {
         #expect(result.text.contains("# dir/Lab_0.txt:29: differs (software): controller: "))
     }
 
-    @Test func aFileWithABlankIsRefused() throws {
-        let document = try Self.read(convert(Self.tosca).text)
+    @Test(arguments: TemplateCloud.allCases) func everyBlankIsRefusedOnce(cloud: TemplateCloud) throws {
+        let result = try cluster([Self.tosca], [:], cloud)
+        let document = try Self.read(result.text)
         let error = try #require(throws: DocumentProblems.self) { try ClusterFile(document, folder: "/") }
-        #expect(error.problems.map(\.path) == ["package", "sites[0].classes[0].options.type"])
+        let blanks = result.text.split(separator: "\n").enumerated().filter { $1.contains("# fill in:") }
+        #expect(error.problems.map(\.position.line).sorted() == blanks.map { $0.offset + 1 })
+        #expect(result.blankCount == blanks.count)
     }
 
     @Test func aChildMakesItsParentElasticInEitherOrder() throws {

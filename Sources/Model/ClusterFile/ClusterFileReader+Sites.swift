@@ -62,8 +62,8 @@ extension ClusterFileReader {
 
     private mutating func cloud(_ keys: DocumentMapping, index: Int) -> ClusterFile.Cloud {
         require("provider", in: keys, example: "{kind: ec2, region: eu-central-1}")
-        // The provider checks its own keys.
-        _ = pairs("provider", in: keys)
+        // The provider checks its own keys, but some do so only when they are first called.
+        for (_, entry) in pairs("provider", in: keys) { reportEmptyTexts(in: entry) }
         let network = value("network", in: keys, "an IPv4 network from /8 to /28, such as 10.40.0.0/16") {
             IPv4Prefix($0).flatMap { $0 == $0.network && (8...28).contains($0.length) ? $0.description : nil }
         }
@@ -83,6 +83,17 @@ extension ClusterFileReader {
         cloud.options = texts("options", in: keys)
         cloud.makesGoldenImage = flag("goldenImage", in: keys) ?? true
         return cloud
+    }
+
+    /// Reports the values that a converted template has left to fill in.
+    private mutating func reportEmptyTexts(in entry: Entry) {
+        switch entry.node.content {
+        case .scalar("", true):
+            values.report(entry.node.position, entry.path, "is empty; fill it in, or remove the key")
+        case .mapping(let pairs):
+            for (key, value) in pairs { reportEmptyTexts(in: (value, "\(entry.path).\(key.text)")) }
+        case .scalar, .sequence: break
+        }
     }
 
     private mutating func node(

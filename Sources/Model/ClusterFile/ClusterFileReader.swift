@@ -95,9 +95,10 @@ struct ClusterFileReader {
         let digest = value("packageSha256", in: root, "64 hexadecimal digits") {
             $0.utf8.count == 64 && $0.allSatisfy(\.isHexDigit) ? $0.lowercased() : nil
         }
-        guard let text = text("package", in: root), URLParts(text) != nil else {
+        let text = text("package", in: root)
+        guard let text, URLParts(text) != nil else {
             if digest != nil { report("packageSha256", in: root, "is only for a package with a URL; remove it") }
-            return localFile("package", in: root).map { .file($0) }
+            return text == nil ? nil : localFile("package", in: root).map { .file($0) }
         }
         if URLParts(http: text) == nil {
             report("package", in: root, "expected a file, or an http or https URL without a password")
