@@ -61,6 +61,10 @@ struct ClusterAnswers: Sendable {
 
     var isSuspended: Bool { shares.reservations.contains { $0.name == Self.suspension } }
 
-    /// The autoscaled machines that cost money.
-    var billedMachines: [WireMachine] { scaling.machines.filter { $0.power != "off" && $0.power != "suspended" } }
+    /// The autoscaled machines that cost money, apart from those that users own.
+    var billedMachines: [WireMachine] {
+        scaling.machines.filter {
+            $0.power != "off" && $0.power != "suspended" && NodeID(rawValue: $0.name).owner == nil
+        }
+    }
 }

@@ -1,5 +1,6 @@
 import ClusterModel
 import ControlMessages
+import FoundationEssentials
 import SwiftProtobuf
 
 /// The cluster's API, used by running `godwit` on the first node, so that only ssh must be reachable.
@@ -48,13 +49,24 @@ struct ClusterAPI: Sendable {
         try await read(arguments + addresses.map { "--address=\($0)" }, as: WireInviteReply.self).token
     }
 
-    /// The jobs that have a container; a job on several nodes is represented by its members.
+    /// The jobs that have containers, with each task of an array as a job of its own.
     ///
     /// Those on nodes that users own are left out, because such nodes can be neither reserved nor stopped.
     func jobsOnNodes() async throws(SetupFailure) -> [WireJobSummary] {
         let states = ["starting", "restoring", "running", "checkpointing", "migrating", "stopping"]
         let reply: WireJobListReply = try await read(["job", "list"] + states.map { "--state=\($0)" })
-        return reply.jobs.filter { !$0.hasCounts && !$0.node.isEmpty && NodeID(rawValue: $0.node).owner == nil }
+        return reply.jobs.filter { !$0.hasCounts && $0.nodes.contains { NodeID(rawValue: $0).owner == nil } }
+    }
+
+    /// A job's `checkpoint.recovery`.
+    func recovery(of job: WireJobSummary) async throws(SetupFailure) -> String {
+        struct Specification: Decodable {
+            struct Checkpoint: Decodable { var recovery: String? }
+            var checkpoint: Checkpoint?
+        }
+        let reply: WireJobShowReply = try await read(["job", "show", job.id])
+        let specification = try? JSONDecoder().decode(Specification.self, from: Data(reply.specificationJson.utf8))
+        return specification?.checkpoint?.recovery ?? "restore"
     }
 
     /// Why these nodes cannot be relied on yet; nil if they can.
@@ -73,4 +85,9 @@ struct ClusterAPI: Sendable {
         // The next node's restart must not cost the quorum.
         return version == nil || health.silentVoters.isEmpty ? nil : "no answer from \(listed(health.silentVoters))"
     }
+}
+
+extension WireJobSummary {
+    /// Where its containers are; a list shows a job on several nodes without its members, and without a `node`.
+    var nodes: [String] { memberNodes + (node.isEmpty ? [] : [node]) }
 }

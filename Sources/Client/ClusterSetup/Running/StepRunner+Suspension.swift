@@ -3,33 +3,39 @@ import ControlMessages
 
 // A reservation of all nodes stops the jobs with checkpoints, and they continue by themselves when it ends.
 extension StepRunner {
-    /// Refuses to go on if a job would lose all its work, which the reservation would accept.
+    /// Refuses to go on if a job would lose work, which the reservation would accept, or would not be stopped at all.
+    ///
+    /// An earlier checkpoint is not enough: it may be hours old, and after a failed one the reservation tries no other.
     func tryCheckpoints() async throws(SetupFailure) {
         let api = try api()
-        // Instances of services start afresh anyway.
-        let unsaved = try await api.jobsOnNodes().filter {
-            $0.kind != "service" && $0.state == "running" && $0.checkpointCount == 0
+        // Instances of services start afresh anyway, and work spaces are put to sleep.
+        let jobs = try await api.jobsOnNodes().filter { $0.kind != "service" && $0.state != "stopping" }
+        let results = await concurrently(jobs, limit: 8) { (job) async throws(SetupFailure) in
+            let recovery = try await api.recovery(of: job)
+            guard recovery == "restore" else {
+                let effect = recovery == "fail" ? "cannot be stopped, even with --force" : "would start again"
+                throw SetupFailure("has `checkpoint.recovery: \(recovery)`, so it \(effect)")
+            }
+            if ["running", "checkpointing"].contains(job.state) { try await api.run(["job", "checkpoint", job.id]) }
         }
-        let ids = Set(unsaved.map { $0.isMember ? $0.parentID : $0.id }).sorted()
-        let results = await concurrently(ids, limit: 8) { (id) async throws(SetupFailure) in
-            try await api.run(["job", "checkpoint", id])
-        }
-        let failures = Dictionary(uniqueKeysWithValues: zip(ids, results.map(\.failure))).compactMapValues(\.self)
-        guard !failures.isEmpty else { return }
+        guard results.contains(where: { $0.failure != nil }) else { return }
         // A job that has ended meanwhile loses nothing.
-        let problems = try await api.jobsOnNodes().compactMap { job in
-            failures[job.isMember ? job.parentID : job.id]?.prefixed("\(job.user)/\(job.name)")
+        let remaining = Set(try await api.jobsOnNodes().map(\.id))
+        let problems = zip(jobs, results).compactMap { job, result in
+            remaining.contains(job.id) ? result.failure?.prefixed("\(job.user)/\(job.name)") : nil
         }
         guard !problems.isEmpty else { return }
-        let remedy = "these jobs would start again from the beginning; wait for their end, or add --force"
+        let remedy =
+            "nothing was stopped; wait for the end of these jobs, cancel them, or add --force to lose their work"
         try SetupFailure.throwIfAny(problems.prefix(10) + [SetupFailure(remedy)])
     }
 
-    /// Keeps the memory of work spaces, which the reservation would stop like any other service.
+    /// Lets work spaces sleep, so that they need no machine after `resume` until somebody opens them.
     func sleepWorkspaces(isForced: Bool) async throws(SetupFailure) {
         let api = try api()
         let reply: WireWorkspaceListReply = try await api.read(["workspace", "list", "--all"])
-        let awake = reply.workspaces.filter { $0.state == "running" || $0.state == "restoring" }
+        // One that is waking may wait for a node for hours. The reservation treats it like a job.
+        let awake = reply.workspaces.filter { $0.state == "running" }
         let results = await concurrently(awake, limit: 8) { (workspace) async throws(SetupFailure) in
             try await api.run(["workspace", "stop", workspace.id])
         }
@@ -52,9 +58,9 @@ extension StepRunner {
         try await poll(for: .seconds(900), remedy: remedy) { () async throws(SetupFailure) in
             let jobs = try await api.jobsOnNodes()
             // A machine that was booting has joined since.
-            if !reserved.isSuperset(of: jobs.map(\.node)) {
+            if !reserved.isSuperset(of: jobs.flatMap(\.nodes)) {
                 try await api.run(reserve)
-                reserved.formUnion(jobs.map(\.node))
+                reserved.formUnion(jobs.flatMap(\.nodes))
             }
             return jobs.isEmpty ? nil : "still running: \(listed(jobs.map { "\($0.user)/\($0.name)" }))"
         }
