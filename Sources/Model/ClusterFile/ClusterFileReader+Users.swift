@@ -131,7 +131,8 @@ extension ClusterFileReader {
         var storages: [ClusterFile.Storage] = []
         for entry in entries("storage", in: root) {
             guard let keys = values.mapping(entry.node, path: entry.path) else { continue }
-            let name = ownName(of: "storage", in: keys)
+            // The name becomes a part of a label's key.
+            let name = ownName(of: "storage", in: keys, limit: 55)
             require("path", in: keys, example: "/srv/homes")
             let path = value("path", in: keys, "an absolute path of letters, digits and ._-/") { text -> String? in
                 let path = absolute(text, from: "/")

@@ -54,11 +54,15 @@ extension SetupPlanner {
         // The folder is not made here: on a node that lacks the mount, it would hide that.
         case .site(let site): place = [storage.path, "--site=\(site)"]
         case .exported(let server, let site):
-            let clients = file.nodes.filter { $0.site == site && $0.name != server }.map(\.name)
+            let nodes = file.nodes.filter { $0.site == site }.map(\.name)
+            let clients = nodes.filter { $0 != server }
             let summary = "export \(storage.path) from \(server) to the nodes of \(site)"
             steps = [SetupStep(.shareFolder(storage.path, server: server, clients: clients), summary)]
+            // Other machines of the site lack the mount, so they must neither get such jobs nor be started for them.
+            let label = "storage-\(storage.name)=yes"
+            steps += nodes.map { SetupStep(.command(["node", "label", $0.rawValue, label]), "label \($0) \(label)") }
             // Jobs avoid a node on which this folder below the mount point is missing.
-            place = [storage.path + "/volumes", "--site=\(site)"]
+            place = [storage.path + "/volumes", "--site=\(site)", "--label=\(label)"]
         }
         let exists = found.cluster.volumes.storages.contains { $0.name == storage.name }
         let command = ["volume", "storage", "set", storage.name] + place + storage.arguments
@@ -168,6 +172,10 @@ extension SetupPlanner {
         }
         if case .node(let node)? = homes?.place, file.nodes.count > 1 {
             notes.append("Only \(node) has the homes, so work spaces run only there. Give the storage a site too.")
+        }
+        for storage in file.storages where !file.classes.isEmpty {
+            guard case .exported = storage.place else { continue }
+            notes.append("Autoscaled machines do not mount \(storage.name), so jobs with its volumes do not run there.")
         }
         if !file.workspaces.isEmpty, let web = file.web, web.workspaceDomain == nil {
             notes.append("The page has no workspaceDomain, so work spaces open only with 'godwit workspace open NAME'.")
