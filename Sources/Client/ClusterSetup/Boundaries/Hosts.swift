@@ -105,8 +105,15 @@ package struct HostFacts: Sendable, Equatable {
     package var identity: Identity?
     /// Whether the agent runs, with or without contact to a leader.
     package var isAgentRunning = false
+    /// The `founder` of the file that last set the machine up; nil if none has.
+    package var founder: String?
 
     package init() {}
+}
+
+extension ClusterFile {
+    /// Names the first node, and thereby tells clusters of the same name apart when that node no longer can.
+    var founder: String { "\(firstNode.name) \(firstNode.ssh?.host ?? firstNode.site.rawValue)" }
 }
 
 /// What a node's machine must have beside the package.

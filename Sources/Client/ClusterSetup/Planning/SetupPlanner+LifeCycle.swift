@@ -94,12 +94,19 @@ extension SetupPlanner {
         return plan
     }
 
+    /// Whether a machine is a node, but not known to be the one that the file describes.
+    private func mustStay(_ node: ClusterFile.Node) -> Bool {
+        guard let identity = found.identity(of: node) else { return false }
+        if isForeign(node) || identity.node != node.name { return true }
+        // Without the first node, as in a repeated run, there is no CA to compare with.
+        return found.identity(of: file.firstNode)?.cluster != file.name && node.ssh != nil
+            && found.facts[node.name]?.founder != file.founder
+    }
+
     /// Removes the cluster; the agents stop first, or the leader would replace the machines that go.
     func destruction() -> SetupPlan {
         var plan = SetupPlan()
-        let foreign = file.nodes.filter { node in
-            isForeign(node) || found.identity(of: node).map { $0.node != node.name } == true
-        }
+        let foreign = file.nodes.filter(mustStay)
         let ours = file.nodes.filter { found.facts[$0.name] != nil && !foreign.contains($0) }
         plan.then(
             ours.filter { found.facts[$0.name]?.isAgentRunning == true }.map {
@@ -119,7 +126,8 @@ extension SetupPlanner {
         if !foreign.isEmpty {
             let names = listed(foreign.map(\.name))
             plan.notes.append(
-                "These machines are not the nodes that the file describes, and stay as they are: \(names)."
+                "These machines are not known to be nodes of this cluster, and stay as they are: \(names). To remove "
+                    + "Godwit from one, run 'apt purge godwit' there."
             )
         }
         return plan
@@ -134,7 +142,7 @@ extension SetupPlanner {
             lines += (machines + inventory.others).map { "deleted at \(site.name): \($0)" }
         }
         guard let (status, datasets) = contents else {
-            let mayHaveData = file.nodes.contains { found.identity(of: $0) != nil && !isForeign($0) } || !lines.isEmpty
+            let mayHaveData = file.nodes.contains { found.identity(of: $0) != nil && !mustStay($0) } || !lines.isEmpty
             let warning =
                 "lost: all jobs, checkpoints, data sets, secrets, and volumes in clouds; the cluster does not "
             return lines + (mayHaveData ? [warning + "answer, so they cannot be listed"] : [])

@@ -87,7 +87,11 @@ package struct ClusterOperator: Sendable {
         guard asleep.isEmpty, !found.cluster.isSuspended else {
             throw SetupFailure("the cluster is suspended; run 'godwit cluster resume FILE' first")
         }
-        if let failure { dependencies.report(.note("The cluster does not answer yet: \(failure)")) }
+        if let failure {
+            dependencies.report(.note("The cluster does not answer everything yet: \(failure)"))
+            // An earlier release lacks some commands, but can still tell which node leads.
+            found.cluster.members = (try? await runner.api().members()) ?? []
+        }
         try await run(planner.upgrade())
     }
 
@@ -137,9 +141,10 @@ package struct ClusterOperator: Sendable {
         try SetupFailure.throwIfAny(failures)
     }
 
-    /// The SHA-256 of the cluster's root certificate in hexadecimal digits, if the cluster has answered.
+    /// The SHA-256 of the cluster's root certificate in hexadecimal digits, if the first node has it.
     package var authority: String? {
-        found.cluster.logins.caFingerprint.isEmpty ? nil : found.cluster.logins.caFingerprint
+        let answered = found.cluster.logins.caFingerprint
+        return answered.isEmpty ? found.identity(of: file.firstNode)?.authority : answered
     }
 
     /// A token with which `godwit join` gets the administrator a certificate on this computer.

@@ -14,6 +14,7 @@ extension HostFacts {
         version = value("version")
         hasPackage = isWanted(value("package"))
         isAgentRunning = value("running") != nil
+        founder = value("founder")
         guard value("identity") != nil else { return }
         let certificates = (try? readCertificates(pem: Array(report.utf8))) ?? []
         let roots = certificates.filter { $0.isAuthority && $0.subject == $0.issuer }

@@ -136,7 +136,7 @@ package final class SSHHosts: Hosts {
             let path = BundledPrograms.sharedPaths(of: "hosts/steps")[0]
             throw SetupFailure("\(path) is missing; install Godwit's package or archive on this computer")
         }
-        let call = RemoteScript.quoting(["main", step, "cluster=\(file.name)"] + values)
+        let call = RemoteScript.quoting(["main", step, "cluster=\(file.name)", "founder=\(file.founder)"] + values)
         return RemoteScript(definitions: steps, command: call, input: input)
     }
 
