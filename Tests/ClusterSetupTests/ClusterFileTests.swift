@@ -15,7 +15,7 @@ struct ClusterFileTests {
 
     @Test func `The shortest file has the network and the page`() throws {
         let file = try ClusterFile(
-            yaml: "cluster: lab\nsites: [{name: main, nodes: [ada@N1.example.org:22, 10.0.0.2]}]"
+            yaml: "cluster: lab\nsites: [{name: main, nodes: [\"ada@N1.example.org:22\", 10.0.0.2]}]"
         )
         #expect(file.nodes.map(\.name.rawValue) == ["n1", "node-10-0-0-2"])
         #expect(file.nodes.map(\.role) == [.worker, .worker])

@@ -24,6 +24,7 @@ final class InMemoryWorld: Sendable {
         var isAgentRunning = false
         var files: [HostFile] = []
         var web: WebSetup?
+        var founder: String?
     }
 
     struct State {
@@ -36,6 +37,8 @@ final class InMemoryWorld: Sendable {
         var jobs: [WireJobSummary] = []
         /// The IDs of the jobs for which a checkpoint fails.
         var unsavable: Set<String> = []
+        /// The `checkpoint.recovery` of jobs, by ID.
+        var recoveries: [String: String] = [:]
         /// The calls that change something, in order.
         var log: [String] = []
         /// How many more changes succeed; the next one takes effect, but it and all later calls fail.
@@ -163,6 +166,7 @@ private struct InMemoryHosts: Hosts {
             facts.hasPackage = file.package == nil || machine.version == state.packageVersion
             facts.identity = machine.identity
             facts.isAgentRunning = machine.isAgentRunning
+            facts.founder = machine.founder
             return facts
         }
     }
@@ -183,6 +187,7 @@ private struct InMemoryHosts: Hosts {
             authority: "ours"
         )
         machine.files = setup.files
+        machine.founder = file.founder
         machine.isAgentRunning = true
     }
 
@@ -278,7 +283,10 @@ extension InMemoryWorld.State {
         case "volume": return answers.volumes
         case "scale": return answers.scaling
         case "network": return answers.network
-        case "job": return WireJobListReply.with { $0.jobs = jobs.filter { !$0.node.isEmpty } }
+        case "job" where arguments[1] == "show":
+            let json = recoveries[arguments[2]].map { "{\"checkpoint\":{\"recovery\":\"\($0)\"}}" } ?? "{}"
+            return WireJobShowReply.with { $0.specificationJson = json }
+        case "job": return WireJobListReply.with { $0.jobs = jobs }
         case "dataset": return WireDatasetListReply.with { $0.datasets = [.with { $0.name = "scans" }] }
         default: return WireWorkspaceListReply()
         }
@@ -290,7 +298,7 @@ extension InMemoryWorld.State {
         case "job checkpoint": if unsavable.contains(arguments[2]) { throw SetupFailure("CRIU cannot dump it") }
         case "queue reserve":
             answers.shares.reservations = [.with { $0.name = arguments[2] }]
-            for index in jobs.indices where jobs[index].name != "stubborn" { jobs[index].node = "" }
+            jobs.removeAll { [recoveries] in recoveries[$0.id] != "fail" }
         case "queue unreserve": answers.shares.reservations = []
         case "scale set" where !answers.scaling.classes.contains { $0.name == arguments[2] }:
             answers.scaling.classes.append(.with { $0.name = arguments[2] })

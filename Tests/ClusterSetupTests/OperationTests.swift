@@ -41,6 +41,12 @@ struct OperationTests {
         world.state.withLock { $0.log = [] }
     }
 
+    private func destroy() async throws {
+        var cluster = world.operate(file)
+        _ = try await cluster.losses()
+        try await cluster.destroy()
+    }
+
     private func failure(of operation: (inout ClusterOperator) async throws -> Void) async -> String {
         do { try await run(operation) } catch { return "\(error)" }
         return ""
@@ -51,14 +57,18 @@ struct OperationTests {
         #expect(found == calls, sourceLocation: sourceLocation)
     }
 
-    private func addJob(_ name: String) {
+    private func addJob(_ name: String, recovery: String? = nil, _ change: (inout WireJobSummary) -> Void = { _ in }) {
         var job = WireJobSummary()
         job.id = name
         job.name = name
         job.user = "ada"
         job.state = "running"
         job.node = "n2"
-        world.state.withLock { [job] in $0.jobs.append(job) }
+        change(&job)
+        world.state.withLock { [job] in
+            $0.jobs.append(job)
+            $0.recoveries[name] = recovery
+        }
     }
 
     private static func node(_ name: String) -> NodeID { NodeID(rawValue: name) }
@@ -70,7 +80,8 @@ struct OperationTests {
         expectOrder([
             "network aws", "start x1", "start x2", "install n1", "provider aws", "init n1", "join x1", "join x2",
             "godwit network enable", "godwit account set physics --add-member=ada",
-            "export n2.inner:/srv/homes to n1, n3", "godwit volume storage set homes /srv/homes/volumes --site=campus",
+            "export n2.inner:/srv/homes to n1, n3", "godwit node label n3 storage-homes=yes",
+            "godwit volume storage set homes /srv/homes/volumes --site=campus --label=storage-homes=yes",
             "godwit secret set login-sso < content of /lab/secret", "godwit access login map sso /a",
             "godwit scale set large --provider=aws --site=aws --via=n1", "web n1",
         ])
@@ -117,14 +128,17 @@ struct OperationTests {
 
     @Test func `A node of another cluster with the same name is neither taken nor removed`() async throws {
         try await create()
-        world.state.withLock { $0.machines[Self.node("n3")]?.identity?.authority = "theirs" }
+        world.state.withLock {
+            $0.machines[Self.node("n3")]?.identity?.authority = "theirs"
+            $0.machines[Self.node("n3")]?.founder = "m1 m1.example.org"
+        }
         #expect(await failure { try await $0.create() }.hasPrefix("n3 is a node of another cluster"))
         #expect(world.log == [])
-        try await run {
-            _ = try await $0.losses()
-            try await $0.destroy()
+        // The second run has no first node to compare with.
+        for _ in 0..<2 {
+            try await destroy()
+            #expect(world.machines.filter(\.value.isAgentRunning).map(\.key) == [Self.node("n3")])
         }
-        #expect(world.machines.filter(\.value.isAgentRunning).map(\.key) == [Self.node("n3")])
     }
 
     @Test func `An empty first node does not found a second cluster`() async throws {
@@ -186,7 +200,7 @@ struct OperationTests {
 
     @Test func `Suspend refuses to lose the work of a job, unless it is forced`() async throws {
         try await create()
-        addJob("gpu")
+        addJob("gpu") { $0.checkpointCount = 1 }
         world.state.withLock { $0.unsavable = ["gpu"] }
         #expect(await failure { try await $0.suspend(isForced: false) }.contains("ada/gpu: CRIU cannot dump it"))
         #expect(world.log == [])
@@ -194,9 +208,23 @@ struct OperationTests {
         #expect(!world.machines.values.contains { $0.isAgentRunning })
     }
 
-    @Test func `No machine stops under a job that keeps running`() async throws {
+    @Test(arguments: ["restart", "fail"]) func `Suspend names a job that is never restored`(
+        recovery: String
+    ) async throws {
         try await create()
-        addJob("stubborn")
+        addJob("once", recovery: recovery)
+        let message = await failure { try await $0.suspend(isForced: false) }
+        #expect(message.contains("ada/once: has `checkpoint.recovery: \(recovery)`"))
+        #expect(world.log == [])
+    }
+
+    @Test(arguments: [false, true]) func `No machine stops under a job that keeps running`(isGang: Bool) async throws {
+        try await create()
+        addJob("stubborn", recovery: "fail") { job in
+            guard isGang else { return }
+            job.node = ""
+            job.memberNodes = ["n2", "n3"]
+        }
         #expect(await failure { try await $0.suspend(isForced: true) }.contains("still running: ada/stubborn"))
         #expect(world.machines.values.allSatisfy { $0.isAgentRunning })
     }
@@ -223,6 +251,15 @@ struct OperationTests {
         try await cluster.destroy()
         #expect(world.log.prefix(5).allSatisfy { $0.hasPrefix("stop") })
         expectOrder(["remove n3", "remove n2"])
+        #expect(world.machines.values.allSatisfy { $0 == InMemoryWorld.Machine() })
+    }
+
+    @Test func `A repeated destroy removes a machine that has come back`() async throws {
+        try await create()
+        world.state.withLock { $0.unreachable = [Self.node("n3")] }
+        await #expect(throws: SetupFailure.self) { try await destroy() }
+        world.state.withLock { $0.unreachable = [] }
+        try await destroy()
         #expect(world.machines.values.allSatisfy { $0 == InMemoryWorld.Machine() })
     }
 

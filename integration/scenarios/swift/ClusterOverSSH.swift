@@ -4,8 +4,8 @@ import LinuxSystem
 struct ClusterOverSSH: Scenario {
     static let name = "ClusterOverSSH"
     static let promise =
-        "one file and one command make a cluster over ssh, also after kills; `upgrade` disturbs no job, and `destroy` "
-        + "removes only what was made"
+        "one file and one command make a cluster over ssh, also after kills; `upgrade` disturbs no job, jobs continue "
+        + "after `suspend` and `resume`, and `destroy` removes only what was made"
     static let isLong = true
 
     func run(_ run: ScenarioRun) async throws {

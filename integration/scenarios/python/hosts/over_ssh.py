@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import json
 import os
 import random
 import shutil
@@ -206,6 +207,42 @@ def upgrade(setting: Setting) -> None:
     admin.refused("cluster", "upgrade", admin.file, because="newer than the package")
 
 
+def suspend(setting: Setting) -> None:
+    """`suspend` refuses to lose work; after `resume`, tasks, a gang and a paused job go on with their memory."""
+    hosts = setting.boot("p1", "p2", "p3")
+    admin = setting.administrator(setting.document([setting.node(host) for host in hosts], web=False))
+    admin.godwit("cluster", "create", admin.file)
+    ada = admin.invite("ada")
+    small = {"resources": {"cpus": 0.2}}
+    ada.submit("sweep", "p1", COUNTER, array={"indices": "1-2"}, **small)
+    ada.submit("gang", "", COUNTER, nodes=2, constraints={}, **small)
+    ada.submit("paused", "p2", COUNTER, **small)
+    ada.submit("once", "p3", COUNTER, checkpoint={"recovery": "restart"}, **small)
+    names = ["sweep[1]", "sweep[2]", "gang[0]", "gang[1]", "paused"]
+
+    def await_output(name: str) -> list[str]:
+        before = len(ada.attempt("job", "logs", name).stdout)
+        eventually(f"output of {name}", lambda: len(ada.godwit("job", "logs", name)) > before + 50, seconds=120)
+        return ada.godwit("job", "logs", name).splitlines()
+
+    lives = {name: await_output(name)[0].split()[0] for name in [*names, "once"]}
+    ada.godwit("job", "pause", "paused")
+    admin.refused("cluster", "suspend", admin.file, because="ada/once")
+    ada.godwit("job", "cancel", "once")
+    admin.godwit("cluster", "suspend", admin.file)
+    for host in hosts:
+        expect_equal(f"the agent of {host.name}", host.agent(), 0)
+        expect_equal(f"the jobs of {host.name}", host.run("pgrep --full '^/sh ' || true"), "")
+
+    admin.godwit("cluster", "resume", admin.file)
+    expect_equal(
+        "the paused job", json.loads(ada.godwit("job", "show", "paused", "-o", "json"))["job"]["halt"], "paused"
+    )
+    ada.godwit("job", "resume", "paused")
+    for name in names:
+        expect_equal(f"the number that {name} keeps in memory", await_output(name)[-1].split()[0], lives[name])
+
+
 def destroy(setting: Setting) -> None:
     """`destroy`, killed once, removes all that `create` has made, and keeps volumes and other clusters' machines."""
     d1, d2, prepared, foreign = setting.boot("d1", "d2", "prepared", "foreign")
@@ -229,7 +266,9 @@ def destroy(setting: Setting) -> None:
     admin.refused("cluster", "create", admin.file, because="another cluster")
     delay = setting.random.uniform(0, 0.5)
     expect(admin.kill_at("cluster", "destroy", admin.file, "-y", step="remove", delay=delay, with_ssh=True), "no kill")
-    admin.godwit("cluster", "destroy", admin.file, "--yes")
+    # The last run finds no first node whose CA would tell the foreign machine apart.
+    for _ in range(2):
+        admin.godwit("cluster", "destroy", admin.file, "--yes")
 
     def is_as_before() -> bool:
         for host, traces in untouched.items():
@@ -246,7 +285,7 @@ def destroy(setting: Setting) -> None:
     again.invite("ada").expect_result("prepared")
 
 
-CHECKS = [refusals, two_sites, killed, changes, upgrade, destroy]
+CHECKS = [refusals, two_sites, killed, changes, upgrade, suspend, destroy]
 
 
 def main(programs: str, folder: str, seed: str, is_inside: str = "") -> int:
