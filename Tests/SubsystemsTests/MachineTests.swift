@@ -100,6 +100,12 @@ import YAML
         #expect(try problem("kind: local\nsubnet: 10.0.0.0/24\nprogram: /usr/bin/true") == nil)
     }
 
+    @Test func `An autoscaled gateway is told to run no jobs`() {
+        var launch = LaunchParameters(className: "door")
+        launch.isGateway = true
+        #expect(CloudInit.text(name: "door-1", launch).contains("GODWIT_LIMITS_SCHEDULES_JOBS=false"))
+    }
+
     @Test func `Administrators' values are quoted in the text for cloud-init`() throws {
         let url = "https://example.org/a\"; reboot #.deb"
         let launch = LaunchParameters(

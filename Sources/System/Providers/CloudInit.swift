@@ -17,6 +17,8 @@ package enum CloudInit {
         if let text = launch.userData { return text }
         var settings = ["GODWIT_CLUSTER_JOIN=\(launch.seeds.joined(separator: ","))", "GODWIT_CLUSTER_VOTER=never"]
         if !noticeAddress.isEmpty { settings.append("GODWIT_MACHINES_NOTICE_ADDRESS=\(noticeAddress)") }
+        // The package's configuration is that of a worker.
+        if launch.isGateway { settings.append("GODWIT_LIMITS_SCHEDULES_JOBS=false") }
         let files = [
             ("/etc/godwit/node.pem", launch.identity, "0600"),
             ("/etc/godwit/machine.env", settings.map { $0 + "\n" }.joined(), "0600"),
