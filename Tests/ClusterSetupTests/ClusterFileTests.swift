@@ -49,6 +49,10 @@ struct ClusterFileTests {
             "machine 'n1:22' occurs twice"
         ),
         ("sites: [{name: main, \(cloud), nodes: [{name: a, ssh: b}]}]", "sites[0].nodes[0].ssh", "the cloud makes"),
+        (
+            "sites: [{name: a, \(cloud), nodes: [{name: a, options: {spot: true}}]}]", "sites[0].nodes[0].options",
+            "spot"
+        ),
         ("sites: [{name: a, nodes: [n1]}, {name: b, \(cloud)}]", "sites[1].nodes", "role: gateway"),
         (
             "sites: [{name: a, \(cloud), nodes: [n1], classes: [{name: c, cpus: 1, memory: 1GiB, maximum: 1, minimum: 2}]}]",

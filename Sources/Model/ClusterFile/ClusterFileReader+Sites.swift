@@ -133,6 +133,9 @@ extension ClusterFileReader {
         node.settings = settings.merging(self.settings(in: keys)) { $1 }
         if node.port == 0 { report("settings", in: keys, "other nodes need a fixed listen.port; do not write 0") }
         node.options = (site.cloud?.options ?? [:]).merging(texts("options", in: keys)) { $1 }
+        if node.options["spot"]?.lowercased() == "true" {
+            report("options", in: keys, "the cloud deletes a spot machine with its data; give `spot` only to classes")
+        }
         node.price = self.entry("price", in: keys).flatMap { values.number($0.node, path: $0.path, in: 0...1e9) }
         return (node, role != nil)
     }
