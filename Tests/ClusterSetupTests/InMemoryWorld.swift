@@ -99,7 +99,8 @@ private struct InMemoryCloud: SiteCloud {
         try world.call { state in
             CloudInventory(
                 machines: state.machines.filter { $0.value.site == site }.map { machine($0.key, isOn: $0.value.isOn) },
-                others: state.networks.contains(site) ? ["network \(site)"] : []
+                others: state.networks.contains(site) ? ["network \(site)"] : [],
+                running: state.machines.filter { $0.value.site == site && $0.value.isOn }.map(\.key.rawValue)
             )
         }
     }

@@ -42,7 +42,7 @@ struct ManagedSiteTests {
     @Test(arguments: ["cloud-init status", "try-reload-or-restart", "cloud-init clean"])
     func aRunThatWasCutOffIsFinishedByTheNext(part: String) async throws {
         bench.failing.withLock { $0 = part }
-        #expect(await failure { try await bench.create(file, cloud) } == "cut off")
+        #expect(await failure { try await bench.create(file, cloud) }.hasPrefix("cut off"))
         #expect(await !names.contains { $0.hasPrefix("golden") }, "a builder is not left running")
         bench.failing.withLock { $0 = nil }
         let first = try await bench.create(file, cloud).inventory()
@@ -107,6 +107,7 @@ struct ManagedSiteTests {
         try await pool.start(MachineIdentity(clusterID: "any", name: "large-1", token: "1"), launch)
         #expect(try await pool.list(of: "any").map(\.identity.name) == ["large-1"], "nodes would be orphans")
         #expect(try await site.inventory().others.contains("machine large-1"))
+        #expect(try await site.inventory().running == ["back", "front", "large-1"])
         let foreign = MachineIdentity(clusterID: "other", name: "foreign", token: "2")
         try await cloud.start(foreign, launch)
         #expect(await failure { try await site.destroy() }.contains("is in use"))
@@ -115,6 +116,16 @@ struct ManagedSiteTests {
         await cloud.destroy(foreign)
         try await site.destroy()
         #expect(try await site.inventory() == CloudInventory())
+    }
+
+    @Test func aMachineWithoutATokenIsNotTakenForANode() async throws {
+        let site = try bench.site(file, cloud)
+        let unmarked = MachineIdentity(clusterID: try await bench.owner(of: site), name: "front", token: "")
+        await cloud.set(unmarked, to: .running)
+        try await bench.create(file, cloud)
+        try await site.suspend(file.nodes[0])
+        try await site.destroy()
+        #expect(await cloud.list(of: unmarked.clusterID) == [ProviderMachine(unmarked, .running)])
     }
 
     @Test func theFirewallFollowsTheFile() async throws {

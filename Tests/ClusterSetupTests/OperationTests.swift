@@ -198,6 +198,12 @@ struct OperationTests {
         ])
     }
 
+    @Test func `Suspend names a machine that it has left on`() async throws {
+        try await create()
+        world.state.withLock { $0.machines[NodeID(rawValue: "old")] = .init(site: SiteID(rawValue: "aws")) }
+        #expect(await failure { try await $0.suspend(isForced: false) }.contains("still on and cost money: old"))
+    }
+
     @Test func `Suspend refuses to lose the work of a job, unless it is forced`() async throws {
         try await create()
         addJob("gpu") { $0.checkpointCount = 1 }

@@ -44,10 +44,13 @@ package struct CloudInventory: Sendable, Equatable {
     package var machines: [CloudMachine] = []
     /// Everything else, including autoscaled machines, each as a few words such as `network vpc-0a1b`.
     package var others: [String] = []
+    /// The names of all machines that are on, also of autoscaled ones.
+    package var running: [String] = []
 
-    package init(machines: [CloudMachine] = [], others: [String] = []) {
+    package init(machines: [CloudMachine] = [], others: [String] = [], running: [String] = []) {
         self.machines = machines
         self.others = others
+        self.running = running
     }
 }
 

@@ -8,9 +8,13 @@ extension ManagedSite {
         // A second round finds the machines that the cloud had not listed yet, and that held their network back.
         for isLast in [false, true] {
             // The permanent machines go first, because their autoscaler would replace the others.
+            var failures: [SetupFailure] = []
             for owner in [owner, SiteProvider.machineOwner(owner)] {
-                try await destroyMachines(of: owner) { _ in true }
+                do throws(SetupFailure) { try await destroyMachines(of: owner) { _ in true } } catch {
+                    failures.append(error)
+                }
             }
+            try SetupFailure.throwIfAny(failures)
             do {
                 try await remove(try await ownResources())
             } catch {
@@ -21,18 +25,22 @@ extension ManagedSite {
     }
 
     /// Destroys the machines with these names, and waits until the cloud no longer lists them.
+    ///
+    /// One that cannot be destroyed does not keep the others, which cost money too.
     func destroyMachines(of owner: String, where isSelected: (String) -> Bool) async throws(SetupFailure) {
         var requested: [MachineIdentity: ContinuousClock.Instant] = [:]
         try await wait(for: "the removal of machines", within: limits.machine) { () -> Void? in
-            // Without a token, a machine is not marked as this cluster's.
-            let found = try await machines(of: owner).map(\.identity).filter {
-                isSelected($0.name) && !$0.token.isEmpty
-            }
+            let found = try await machines(of: owner).map(\.identity).filter { isSelected($0.name) }
+            var failure: ProviderError?
             for machine in found where requested[machine].map({ $0 + limits.request <= .now }) ?? true {
-                try await provider.destroy(machine)
+                do throws(ProviderError) { try await provider.destroy(machine) } catch {
+                    failure = failure ?? ProviderError(error.kind, "machine \(machine.name): \(error)")
+                    continue
+                }
                 records.forget(machine.name, token: machine.token)
                 requested[machine] = .now
             }
+            if let failure { throw failure }
             guard found.isEmpty else {
                 throw ProviderError(.uncertain, "the cloud still has \(found.map(\.name).joined(separator: ", "))")
             }
@@ -42,7 +50,8 @@ extension ManagedSite {
 
     /// Removes resources in the order of their kinds, and waits until the cloud no longer lists them.
     ///
-    /// A failure does not keep the others, except for the network, whose name says whose they are.
+    /// A failure keeps only the firewalls, which a foreign machine may need, and the network, whose name says whose
+    /// they are.
     func remove(_ resources: [CloudResource]) async throws(SetupFailure) {
         guard !resources.isEmpty else { return }
         let ids = Set(resources.map(\.id))
@@ -50,7 +59,8 @@ extension ManagedSite {
             let left = try await ownResources().filter { ids.contains($0.id) }
             var failure: ProviderError?
             for kind in CloudResource.Kind.allCases {
-                for resource in left where resource.kind == kind && (kind != .network || failure == nil) {
+                if failure != nil, kind == .firewall || kind == .network { break }
+                for resource in left where resource.kind == kind {
                     do throws(ProviderError) { try await provider.remove(resource, of: owner) } catch {
                         failure = failure ?? ProviderError(error.kind, "\(resource): \(error)")
                     }

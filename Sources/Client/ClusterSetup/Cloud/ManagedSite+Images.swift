@@ -8,6 +8,7 @@ import Providers
 extension ManagedSite {
     /// Removes what would make the machines of an image alike, or would let anybody log in to them.
     package static let cleaningScript = """
+        set -e
         for path in /etc/godwit/node.pem /etc/godwit/ca /var/lib/godwit/sealing.key; do
             if [ -e "$path" ]; then
                 echo "the base image has been a node, since it has $path; name a stock image" >&2
@@ -42,7 +43,7 @@ extension ManagedSite {
     }
 
     package func options(for machineClass: ClusterFile.MachineClass) async throws(SetupFailure) -> [String: String] {
-        var options = machineClass.options.merging(try await networkOptions()) { $1 }
+        var options = try await placing(machineClass.options)
         if let name = try imageName(for: machineClass) {
             guard let image = try await image(name), image.isReady else {
                 throw SetupFailure("class \(machineClass.name) has no golden image yet; run `godwit cluster create`")
@@ -96,14 +97,19 @@ extension ManagedSite {
             builder = identity
         }
         guard let builder else { return }
-        var isRequested = false
+        var lastSeen: ContinuousClock.Instant?
         try await wait(for: "image \(name)", within: limits.image) { () -> Void? in
             let found = try await image(name)
             guard found?.isReady != true else { return () }
             // The call reports an image that has failed. It is not repeated for one that is not listed yet, which
             // could then be made twice.
-            if found != nil || !isRequested { try await provider.createImage(name, from: builder) }
-            isRequested = true
+            if found == nil, let lastSeen {
+                // OpenStack deletes an image that has failed.
+                guard ContinuousClock.now > lastSeen + limits.request else { return nil }
+                throw SetupFailure("the cloud has dropped image \(name); check its quota, and run the command again")
+            }
+            try await provider.createImage(name, from: builder)
+            lastSeen = .now
             return nil
         }
     }

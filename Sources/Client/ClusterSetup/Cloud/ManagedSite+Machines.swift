@@ -76,10 +76,7 @@ extension ManagedSite {
         options: [String: String],
         behind jump: Host?
     ) async throws(SetupFailure) -> (identity: MachineIdentity, machine: CloudMachine) {
-        var launch = LaunchParameters(
-            className: "permanent",
-            options: options.merging(try await networkOptions()) { $1 }
-        )
+        var launch = LaunchParameters(className: "permanent", options: try await placing(options))
         let listed = try await machines(of: owner).filter { $0.identity.name == name }
         guard listed.count <= 1 else {
             throw SetupFailure(
@@ -189,7 +186,14 @@ extension ManagedSite {
             host.hostKeys = [firstKey]
             // A degraded cloud-init, which ends with status 2, has still made the keys.
             let script = "cloud-init status --wait >/dev/null 2>&1 || true\ncat /etc/ssh/ssh_host_*_key.pub"
-            host.hostKeys = try await shell(script, host, limits.machine).split(separator: "\n").compactMap { line in
+            let output: String
+            do { output = try await shell(script, host, limits.machine) } catch {
+                throw SetupFailure(
+                    "\(error)\ncheck that `allow` has this computer's address, and that the image has cloud-init; to "
+                        + "use another image, first delete machine \(machine.name) in the cloud"
+                )
+            }
+            host.hostKeys = output.split(separator: "\n").compactMap { line in
                 line.prefixMatch(of: /[a-z][a-z0-9@.-]+ [A-Za-z0-9+\/]{16,}=*/).map { String($0.0) }
             }
             guard !host.hostKeys.isEmpty else {

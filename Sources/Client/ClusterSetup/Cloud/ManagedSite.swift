@@ -116,9 +116,11 @@ package final class ManagedSite: SiteCloud {
         let builders = machines.filter { $0.identity.name.hasPrefix(Self.imagePrefix(of: site.name)) }
         inventory.machines = try await describe(machines.filter { !builders.contains($0) })
         let pool = try await self.machines(of: SiteProvider.machineOwner(owner))
+            .filter { !isOfOtherSite($0.identity.name) }
         inventory.others =
-            (builders + pool).map(\.identity.name).filter { !isOfOtherSite($0) }.map { "machine \($0)" }
+            (builders + pool).map { "machine \($0.identity.name)" }
             + resources.filter { !isOfOtherSite($0.name) }.map(\.description)
+        inventory.running = (machines + pool).filter { $0.condition == .running }.map(\.identity.name)
         return inventory
     }
 
@@ -162,8 +164,17 @@ package final class ManagedSite: SiteCloud {
         )
     }
 
+    /// Adds the options that put a machine into the network.
+    func placing(_ options: [String: String]) async throws(SetupFailure) -> [String: String] {
+        var result = options
+        for (key, value) in try await networkOptions() {
+            result[key] = key == "securityGroups" ? options[key].map { "\(value),\($0)" } ?? value : value
+        }
+        return result
+    }
+
     /// Makes the network once in a run, and returns the options that put a machine into it.
-    func networkOptions() async throws(SetupFailure) -> [String: String] {
+    private func networkOptions() async throws(SetupFailure) -> [String: String] {
         if let known = placement.withLock({ $0 }) { return known }
         _ = try await ownResources()
         let network = try network()
@@ -229,7 +240,9 @@ package final class ManagedSite: SiteCloud {
         try await wait(for: "the list of machines", within: limits.request / 4) {
             // A machine that is missing from the list would be made a second time, or be left behind.
             try await provider.requireCompleteList()
-            return try await provider.list(of: owner).sorted { $0.identity.name < $1.identity.name }
+            // Without a token, a machine is not marked as this cluster's.
+            return try await provider.list(of: owner).filter { !$0.identity.token.isEmpty }
+                .sorted { $0.identity.name < $1.identity.name }
         }
     }
 

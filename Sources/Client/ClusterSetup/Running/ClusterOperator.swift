@@ -101,6 +101,15 @@ package struct ClusterOperator: Sendable {
         try SetupFailure.throwIfAny(silences)
         if let failure = await askClusterIfItRuns() { throw failure }
         try await run(planner.suspension(isForced: isForced))
+        // The plan reaches autoscaled machines only through a running agent, and others only if the file lists them.
+        await look(at: [])
+        let running = file.sites.flatMap { found.inventories[$0.name]?.running ?? [] }
+        guard running.isEmpty else {
+            throw SetupFailure(
+                "the file's nodes have stopped, but these machines are still on and cost money: \(listed(running)). "
+                    + "Stop them in the cloud; autoscaled ones also stop if you resume the cluster and suspend it again"
+            )
+        }
     }
 
     /// Undoes ``suspend(isForced:)``, also one that has not finished.

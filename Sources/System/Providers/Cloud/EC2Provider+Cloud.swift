@@ -25,8 +25,7 @@ extension EC2Provider: CloudProvider {
             Rule(transport: $0.transport.rawValue, first: String($0.port), last: String($0.port), source: $0.source)
         }
         _ = try await createGroup(network.publicFirewall, admitting: outside, owner: network.owner, vpc: vpc)
-        let groups = [group] + [options["securityGroups"]].compactMap(\.self)
-        return ["subnet": subnet, "securityGroups": groups.joined(separator: ",")]
+        return ["subnet": subnet, "securityGroups": group]
     }
 
     package func publish(_ machine: MachineIdentity, in network: CloudNetwork) async throws(ProviderError) {

@@ -27,8 +27,7 @@ extension OpenStackProvider: CloudProvider {
             Rule(transport: $0.transport.rawValue, first: $0.port, last: $0.port, source: $0.source)
         }
         _ = try await createGroup(network.publicFirewall, admitting: outside, owner: network.owner)
-        let groups = [group] + [options["securityGroups"]].compactMap(\.self)
-        return ["network": subnet.network ?? "", "securityGroups": groups.joined(separator: ",")]
+        return ["network": subnet.network ?? "", "securityGroups": group]
     }
 
     package func publish(_ machine: MachineIdentity, in network: CloudNetwork) async throws(ProviderError) {
