@@ -204,7 +204,8 @@ struct ProxyTests {
 
             configuration.certificates = ["a.test": "no certificate"]
             configuration.pools.append(.init(serviceID: "a", tcpPort: 8780, servers: []))
-            #expect(await second.apply(configuration).problems.count == 2)
+            let outcome = await second.apply(configuration)
+            #expect(outcome.problems.count == 1 && outcome.refusedHosts == ["a.test"])
             configuration.pools[0].servers = [server("x", port: port)]
             _ = await second.apply(configuration)
             let answer = try await held
@@ -215,7 +216,7 @@ struct ProxyTests {
             )
             try Pidfd(of: master).signal(SIGKILL)
             try await ClusterBench.until { !master.isAlive }
-            try await ClusterBench.until { [configuration] in await second.apply(configuration).problems.count == 2 }
+            try await ClusterBench.until { [configuration] in await second.apply(configuration) == outcome }
             #expect(try await get("a.test") == "hello")
         } catch { Issue.record(error) }
         await first.detach()
