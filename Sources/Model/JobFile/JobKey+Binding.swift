@@ -100,7 +100,7 @@ extension JobKey {
         objective kind \
         policy maxOverprogress weight account queue reservation priority timeLimit retries array schedule after \
         ifNever checkAddress notify checkpoint checkpoint.otherSite labels constraints.site constraints.node \
-        constraints spread onPartition port instances health liveness route update sleep checkService build
+        constraints spread onPartition port instances restart health liveness route update sleep checkService build
         """
     )
 
