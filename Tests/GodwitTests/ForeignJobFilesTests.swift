@@ -151,7 +151,7 @@ struct ForeignJobFilesTests {
                 "volumeMounts: [{name: v, mountPath: /a, subPath: ../b}]"
             ) + "---\n{kind: PersistentVolumeClaim, metadata: {name: data}}\n",
             "{source: /srv/data/b, target: /a, readOnly: true}",
-            "size and class are left out"
+            "its class is left out"
         ),
         Case(
             nomad(#"volume_mount { volume = "v", destination = "/a" }"#)

@@ -210,7 +210,7 @@ package struct StackFile: Sendable, Equatable {
                 reader.report(
                     member.position,
                     "\(member.path).volumes",
-                    "'\(other.name)' writes the volume at \(mount.target) too; mount it with `readOnly: true` in one of "
+                    "'\(other.name)' writes the volume at \(mount.target) too; set `volumes.readOnly` in one of "
                         + "them, or add `shared: true` here if several writers are safe"
                 )
             }

@@ -251,7 +251,7 @@ extension FileService: JobSupplier {
             if input.isExecutable { path = try await store.executable(entry) }
             if input.isReadOnly == true { return ContainerFile(.mounted(path), at: input.target) }
             if input.goesIntoVolume == true {
-                guard input.unpacks else { throw FileProblem("`intoVolume` needs a folder; name one in `from`") }
+                guard input.unpacks else { throw FileProblem("`files.intoVolume` needs a folder; name one in `from`") }
                 return ContainerFile(.merged(path), at: input.target)
             }
             return ContainerFile(input.isPinnedByDigest ? .shared(path) : .copy(of: path), at: input.target)
