@@ -148,6 +148,15 @@ ingress:
   http: 0
   # The port for HTTPS, such as 443; 0 is none. (TCP port; 0...65535; default 0)
   https: 0
+  # The --url of godwit-web, where browsers sign in for routes with a login. (an https URL; or
+  # nothing; default "")
+  login: ""
+  # The size of all headers of a request or a response. Each request in flight takes twice as much
+  # memory. (bytes; 16KiB...256KiB; default 32KiB)
+  headerLimit: 32KiB
+  # How long a client may pause while it sends a request's body or reads a response. (duration;
+  # 5s...1d; default 1m)
+  clientTimeout: 1m
 
 # Certificates for routes with `tls: acme`. The leader orders them with lego, so use the same values
 # on all eligible voters.
