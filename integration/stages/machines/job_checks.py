@@ -7,7 +7,7 @@ from pathlib import Path
 
 from check import Setting
 from expectations import each, expect, expect_equal
-from job import SLICE
+from job import LIMIT_FILES, SLICE, Process
 from machine import on_host
 from node import ROOTFS, USER
 from pace import retry
@@ -15,6 +15,12 @@ from paths import WORKLOADS
 
 # The agent takes up to a minute for its checkpoints. A program that holds a shutdown up would add systemd's 90 s.
 SHUTDOWN_SECONDS = 100
+SHARED = {"sharedFolders": [{"name": "shared", "to": "/shared"}]}
+EXTRA_CONTAINERS = SHARED | {
+    "init": [SHARED | {"name": "prepare", "command": ["sh", "-c", "echo prepared >/shared/ready"]}],
+    "sidecars": [{"name": "side", "command": ["sh", "/workload", "side", "serve"]}],
+    "checkpoint": {},
+}
 
 
 def limits(setting: Setting) -> None:
@@ -80,6 +86,33 @@ def reuse(setting: Setting) -> None:
     logs = (node.run(f"{job.godwit} job logs '{job.name}[{index}]'").split() for index in range(1, 12))
     expect(any(len(tasks) > 1 for tasks in logs), "no container was reused")
     retry(lambda: expect_equal("what is left", node.run(f"compgen -G '{SLICE}/*.reused' || true"), ""), 30)
+
+
+def sidecars(setting: Setting) -> None:
+    """A job's containers share its limits and its freezer, a sidecar is restarted alone, and no cgroup is left."""
+    node = setting.cluster()
+    job = setting.submit("several", **EXTRA_CONTAINERS)
+    count = job.expect_counting(seconds=120)
+    process = job.process()
+    parent = process.cgroup().rpartition("/")[0]
+    limits = node.run(f"cd {parent}; cat cpu.max memory.max").splitlines()
+    expect_equal(f"the limits in {parent}", limits, [LIMIT_FILES["cpu.max"], LIMIT_FILES["memory.max"]])
+    expect_equal("the init container's file", job.command("exec", "cat /shared/ready"), "prepared")
+    expect_equal("the sidecar's answer", job.command("exec", "-- wget -qO- http://127.0.0.1:8080/"), "side")
+
+    def find_sidecar() -> Process:
+        return Process(node, int(node.run("pgrep --oldest --full '^sh /workload side '")))
+
+    sidecar = find_sidecar()
+    expect_equal("the parent of the sidecar's cgroup", sidecar.cgroup().rpartition("/")[0], parent)
+    job.command("pause")
+    sidecar.expect_standing_still(3)
+    job.command("resume")
+    node.run(f"kill -KILL {sidecar.number}")
+    retry(lambda: expect(find_sidecar() != sidecar, "the sidecar has not been restarted"), 90)
+    job.expect_counting(count)
+    process.touch("tmp/finish")
+    job.expect_ended("completed", 120)
 
 
 def deadline(setting: Setting) -> None:
@@ -181,6 +214,10 @@ def without_root(setting: Setting) -> None:
     expect_equal(
         "the job's token", as_eve("godwit job exec eve -- sh -c 'sleep 2; tail -1 /tmp/count'").split()[0], token
     )
+    script = "until wget -qO- http://127.0.0.1:8080/; do sleep 1; done; cat /shared/ready"
+    several = document | EXTRA_CONTAINERS | {"name": "several", "command": ["sh", "-c", script]}
+    as_eve(f"echo {shlex.quote(json.dumps(several))} | godwit job submit - && godwit job wait several")
+    expect_equal("the output with a sidecar", as_eve("godwit job logs several").split()[-2:], ["side", "prepared"])
 
 
 def isolated(setting: Setting) -> None:

@@ -37,6 +37,7 @@ ON_BOTH_RELEASES = (
     job_checks.limits,
     job_checks.memory_growth,
     job_checks.reuse,
+    job_checks.sidecars,
     job_checks.deadline,
     job_checks.restore,
     job_checks.unix_user,

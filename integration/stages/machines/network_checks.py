@@ -13,29 +13,35 @@ ROUTING = "for family in -4 -6; do ip $family rule show table 7420; ip $family r
 
 
 class Servers:
-    """A container with an address and a web server on each machine."""
+    """A job with an address and a web server on each machine, and a service on the second."""
 
     def __init__(self, setting: Setting) -> None:
+        first = setting.nodes[0]
+        service = {"service": "stable", "image": IMAGE, "command": ["sh", "/workload", "stable", "serve"], "port": 8080}
+        service |= {"constraints": {"node": setting.nodes[1].name}, "resources": {"cpus": 0.1, "memory": "32MiB"}}
+        setting.afterwards(first, "godwit service remove stable --wait")
+        first.run(f"echo {shlex.quote(json.dumps(service))} | {first.godwit()} service apply - --wait", seconds=240)
         self.jobs = [setting.submit("web", "serve", constraints={"node": node.name}) for node in setting.nodes]
         for job in self.jobs:
             job.expect_counting()
         self.processes = {job: job.process() for job in self.jobs}
         self.addresses = {job: retry(job.expect_running)["address"].partition("/")[0] for job in self.jobs}
 
-    def _fetch(self, client: Job, server: Job, host: str) -> None:
+    def _fetch(self, client: Job, server: str, host: str) -> None:
         process = self.processes[client]
         script = f"nsenter --target {process.number} --net --mount /bin/timeout 8 /bin/wget -qO- http://{host}:8080/"
-        retry(lambda: expect_equal(f"the answer of {host}", process.node.run(script), server.name), 30)
+        retry(lambda: expect_equal(f"the answer of {host}", process.node.run(script), server), 30)
 
     def expect_connected(self) -> None:
-        """Each reaches the other by its address and by its name."""
+        """Each reaches the other by its address and by its name, and the service through its stable address."""
         for client, server in (self.jobs, reversed(self.jobs)):
-            self._fetch(client, server, self.addresses[server])
-            self._fetch(client, server, f"{server.name}.godwit")
+            self._fetch(client, server.name, self.addresses[server])
+            self._fetch(client, server.name, f"{server.name}.godwit")
+            self._fetch(client, "stable", "stable")
 
 
 def reach(setting: Setting) -> None:
-    """Containers on two machines reach each other by address and by name, and can use ping."""
+    """Containers on two machines reach each other by address and by name, reach a service, and can use ping."""
     first = setting.cluster()
     # Debian's ping with its libraries: busybox's needs NET_RAW, which containers do not have.
     first.run("tar -rhf busybox.tar /usr/bin/ping $(ldd /usr/bin/ping | grep -o '/[^ ]*')")
