@@ -87,6 +87,11 @@ struct ForeignStackTests {
         #expect(result.differences == [])
     }
 
+    @Test func anUnknownRestartPolicyIsRefused() async {
+        let run = await execute(["job", "convert", "--service", "-"], input: compose("a: {image: a, restart: Always}"))
+        #expect(run.status == .failure && run.diagnostics.contains("expected always, unless-stopped"))
+    }
+
     @Test(arguments: ["deploy: {replicas: 2}, volumes: [/a]", "deploy: {mode: global}, restart: 'no'"])
     func aServiceThatMustBeRepeatedDiffers(keys: String) throws {
         #expect(try convert(compose("a: {image: a, \(keys)}")).differences == [.service])

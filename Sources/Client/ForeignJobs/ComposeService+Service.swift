@@ -69,6 +69,9 @@ extension ComposeService {
         let policy = service["restart"].flatMap(segments)?.text ?? swarmPolicy
         let isGlobal = draft.text(of: "instances") == "everyNode"
         guard !["always", "unless-stopped", "any"].contains(policy), policy != nil || !isGlobal else { return }
+        if let policy, let field = service["restart"], !["", "no", "on-failure"].contains(policy.cut(at: ":").head) {
+            return field.reportInvalid("always, unless-stopped, on-failure or no") ?? ()
+        }
         guard !isGlobal, !draft.volumes.contains(where: \.isPerInstance) else {
             let reason =
                 "on every node, or with several replicas and an anonymous volume, an instance is restarted also after "
