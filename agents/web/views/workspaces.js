@@ -105,5 +105,5 @@ export function enter({name}) {
     );
     return state;
   });
-  return {title: "Opening the work space", body: loaded(attempt, () => "")};
+  return {title: "Signing in", body: loaded(attempt, () => "")};
 }
