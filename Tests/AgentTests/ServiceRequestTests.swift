@@ -142,7 +142,7 @@ struct ServiceRequestTests {
             _ = try await ClusterBench.oncePossible { [secret] in try await agent.ask(.secretSet, secret, as: Self.bo) }
             let file = Self.file("route: {host: a.test, tls: {secret: tls}, login: {users: [nobody]}}")
             let reply = try await ClusterBench.oncePossible { try await agent.ask(.serviceApply, file, as: Self.bo) }
-            #expect(reply.warnings.contains { $0.contains("unknown user nobody") })
+            #expect(reply.warnings.contains { $0.contains("names the user nobody") })
 
             var request = WireRouteLoginRequest()
             request.host = "a.test"

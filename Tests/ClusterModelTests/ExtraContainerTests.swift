@@ -71,6 +71,7 @@ struct ExtraContainerTests {
             (plain.with("init", [["name": "main", "image": "alpine"]]), "has a container 'main' already"),
             (plain.with("init", [["name": "../c", "image": "alpine"]]), "init[0].name"),
             (plain.with("init", [["image": "alpine"]]), "has no name"),
+            (plain.with("init", [["name": "c", "image": "alpine", "resources": ["cpus": 1]]]), "at the top level"),
             (plain.with("init", [["name": "c"]]), "add `command` or `image`"),
             (plain.with("init", [["name": "c", "image": "dataset://d"]]), "only the job's own image"),
             (

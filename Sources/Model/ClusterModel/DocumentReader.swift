@@ -81,7 +81,7 @@ package struct DocumentReader {
         // If the key is another system's name for a setting, such as `time`, suggest Godwit's name for that setting
         // rather than a key with the same spelling elsewhere in the schema.
         if caseInsensitiveMatch == nil, synonyms[key] == nil,
-            let correctPath = keys.first(where: { Self.name(of: $0) == key })
+            let correctPath = keys.first(where: { $0 == key }) ?? keys.first(where: { Self.name(of: $0) == key })
         {
             guard let dot = correctPath.lastIndex(of: ".") else {
                 return "'\(key)' belongs at the top level, not under '\(path)'; move it there"

@@ -48,6 +48,10 @@ struct LogWriter {
         number = specification.lastLogFile
         fileBytes = specification.logFileBytes
         fileCount = specification.logFileCount
+        guard number > 0 else { return }
+        // With a new file for each run, a few restarts would delete the output of a sidecar's first crash.
+        descriptor = unsafe godwit_open(path(number), O_WRONLY | O_APPEND | O_CLOEXEC, 0)
+        if descriptor >= 0 { size = Int(lseek(descriptor, 0, SEEK_END)) }
     }
 
     mutating func write(_ batch: LogBatch) {

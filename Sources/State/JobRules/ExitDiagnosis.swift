@@ -17,7 +17,9 @@ package struct ExitDiagnosis: Sendable, Equatable {
         memoryLimit: ByteCount?,
         logFile: String? = nil
     ) {
-        let program = specification.command.first.map { "'\($0)'" } ?? "The image's command"
+        var program = specification.command.first.map { "'\($0)'" } ?? "The image's command"
+        // An exit does not say whose it is, but the log does.
+        if specification.extraContainers.contains(where: { $0.role == .initial }) { program += " or an init container" }
         let file = logFile ?? specification.logFile(ofTask: nil)
         let ownLog = "see `godwit job logs \(specification.name)`"
         let logs = file.map { "see \($0)" } ?? ownLog

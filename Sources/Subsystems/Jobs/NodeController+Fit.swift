@@ -4,7 +4,7 @@ import Placement
 
 // Comparing a job's requests with the available CPUs and GPUs.
 extension NodeController {
-    /// A warning if the job gets less than its owner may expect: fewer vCPUs, no network or checkpoints, short reads.
+    /// A warning if the job gets less than its owner may expect: fewer vCPUs, no network or checkpoints, and more.
     package nonisolated func sizeWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
         let network = job.hasOnlyLoopback ? "\(job.name) gets \(JobEvent.onlyLoopbackText)" : nil
         let checkpoints = job.checkpointBlocker.map { "\(job.name) cannot be checkpointed or migrated: \($0)" }
@@ -15,7 +15,10 @@ extension NodeController {
         // Nobody expects checkpoints of a build.
         let losesCheckpoints =
             job.needsHostAccess && job.build == nil || job.hasExtraContainers && !job.type.isDeclarative
-        let warnings = [cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, shortReads]
+        let folders = job.sharedFolders
+        let unwritten = folders.first { folder in !folders.contains { $0.name == folder.name && !$0.isReadOnly } }
+            .map { "no container writes the shared folder '\($0.name)', so it stays empty" }
+        let warnings = [cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, shortReads, unwritten]
             .compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
     }

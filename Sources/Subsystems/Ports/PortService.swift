@@ -202,8 +202,8 @@ final class PortService: Sendable {
                 try await tasks.next()
             }
         } catch let error where !(error is RPCFailure || error is CancellationError) {
-            let targetKind = if case .command = target { "program" } else { "port" }
-            throw RPCFailure(.conflict, "the connection from node \(node) to the \(targetKind) failed: \(error)")
+            if case .command = target { throw RPCFailure(.conflict, "the command failed on node \(node): \(error)") }
+            throw RPCFailure(.conflict, "the connection from node \(node) to the port failed: \(error)")
         }
     }
 

@@ -74,6 +74,7 @@ struct ServiceAdmission {
             remarks.append("the image is not pinned by its digest: \(error)")
         }
         remarks += await warnings(about: specification, state)
+        remarks += state.quotaWarnings(about: specification, of: owner)
         return Admitted(specification: specification, account: account, warnings: remarks)
     }
 

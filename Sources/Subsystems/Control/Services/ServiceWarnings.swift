@@ -9,6 +9,17 @@ extension ClusterState {
         nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
     }
 
+    /// Warns if a file asks for larger volumes than its instances already have, since `size` only sizes new ones.
+    func quotaWarnings(about specification: JobSpecification, of owner: UserID) -> [String] {
+        specification.instanceVolumes.compactMap { mount in
+            let name = specification.volumeName(mount, ofOrdinal: 0)
+            guard let size = mount.perInstance?.size, let quota = volumes[VolumeID(name, of: owner)]?.quota, quota < size
+            else { return nil }
+            return "the existing volumes keep their quota; run `godwit volume resize \(name) --quota \(size)`, and "
+                + "likewise for the other instances"
+        }
+    }
+
     /// Warns about the gaps in the protection of a service's routes.
     func protectionWarnings(about specification: JobSpecification, at time: Timestamp) -> [String] {
         let options = specification.service?.routes.map(\.options).filter(\.isProtected) ?? []
@@ -21,8 +32,8 @@ extension ClusterState {
         var warnings: [String] = []
         if !unknown.isEmpty {
             warnings.append(
-                "`login` names the unknown \(unknown.joined(separator: ", ")); check the spelling, because whoever "
-                    + "gets such a name later is admitted"
+                "`login` names the \(unknown.joined(separator: ", ")), which the cluster has not seen yet; check the "
+                    + "spelling, because whoever gets such a name later is admitted"
             )
         }
         if !options.isEmpty, !specification.isIsolated {

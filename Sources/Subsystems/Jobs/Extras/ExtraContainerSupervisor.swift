@@ -41,7 +41,7 @@ import Transport
                     let notice = Task(name: "job.init") { try? await reportIfSlow(extra) }
                     let exit = await host.exit(ofExtra: extra.name, beside: key)
                     notice.cancel()
-                    guard exit.isSuccess else { throw Failure(exit: exit, event: .initFailed(extra, exit)) }
+                    guard exit.isSuccess else { throw Failure(exit: exit, event: .initFailed(extra, of: key.job, exit)) }
                 }
             }
             try await firstStart(of: "main container") { _ in
@@ -60,7 +60,7 @@ import Transport
     /// Tells the owner what the job waits for, since its state is `running` already.
     private func reportIfSlow(_ extra: ExtraContainer) async throws {
         try await Task.sleep(for: Self.slowInitTime)
-        let event = JobEvent.initRuns(extra)
+        let event = JobEvent.initRuns(extra, of: key.job)
         guard try await undisturbedRecord().instance != nil else { return await context.recordEvent(event) }
         let health = ServiceCommand.Health.notReady("its \(extra.title) is still running")
         await context.report([
@@ -94,7 +94,7 @@ import Transport
                 let began = ContinuousClock.now
                 let exit = await host.exit(ofExtra: sidecar.name, beside: key)
                 if began.duration(to: .now) >= Self.backoffResetTime { failureCount = 0 }
-                event = .sidecarEnded(sidecar, exit)
+                event = .sidecarEnded(sidecar, of: key.job, exit)
             }
             // If the whole job was killed, its main container's exit is known by then.
             try await Task.sleep(for: Self.pollPeriod)

@@ -8,6 +8,8 @@ struct HealthHook: JobHook {
 
     /// The minimum time between reports of a failure whose text keeps changing, so that it cannot fill the log.
     private static let reasonPeriod = Duration.seconds(30)
+    /// The wait for further ports is bounded, because files often publish one that stays closed, such as a debugger's.
+    private static let routePortWait = Duration.seconds(30)
 
     func update(_ record: JobRecord, in context: HookContext) {
         guard let instance = record.instance, let settings = record.specification.service,
@@ -52,6 +54,7 @@ struct HealthHook: JobHook {
     ) async {
         var progress = initialProgress
         var lastReport: (reason: String, at: ContinuousClock.Instant)?
+        var hasAwaitedRoutes = progress.purpose != .readiness
         let began = ContinuousClock.now
         while context.container?.key == key, context.isRunning, !context.isAgentStopping {
             let age = ContinuousClock.now - began
@@ -62,6 +65,10 @@ struct HealthHook: JobHook {
             } else if isFromImage, outcome != nil {
                 // The image's command does not know the service's port.
                 outcome = await result(of: HealthCheck(.tcp), port: port, explains: explains, key, context)
+            }
+            if !hasAwaitedRoutes, let (failure, record) = outcome, failure == nil {
+                hasAwaitedRoutes = true
+                if await awaitRoutePorts(of: record, key, context) { continue }
             }
             if let (failure, record) = outcome {
                 progress.recordResult(failure, age: age)
@@ -80,6 +87,23 @@ struct HealthHook: JobHook {
             }
             try? await Task.sleep(for: progress.nextDelay(age: .now - began))
         }
+    }
+
+    /// Waits until a new instance accepts connections on its routes' further ports; false if there are none.
+    private func awaitRoutePorts(of record: JobRecord, _ key: ContainerKey, _ context: HookContext) async -> Bool {
+        guard let settings = record.specification.service, record.instance?.readySince == nil else { return false }
+        let ports = Set(settings.routes.compactMap(\.options.port)).filter { $0 != settings.port }
+        let end = ContinuousClock.now + Self.routePortWait
+        for port in ports.sorted() {
+            while await result(of: HealthCheck(.tcp), port: port, key, context)?.failure != nil {
+                guard .now < end else {
+                    await context.recordEvent(.routePortClosed(port))
+                    break
+                }
+                try? await Task.sleep(for: .milliseconds(250))
+            }
+        }
+        return !ports.isEmpty
     }
 
     /// Runs a work space's busy command several times per idle timeout.
@@ -124,6 +148,12 @@ struct HealthHook: JobHook {
         await context.report([
             .service(.reportHealth(job: key.job, incarnation: key.incarnation, health: health, time: context.now()))
         ])
+    }
+}
+
+extension JobEvent {
+    fileprivate static func routePortClosed(_ port: Int) -> Self {
+        Self(.warned, code: "routePortClosed", "Nothing listens on port \(port), so its route does not work yet.")
     }
 }
 

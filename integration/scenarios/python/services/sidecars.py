@@ -89,6 +89,28 @@ def failed_init(cluster: Cluster) -> None:
     expect_equal("the tries", output(cluster, "failing", "check"), ["try", "try"])
 
 
+def late_port(cluster: Cluster) -> None:
+    """An instance is not ready before a sidecar listens on the port of a route."""
+    service = cluster.service(
+        "late",
+        image=registry_of(cluster).push("main"),
+        health={"tcp": True},
+        sidecars=[shell("sleep 6; echo {} >/index.html; exec httpd -f -p 9090 -h /", name="slow")],
+        **shell("exec httpd -f -p 8080 -h /"),
+    )
+    service.document["route"] = {"host": service.endpoint.host, "port": 9090}
+    service.apply()
+    expect_equal("the status of the first request", service.endpoint.ask().status, 200)
+
+
+def crashing_sidecar(cluster: Cluster) -> None:
+    """The output of a sidecar's first run outlasts its restarts."""
+    script = "echo >>/work/runs; busybox wc -l </work/runs; exit 3"
+    submit(cluster, "crashing", FOREVER, sidecars=[shell(script, name="crash", sharedFolders=SHARED)])
+    eventually("the fifth run", lambda: "5" in output(cluster, "crashing", "crash"), seconds=90)
+    expect_equal("the first runs", output(cluster, "crashing", "crash")[:5], list("12345"))
+
+
 def agent_restart(cluster: Cluster) -> None:
     """A killed agent repeats no init container, and its successor restarts a sidecar without the main container."""
     wait = "until [ -e /go ]; do sleep 0.1; done"
@@ -208,6 +230,9 @@ def instance_volumes(cluster: Cluster) -> None:
         **shell("""echo "{\\"host\\": \\"$HOSTNAME\\"}" >/data/index.html; exec httpd -f -p 8080 -h /data"""),
     ).begin()
     service.apply(2)
+    larger = service.document | {"volumes": [volumes[0] | {"size": "128MiB"}]}
+    planned = cluster.attempt("service", "plan", "-", text=json.dumps(larger))
+    expect("volume resize store-data-0" in " ".join((planned.stdout + planned.stderr).split()), str(planned))
     service.command("scale", 1)
     service.await_ready(1)
     expect_equal("the instance that is left", service.endpoint.get(), {"host": "store-0"})
@@ -225,4 +250,16 @@ def instance_volumes(cluster: Cluster) -> None:
     expect_equal("the volumes", kept, {"store-data-0", "store-data-1"})
 
 
-CHECKS = (reachable, sidecar_answers, order, failed_init, limits, pinned_and_asleep, instance_volumes, agent_restart, access)
+CHECKS = (
+    reachable,
+    sidecar_answers,
+    order,
+    failed_init,
+    late_port,
+    crashing_sidecar,
+    limits,
+    pinned_and_asleep,
+    instance_volumes,
+    agent_restart,
+    access,
+)
