@@ -65,6 +65,20 @@ struct VolumeFillerTests {
         #expect(try bench.files() == ["a": "2", "db": "rows"])
     }
 
+    @Test func `A rollback brings back old files, but replaces nothing that a container has written`() async throws {
+        let bench = try Bench()
+        let first = bench.root + "/first"
+        try bench.write(["code": "1", "fetched": "a", "edited": "a"], in: first)
+        try await bench.filler().merge(first)
+        try bench.write(["fetched": "a, rows"], in: bench.volume)
+        try await bench.merge(["code": "2", "fetched": "a, rows", "edited": "b"])
+        try bench.write(["edited": "b, rows"], in: bench.volume)
+        try await bench.filler().merge(first)
+        #expect(try bench.files() == ["code": "1", "fetched": "a, rows", "edited": "b, rows"])
+        try await bench.merge(["code": "3", "fetched": "a, rows", "edited": "b"])
+        #expect(try bench.files() == ["code": "3", "fetched": "a, rows", "edited": "b, rows"])
+    }
+
     @Test func `Starts that merge the same upload at once all succeed`() async throws {
         let bench = try Bench()
         let files = Dictionary(uniqueKeysWithValues: (0..<20).map { ("a/\($0)", "\($0)") })

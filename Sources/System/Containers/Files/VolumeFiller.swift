@@ -22,7 +22,13 @@ package struct VolumeFilling: Sendable {
 /// The content that uploads have put at each path of a volume, which tells their files from those of containers.
 struct VolumeDeliveries: Codable, Equatable {
     /// What an upload does to one path.
-    enum Action: Equatable { case keep, write, conflict }
+    enum Action: Equatable {
+        case keep, write, conflict
+        /// The volume has the wanted content already, from a container.
+        case adopt
+        /// The path stays as it is, and does not count as delivered.
+        case skip
+    }
 
     /// The content of every folder; that of a file or link has its digest or target.
     static let folder = "folder"
@@ -31,15 +37,23 @@ struct VolumeDeliveries: Codable, Equatable {
     var source: String?
     /// By path: the delivered content, and after an interrupted merge also the content that was to replace it.
     var contents: [String: [String]] = [:]
+    /// The uploads that have been merged, oldest first; a rollback brings one of them back.
+    var earlierSources: [String] = []
+    /// The paths whose content an upload has taken over from a container.
+    var adopted: Set<String> = []
 
     /// Decides about a path for which the upload has `wanted`; `current` gives the volume's content, or nil for none.
-    func action(at path: String, wanted: String, current: () throws -> String?) rethrows -> Action {
+    ///
+    /// An upload that `isReturning` replaces nothing that came from a container, and has no conflicts.
+    func action(at path: String, wanted: String, isReturning: Bool, current: () throws -> String?) rethrows -> Action {
         let delivered = contents[path] ?? []
         // The upload has not changed, so a container's change or deletion stays.
         if delivered == [wanted] { return .keep }
         guard let present = try current() else { return .write }
-        if present == wanted { return .keep }
-        return delivered.contains(present) && present != Self.folder && wanted != Self.folder ? .write : .conflict
+        if present == wanted { return delivered.contains(present) || present == Self.folder ? .keep : .adopt }
+        let isReplaceable = delivered.contains(present) && present != Self.folder && wanted != Self.folder
+        if isReturning { return isReplaceable && !adopted.contains(path) ? .write : .skip }
+        return isReplaceable ? .write : .conflict
     }
 }
 
@@ -177,10 +191,17 @@ struct VolumeFiller: Sendable {
         var plan = Plan(meanwhile: known, afterwards: known)
         plan.meanwhile.source = nil
         plan.afterwards.source = source
+        plan.afterwards.earlierSources = known.earlierSources.filter { $0 != source }.suffix(999) + [source]
+        let isReturning = known.earlierSources.contains(source)
         for entry in try FileSystem.tree(at: source).dropFirst() where entry.status.kind != .other {
             let wanted = try Self.content(of: source + entry.path, entry.status)
-            switch try known.action(at: entry.path, wanted: wanted, current: { try content(at: entry.path) }) {
+            let action = try known.action(at: entry.path, wanted: wanted, isReturning: isReturning) {
+                try content(at: entry.path)
+            }
+            switch action {
             case .keep: break
+            case .adopt: plan.afterwards.adopted.insert(entry.path)
+            case .skip: continue
             case .conflict: throw conflict(at: entry.path)
             case .write:
                 plan.entries.append(entry)
@@ -197,7 +218,8 @@ struct VolumeFiller: Sendable {
             .settingInvalid,
             "\(path.dropFirst().prefix(200)) has changed both in volume '\(filling.name)' and in the uploaded folder.",
             remedy:
-                "Move it out of your folder to keep the volume's, or replace that with `godwit volume put --replace`."
+                "To keep the volume's file, move yours out of the folder and apply again. To keep yours, scale the "
+                + "service to 0 and run `godwit volume put --replace`."
         )
     }
 
