@@ -241,6 +241,47 @@ struct StackTests {
         #expect(try stack.job("migrate").id == step)
     }
 
+    @Test func aRollbackSkipsTheVersionThatAnEarlierOneHasLeft() throws {
+        var stack = try Stack.running()
+        for _ in 1...2 {
+            stack.apply()
+            try stack.finishAll()
+            try stack.change(.rollBack(to: nil))
+            #expect(stack.view?.status.target == 1)
+            try stack.finish("web")
+            try stack.finish("db")
+        }
+    }
+
+    @Test func theRollbackOfOneServiceSkipsSuchAVersionToo() throws {
+        var stack = try Stack.running()
+        let web = try stack.job("web").id
+        for _ in 1...2 {
+            stack.apply()
+            try stack.finishAll()
+            stack.run(.service(.rollBackService(service: web, to: nil, by: Bench.user, time: stack.now)))
+            #expect(stack.targets.last == 1)
+            try stack.finish("web")
+        }
+    }
+
+    @Test func aFailedRollbackIsUndoneByTheNext() throws {
+        var stack = try Stack.running()
+        stack.apply()
+        try stack.finishAll()
+        try stack.change(.rollBack(to: nil))
+        try stack.fail("web")
+        try stack.change(.rollBack(to: nil))
+        #expect(stack.view?.status.target == 2)
+    }
+
+    @Test func aStepIsNotRunAgainstAStoppedService() throws {
+        var stack = try Stack.running()
+        try stack.change(.scale(0))
+        let file = stack.file()
+        #expect(stack.bench.refusal(.service(.applyStack(file)))?.message.contains("scale shop 1") == true)
+    }
+
     @Test func aRollbackUndoesAnUnfinishedUpdateButNeverGoesToOne() throws {
         var stack = try Stack.running()
         stack.apply(["db", "migrate", "web", "new"])

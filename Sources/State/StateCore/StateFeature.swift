@@ -145,6 +145,8 @@ package enum StateFeature: Sendable {
     case stableAddresses
     /// A request cancels the checkpoint with which an instance is going to sleep.
     case sleepCancellation
+    /// A version of a service records which one ran before it.
+    case replacedVersions
     /// Services can form stacks.
     case stacks
 
@@ -172,7 +174,7 @@ package enum StateFeature: Sendable {
             .sharedDeadlines:
             11
         case .activeRunCounts, .workEstimates: 11
-        case .stableAddresses, .sleepCancellation: 11
+        case .stableAddresses, .sleepCancellation, .replacedVersions: 11
         case .imageFacts: 11
         case .stacks: 11
         }

@@ -28,6 +28,10 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
         ///
         /// Stored since state format 11.
         package var completed: [Int]?
+        /// The version that ran before this one, unless that has the preceding number.
+        ///
+        /// Stored since state format 11.
+        package var replaced: Int?
     }
 
     /// A rollout, which replaces the instances of other versions with instances of ``ServiceStatus/target``.

@@ -21,6 +21,7 @@ extension JobTable {
             }
             status.parts.append(try table.add(entry, of: file, in: cluster, into: &acceptance))
         }
+        try table.requireRunningServices(forStepsOf: status)
         for part in others { try table.keepOrPrune(part, in: &status, prunes: file.prunes) }
         guard status.parts.count <= StackMember.countLimit, status.parts.contains(where: { !$0.isStep }) else {
             throw Refusal(
@@ -176,6 +177,21 @@ extension JobTable {
             change.enter(.queued, .awaitsStack(file.name, after: entry.after))
         }
         return part
+    }
+
+    /// Refuses an update whose step would fail because the user has stopped a service that it needs.
+    private func requireRunningServices(forStepsOf status: StackStatus) throws(Refusal) {
+        for step in status.parts where step.isStep {
+            let stopped = status.services.first {
+                step.after.contains($0.name) && records[$0.job]?.service?.scaledTo == .range(minimum: 0, maximum: 0)
+            }
+            guard let stopped else { continue }
+            throw Refusal(
+                .conflict,
+                "Step '\(step.name)' needs '\(stopped.name)', which is scaled to 0. Run `godwit service scale "
+                    + "\(status.name) 1` first."
+            )
+        }
     }
 
     /// Decides what becomes of a service that is not in the file.
@@ -338,7 +354,7 @@ extension StackStatus {
         by user: UserID,
         at time: Timestamp
     ) -> Version {
-        let version = Version(number: newest + 1, cause: cause, by: user, created: time)
+        let version = Version(number: newest + 1, cause: cause, by: user, created: time, replaced: stable)
         let oldest = version.number - ServiceStatus.versionLimit
         versions = versions.filter { $0.number > oldest || $0.number == stable } + [version]
         target = version.number
@@ -349,9 +365,9 @@ extension StackStatus {
     ///
     /// A version whose update never finished is refused, because its steps may not have run.
     fileprivate func rollbackTarget(_ named: Int?) throws(Refusal) -> (number: Int, parts: [Part]) {
-        let earlier = versions.last { $0.number < target && $0.parts != nil }?.number
-        // Without a number, a rollback that has not finished is repeated and not undone.
-        let fallback = update == nil ? earlier : update?.kind == .rollback ? target : stable
+        let earlier = versions.first { $0.number == target }?.replaced
+        // Without a number, a rollback is undone only once it has failed.
+        let fallback = update == nil ? earlier : update?.kind == .rollback && failure == nil ? target : stable
         guard let number = named ?? fallback,
             let parts = versions.first(where: { $0.number == number })?.parts
         else {

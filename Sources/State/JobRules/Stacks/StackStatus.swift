@@ -40,6 +40,8 @@ package struct StackStatus: Sendable, Codable, Equatable {
         package var parts: [Part]?
         /// Why the update to this version failed; nil if it did not.
         package var failure: String?
+        /// The version that ran before this one; nil if none did.
+        package var replaced: Int?
     }
 
     /// A change of the whole stack that is in progress.
