@@ -87,6 +87,12 @@ struct ForeignStackTests {
         #expect(result.differences == [])
     }
 
+    @Test func aVolumeThatIsMissingAmongTheDeclaredOnesIsRefused() async {
+        let file = compose("a: {image: a, volumes: ['pg:/a', 'pgg:/b']}") + "volumes:\n  pg:\n"
+        let run = await execute(["job", "convert", "--service", "-"], input: file)
+        #expect(run.status == .failure && run.diagnostics.contains("1 problem") && run.diagnostics.contains("'pgg'"))
+    }
+
     @Test func anUnknownRestartPolicyIsRefused() async {
         let run = await execute(["job", "convert", "--service", "-"], input: compose("a: {image: a, restart: Always}"))
         #expect(run.status == .failure && run.diagnostics.contains("expected always, unless-stopped"))

@@ -113,6 +113,13 @@ extension ComposeService {
 
     private func mountVolume(_ name: String, _ mount: Mount, root: Field, for field: Field) {
         let definition = root.node["services"] == nil ? nil : root["volumes"]?[name]
+        // A misspelt name would give a database a new, empty volume.
+        if draft.isService, draft.submitter.volumes[name] == nil, root.node["services"] != nil,
+            let declared = root["volumes"]?.entries.map(\.key), !declared.contains(name)
+        {
+            let remedy = "add it there, or write one of: \(declared.joined(separator: ", ").prefix(200))"
+            return draft.refuse(field.position, field.path, "`volumes` has no '\(name.prefix(100))'; " + remedy)
+        }
         let external = definition?["external"]
         let isExternal = external.map { $0.node.scalar == nil || $0.flag == true } ?? false
         var ownName = (definition?["name"] ?? (external?.node.scalar == nil ? external?["name"] : nil)).flatMap(text)
