@@ -189,7 +189,9 @@ extension ServiceStatus {
     /// Unless a version is named, this is the stable version. If the stable version is missing or already the target,
     /// it is the newest earlier version that has not failed.
     func rollbackTarget(_ named: Int?, of name: String) throws(Refusal) -> Int {
-        let earlier = versions.last { $0.number < target && $0.failure == nil }?.number
+        // Skip the versions that the user had left by an earlier rollback.
+        let latest = versions.first { $0.number == target }?.replaced ?? target - 1
+        let earlier = versions.last { $0.number <= latest && $0.failure == nil }?.number
         guard let version = named ?? (stable != target ? stable : nil) ?? earlier else {
             throw Refusal(
                 .conflict,
