@@ -18,8 +18,10 @@ extension NodeController {
         let folders = job.sharedFolders
         let unwritten = folders.first { folder in !folders.contains { $0.name == folder.name && !$0.isReadOnly } }
             .map { "no container writes the shared folder '\($0.name)', so it stays empty" }
-        let warnings = [cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, shortReads, unwritten]
-            .compactMap(\.self)
+        let warnings = [
+            cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, shortReads, unwritten,
+        ]
+        .compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")
     }
 

@@ -13,7 +13,8 @@ extension ClusterState {
     func quotaWarnings(about specification: JobSpecification, of owner: UserID) -> [String] {
         specification.instanceVolumes.compactMap { mount in
             let name = specification.volumeName(mount, ofOrdinal: 0)
-            guard let size = mount.perInstance?.size, let quota = volumes[VolumeID(name, of: owner)]?.quota, quota < size
+            guard let size = mount.perInstance?.size, let quota = volumes[VolumeID(name, of: owner)]?.quota,
+                quota < size
             else { return nil }
             return "the existing volumes keep their quota; run `godwit volume resize \(name) --quota \(size)`, and "
                 + "likewise for the other instances"

@@ -41,7 +41,9 @@ import Transport
                     let notice = Task(name: "job.init") { try? await reportIfSlow(extra) }
                     let exit = await host.exit(ofExtra: extra.name, beside: key)
                     notice.cancel()
-                    guard exit.isSuccess else { throw Failure(exit: exit, event: .initFailed(extra, of: key.job, exit)) }
+                    guard exit.isSuccess else {
+                        throw Failure(exit: exit, event: .initFailed(extra, of: key.job, exit))
+                    }
                 }
             }
             try await firstStart(of: "main container") { _ in
