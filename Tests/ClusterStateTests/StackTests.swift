@@ -277,7 +277,7 @@ struct StackTests {
 
     @Test func aStepIsNotRunAgainstAStoppedService() throws {
         var stack = try Stack.running()
-        try stack.change(.scale(0))
+        try stack.change(.scale(factor: 0))
         let file = stack.file()
         #expect(stack.bench.refusal(.service(.applyStack(file)))?.message.contains("scale shop 1") == true)
     }
