@@ -87,15 +87,15 @@ struct ForeignStackTests {
         #expect(result.differences == [])
     }
 
-    @Test func aVolumeThatIsMissingAmongTheDeclaredOnesIsRefused() async {
+    @Test func aVolumeThatIsMissingAmongTheDeclaredOnesIsRefused() {
         let file = compose("a: {image: a, volumes: ['pg:/a', 'pgg:/b']}") + "volumes:\n  pg:\n"
-        let run = await execute(["job", "convert", "--service", "-"], input: file)
-        #expect(run.status == .failure && run.diagnostics.contains("1 problem") && run.diagnostics.contains("'pgg'"))
+        let error = #expect(throws: DocumentProblems.self) { try convert(file) }
+        #expect(error?.problems.map { $0.message.contains("no 'pgg'") } == [true])
     }
 
-    @Test func anUnknownRestartPolicyIsRefused() async {
-        let run = await execute(["job", "convert", "--service", "-"], input: compose("a: {image: a, restart: Always}"))
-        #expect(run.status == .failure && run.diagnostics.contains("expected always, unless-stopped"))
+    @Test func anUnknownRestartPolicyIsRefused() {
+        let error = #expect(throws: DocumentProblems.self) { try convert(compose("a: {image: a, restart: Always}")) }
+        #expect(error?.problems.first?.message.hasPrefix("expected always, unless-stopped") == true)
     }
 
     @Test(arguments: ["deploy: {replicas: 2}, volumes: [/a]", "deploy: {mode: global}, restart: 'no'"])
