@@ -117,13 +117,14 @@ extension JobTable {
             "Version \(number) of service '\(service.specification.name)'; its instances are copies of it."
 
         var change = JobChange(service, at: time, in: cluster)
-        let version = ServiceStatus.Version(
+        var version = ServiceStatus.Version(
             number: number,
             template: template.id,
             cause: cause,
             by: user,
             created: time
         )
+        if change.has(.replacedVersions), status.stable != number - 1 { version.replaced = status.stable }
         change.record.flow?.service?.versions.append(version)
         assignStableAddress(&change, in: cluster)
         if !waits, source.specification.service?.instances != service.specification.service?.instances {
