@@ -182,7 +182,9 @@ struct ForeignStackTests {
         let files = [
             "empty.json": "", "a.log": "a", "../.ssh/key": "a", "link/key": "a", "n.conf": "resolver 127.0.0.11;",
         ]
-        let file = compose("a: {image: a, volumes: ['\(mount)']}") + "volumes: {nfs: {driver_opts: {type: nfs}}}\n"
+        let file =
+            compose("a: {image: a, volumes: ['\(mount)']}")
+            + "volumes: {unwritten: {}, nfs: {driver_opts: {type: nfs}}}\n"
         let result = try convert(file, files: files) { submitter in
             submitter.files.link = { $0 == "/home/ada/shop/link" ? ("../.ssh", "/home/ada/.ssh") : nil }
         }
@@ -203,7 +205,7 @@ struct ForeignStackTests {
     @Test func onlyAMissingVolumeOfTheProjectGetsAQuota() throws {
         let file =
             compose("a: {image: a, volumes: ['new:/a', 'old:/b', 'own:/c']}")
-            + "volumes: {own: {external: true}, new: {name: shop_new}}\n"
+            + "volumes: {old: {}, own: {external: true}, new: {name: shop_new}}\n"
         let result = try convert(file) { $0.volumeNames = ["shop-old"] }
         #expect(result.stack.volumes.map(\.quota) == [.gibibytes(10), nil])
         #expect(try result.job("a").volumes.map(\.name) == ["shop-new", "shop-old", "own"])

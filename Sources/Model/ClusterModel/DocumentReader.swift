@@ -78,10 +78,11 @@ package struct DocumentReader {
         _ siblingKeys: [String]
     ) -> String {
         let caseInsensitiveMatch = known.first { $0.lowercased() == key.lowercased() }
+        let isTopLevel = !path.isEmpty && keys.contains { $0 == key || $0.hasPrefix(key + ".") }
         // If the key is another system's name for a setting, such as `time`, suggest Godwit's name for that setting
         // rather than a key with the same spelling elsewhere in the schema.
         if caseInsensitiveMatch == nil, synonyms[key] == nil,
-            let correctPath = keys.first(where: { $0 == key }) ?? keys.first(where: { Self.name(of: $0) == key })
+            let correctPath = isTopLevel ? key : keys.first(where: { Self.name(of: $0) == key })
         {
             guard let dot = correctPath.lastIndex(of: ".") else {
                 return "'\(key)' belongs at the top level, not under '\(path)'; move it there"
