@@ -87,6 +87,17 @@ struct ForeignStackTests {
         #expect(result.differences == [])
     }
 
+    @Test func aVolumeThatIsMissingAmongTheDeclaredOnesIsRefused() {
+        let file = compose("a: {image: a, volumes: ['pg:/a', 'pgg:/b']}") + "volumes:\n  pg:\n"
+        let error = #expect(throws: DocumentProblems.self) { try convert(file) }
+        #expect(error?.problems.map { $0.message.contains("no 'pgg'") } == [true])
+    }
+
+    @Test func anUnknownRestartPolicyIsRefused() {
+        let error = #expect(throws: DocumentProblems.self) { try convert(compose("a: {image: a, restart: Always}")) }
+        #expect(error?.problems.first?.message.hasPrefix("expected always, unless-stopped") == true)
+    }
+
     @Test(arguments: ["deploy: {replicas: 2}, volumes: [/a]", "deploy: {mode: global}, restart: 'no'"])
     func aServiceThatMustBeRepeatedDiffers(keys: String) throws {
         #expect(try convert(compose("a: {image: a, \(keys)}")).differences == [.service])
@@ -171,7 +182,9 @@ struct ForeignStackTests {
         let files = [
             "empty.json": "", "a.log": "a", "../.ssh/key": "a", "link/key": "a", "n.conf": "resolver 127.0.0.11;",
         ]
-        let file = compose("a: {image: a, volumes: ['\(mount)']}") + "volumes: {nfs: {driver_opts: {type: nfs}}}\n"
+        let file =
+            compose("a: {image: a, volumes: ['\(mount)']}")
+            + "volumes: {unwritten: {}, nfs: {driver_opts: {type: nfs}}}\n"
         let result = try convert(file, files: files) { submitter in
             submitter.files.link = { $0 == "/home/ada/shop/link" ? ("../.ssh", "/home/ada/.ssh") : nil }
         }
@@ -192,7 +205,7 @@ struct ForeignStackTests {
     @Test func onlyAMissingVolumeOfTheProjectGetsAQuota() throws {
         let file =
             compose("a: {image: a, volumes: ['new:/a', 'old:/b', 'own:/c']}")
-            + "volumes: {own: {external: true}, new: {name: shop_new}}\n"
+            + "volumes: {old: {}, own: {external: true}, new: {name: shop_new}}\n"
         let result = try convert(file) { $0.volumeNames = ["shop-old"] }
         #expect(result.stack.volumes.map(\.quota) == [.gibibytes(10), nil])
         #expect(try result.job("a").volumes.map(\.name) == ["shop-new", "shop-old", "own"])
