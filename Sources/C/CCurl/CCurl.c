@@ -4,12 +4,13 @@
 #include <dlfcn.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <pthread.h>
 
 #define FUNCTIONS(each) \
     each(curl_global_init) each(curl_easy_init) each(curl_easy_cleanup) each(curl_easy_perform) \
     each(curl_easy_strerror) each(curl_easy_setopt) each(curl_easy_getinfo) each(curl_slist_append) \
-    each(curl_slist_free_all)
+    each(curl_slist_free_all) each(curl_easy_send) each(curl_easy_recv)
 #define DECLARE(name) static __typeof__(name) *loaded_##name;
 #define FIND(name) if (!(loaded_##name = dlsym(library, #name))) return;
 
@@ -71,6 +72,20 @@ int godwit_curl_peer(const struct curl_sockaddr *peer, char *host, socklen_t siz
 
 curl_socket_t godwit_curl_socket(const struct curl_sockaddr *peer) {
     return socket(peer->family, peer->socktype | SOCK_CLOEXEC, peer->protocol);
+}
+
+CURLcode godwit_curl_send(CURL *handle, const void *bytes, size_t size, size_t *count) {
+    return loaded_curl_easy_send(handle, bytes, size, count);
+}
+
+CURLcode godwit_curl_receive(CURL *handle, void *bytes, size_t size, size_t *count) {
+    return loaded_curl_easy_recv(handle, bytes, size, count);
+}
+
+void godwit_curl_wait(CURL *handle, bool to_write, int milliseconds) {
+    struct pollfd watched = {.fd = CURL_SOCKET_BAD, .events = to_write ? POLLOUT : POLLIN};
+    loaded_curl_easy_getinfo(handle, CURLINFO_ACTIVESOCKET, &watched.fd);
+    poll(&watched, 1, milliseconds);
 }
 
 long godwit_curl_status(CURL *handle) {

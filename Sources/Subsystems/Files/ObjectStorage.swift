@@ -30,12 +30,7 @@ struct ObjectStorage: Sendable {
     ///
     /// An empty `name` stands for no secret, and so for a public bucket of AWS.
     init(secret: [UInt8], named name: String) throws {
-        var values: [String: String] = [:]
-        for line in ((try? TextDecoder.read(secret)) ?? "").split(separator: "\n") {
-            let parts = line.trimmingPrefix("export ").split(separator: "=", maxSplits: 1)
-            let fields = parts.map { String($0.filter { !$0.isWhitespace && !"\"'".contains($0) }) }
-            if fields.count == 2 { values[fields[0].uppercased()] = fields[1] }
-        }
+        let values = AWSKey.variables(in: secret)
         let givenRegion = values["AWS_REGION"] ?? values["AWS_DEFAULT_REGION"] ?? values["REGION"]
         region = givenRegion ?? "us-east-1"
         let address = values["AWS_ENDPOINT_URL_S3"] ?? values["AWS_ENDPOINT_URL"] ?? values["ENDPOINT_URL"]

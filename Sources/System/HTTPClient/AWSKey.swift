@@ -1,3 +1,5 @@
+internal import ClusterModel
+
 /// An AWS access key for signing EC2 and S3 requests.
 package struct AWSKey: Sendable {
     /// The access key ID, which is sent with each request.
@@ -17,5 +19,16 @@ package struct AWSKey: Sendable {
         self.id = id
         self.secret = secret
         sessionToken = variables["AWS_SESSION_TOKEN"].flatMap { $0.isEmpty ? nil : $0 }
+    }
+
+    /// The `NAME=value` lines of a secret, with the names in upper case.
+    package static func variables(in secret: [UInt8]) -> [String: String] {
+        var values: [String: String] = [:]
+        for line in ((try? TextDecoder.read(secret)) ?? "").split(separator: "\n") {
+            let parts = line.trimmingPrefix("export ").split(separator: "=", maxSplits: 1)
+            let fields = parts.map { String($0.filter { !$0.isWhitespace && !"\"'".contains($0) }) }
+            if fields.count == 2 { values[fields[0].uppercased()] = fields[1] }
+        }
+        return values
     }
 }

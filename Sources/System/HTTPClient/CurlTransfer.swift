@@ -21,9 +21,7 @@ final class CurlTransfer {
         self.request = request
         // Zero would mean no limit to libcurl.
         guard time >= .milliseconds(1) else { throw failure(CURLE_OPERATION_TIMEDOUT, request) }
-        guard godwit_curl_load(), let handle = unsafe godwit_curl_open() else {
-            throw HTTPError(.refused, "libcurl.so.4 cannot be loaded; install libcurl4 and restart the agent")
-        }
+        let handle = unsafe try Self.openHandle()
         var headers: UnsafeMutablePointer<curl_slist>? = nil
         defer {
             unsafe godwit_curl_close(handle)
@@ -38,12 +36,49 @@ final class CurlTransfer {
         }
         guard unsafe setOptions(request, within: time, to: handle), unsafe setCallbacks(to: handle),
             unsafe godwit_curl_set_pointer(handle, CURLOPT_HTTPHEADER, headers) == CURLE_OK
-        else { throw HTTPError(.refused, "this libcurl lacks required features; install 7.85 or newer, with TLS") }
+        else { throw Self.tooOld }
         let code = unsafe godwit_curl_perform(handle)
         if code == CURLE_COULDNT_CONNECT, let denialReason { throw HTTPError(.refused, denialReason) }
         guard code == CURLE_OK else { throw failure(code, request) }
         response.status = unsafe godwit_curl_status(handle)
         return response
+    }
+
+    /// Only connects, and returns the handle, which the caller must close.
+    func connect(_ request: HTTPRequest, within time: Duration) throws(HTTPError) -> UnsafeMutableRawPointer {
+        var request = request
+        request.isDirect = true
+        self.request = request
+        let handle = unsafe try Self.openHandle()
+        let isSet =
+            unsafe setOptions(request, within: time, to: handle) && setCallbacks(to: handle)
+            && godwit_curl_set_number(handle, CURLOPT_CONNECT_ONLY, 1) == CURLE_OK
+            && godwit_curl_set_number(handle, CURLOPT_SSL_ENABLE_ALPN, 0) == CURLE_OK
+        let code = isSet ? unsafe godwit_curl_perform(handle) : CURLE_FAILED_INIT
+        if code == CURLE_OK { return unsafe handle }
+        unsafe godwit_curl_close(handle)
+        guard isSet else { throw Self.tooOld }
+        if code == CURLE_COULDNT_CONNECT, let denialReason { throw HTTPError(.refused, denialReason) }
+        throw HTTPError(
+            code == CURLE_PEER_FAILED_VERIFICATION ? .refused : .uncertain,
+            "\(Self.hostAndPort(of: request)): \(unsafe String(cString: godwit_curl_reason(code)))"
+        )
+    }
+
+    static func hostAndPort(of request: HTTPRequest) -> String {
+        printable(String(URLParts(request.url)?.authority ?? ""))
+    }
+
+    private static let tooOld = HTTPError(
+        .refused,
+        "this libcurl lacks required features; install 7.85 or newer, with TLS"
+    )
+
+    private static func openHandle() throws(HTTPError) -> UnsafeMutableRawPointer {
+        guard godwit_curl_load(), let handle = unsafe godwit_curl_open() else {
+            throw HTTPError(.refused, "libcurl.so.4 cannot be loaded; install libcurl4 and restart the agent")
+        }
+        return unsafe handle
     }
 
     private func setOptions(_ request: HTTPRequest, within time: Duration, to handle: UnsafeMutableRawPointer) -> Bool {

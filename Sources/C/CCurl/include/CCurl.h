@@ -25,3 +25,8 @@ int godwit_curl_peer(const struct curl_sockaddr *peer, char *host, socklen_t siz
 /// Opens the socket that libcurl would open without a guard.
 curl_socket_t godwit_curl_socket(const struct curl_sockaddr *peer);
 long godwit_curl_status(CURL *handle);
+
+// For a handle that has only connected. Sending and receiving never block, and return CURLE_AGAIN instead.
+CURLcode godwit_curl_send(CURL *handle, const void *bytes, size_t size, size_t *count);
+CURLcode godwit_curl_receive(CURL *handle, void *bytes, size_t size, size_t *count);
+void godwit_curl_wait(CURL *handle, bool to_write, int milliseconds);
