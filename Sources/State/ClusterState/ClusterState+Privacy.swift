@@ -71,8 +71,10 @@ extension ClusterState {
     /// `other`.
     package func mayDisclose(_ other: JobRecord, to job: JobRecord) -> Bool {
         guard access.isEnforced(.privacy) else { return true }
-        let isShared = shares.account(job.shareAccount)?.sharesWork == true
-        return isShared ? other.shareAccount == job.shareAccount : other.submitter == job.submitter
+        let account = shares.account(job.shareAccount)
+        let isSameAccount = other.shareAccount == job.shareAccount
+        if account?.sharesWork == true { return isSameAccount }
+        return other.submitter == job.submitter && (isSameAccount || account?.teachers == nil)
     }
 
     /// Whether a viewer may see a job; a job that is no longer in the state is hidden from restricted viewers.

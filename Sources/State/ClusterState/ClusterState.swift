@@ -89,6 +89,7 @@ package struct ClusterState: Sendable, Equatable {
                 updateAccessLocks(after: command, from: version, into: &acceptance)
             }
             reconcileDatasets(after: command, creating: newDatasets, into: &acceptance)
+            recordCourseActivities(of: &acceptance)
             return .accepted(acceptance)
         } catch {
             version = before

@@ -208,6 +208,7 @@ extension JobTable {
         change.reconcileMemoryShortage()
         change.recordUsage(in: &usage)
         if change.has(.jobNumbers) { assignNumber(to: &change.record, after: old) }
+        if let old { change.addActivities(after: old, to: &acceptance.activities) }
         if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
         for decision in change.decisions { acceptance.decisions.append(number(decision)) }
     }

@@ -61,6 +61,24 @@ extension JobRecord {
 }
 
 extension JobChange {
+    /// Adds the end of a job, or of the session of a work space, if this transition is one.
+    func addActivities(after old: JobRecord, to activities: inout [JobActivity]) {
+        switch record.role {
+        case .instance where record.specification.isWorkspace:
+            guard old.openMeter != nil, let since = old.incarnationStarted,
+                record.openMeter == nil || record.incarnationStarted != since
+            else { return }
+            activities.append(JobActivity(.workspaceSession, of: record.id, on: old.node, since: since, time: time))
+        // Tasks and calls are left out, because there may be millions.
+        case .job, .gang, .array, .workflow:
+            guard !old.state.isFinal, record.state == .completed || record.state == .failed else { return }
+            var actions: [Activity.Action] = [record.state == .failed ? .jobFail : .jobComplete]
+            if record.state == .completed, record.finalDeadlineOutcome == true { actions.append(.deadlineMeet) }
+            activities += actions.map { JobActivity($0, of: record.id, on: old.node, time: time) }
+        default: break
+        }
+    }
+
     /// The usage record that this transition completes, if any.
     ///
     /// A usage record ends when the job's container ends. Since state format 10 it is also split at a resize, and at

@@ -28,6 +28,10 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var sites: [SiteAgreement]?
+    /// The users who see and may stop the account's work, sorted; nil unless the account is a course.
+    ///
+    /// A course that has exercises stays one without teachers. Stored since state format 11.
+    package var teachers: [UserID]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
         self.name = name

@@ -15,6 +15,10 @@ package struct ShareTable: Sendable, Codable, Equatable {
     private var labels: [String: [Label]] = [:]
     /// Nil while there are no licences; stored since state format 11.
     private var licenceTable: LicenceTable?
+    /// The exercises and lessons of accounts, sorted by account; nil while there are none.
+    ///
+    /// Stored since state format 11.
+    package internal(set) var courses: [Course]?
 
     package init() {}
 
@@ -118,7 +122,17 @@ package struct ShareTable: Sendable, Codable, Equatable {
         case .setAccountShare(let account, _, _): sentence = try set(account)
         case .setQueue(let queue, _, _): sentence = try set(queue)
         case .reserve(let reservation, _, let time): sentence = try set(reservation, at: time)
-        case .removeAccountShare(let name, _, _): sentence = try accounts.remove(name, at: \.name, "account")
+        case .removeAccountShare(let name, _, _):
+            sentence = try accounts.remove(name, at: \.name, "account")
+            removeCourse(name)
+        case .setCourse(let course, _, _): sentence = try set(course)
+        case .removeCourse(let name, _, _):
+            guard course(name) != nil else {
+                throw Refusal(.notFound, "Course '\(name.rawValue.prefix(70))' has no exercises or lessons to remove.")
+            }
+            removeCourse(name)
+            updateAccounts { if $0.name == name, $0.teachers == [] { $0.teachers = nil } }
+            sentence = "The exercises and lessons of course '\(name)' are removed."
         case .removeQueue(let name, _, _): sentence = try queues.remove(name, at: \.name, "queue")
         case .unreserve(let name, _, _): sentence = try reservations.remove(name, at: \.name, "reservation")
         case .setLicence(let name, let total, _, _):
@@ -139,7 +153,9 @@ package struct ShareTable: Sendable, Codable, Equatable {
         audit.add(sentence, by: command.origin.by.rawValue, at: command.origin.time)
     }
 
-    private mutating func set(_ account: ShareAccount) throws(Refusal) -> String {
+    private mutating func set(_ new: ShareAccount) throws(Refusal) -> String {
+        var account = new
+        if account.teachers?.isEmpty ?? true { account.teachers = course(account.name) == nil ? nil : [] }
         let quota = account.quota
         try require((0.01...10_000).contains(account.weight), "A weight is 0.01 to 10000.")
         try require((0...1e9).contains(quota.vcpus?.rawValue ?? 0), "A quota is 0 to 1000000000 vCPUs.")
@@ -158,6 +174,11 @@ package struct ShareTable: Sendable, Codable, Equatable {
             account.name != ShareAccount.defaultName || account.sharesWork == nil,
             "The account 'default' has no members to share work with. Choose another name."
         )
+        try check(names: account.teachers ?? [])
+        try require(
+            account.name != ShareAccount.defaultName || account.teachers == nil,
+            "The account 'default' cannot have teachers. Choose another name."
+        )
         try accounts.upsert(account, at: \.name, "account", limit: 4096)
         return auditMessage(
             "Account '\(account.name)'",
@@ -167,6 +188,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
                 "jobs": quota.jobs,
                 "longest run": quota.timeLimit?.text, "highest priority": account.highestPriority,
                 "members": list(account.members), "work": account.sharesWork.map { _ in "shared" },
+                "teachers": list(account.teachers ?? []),
                 "sites": list((account.sites ?? []).map { "\($0.limitText) with preference \($0.preference)" }),
             ]
         )

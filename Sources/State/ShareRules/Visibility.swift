@@ -39,7 +39,7 @@ package struct Visibility: Sendable, Equatable {
     package let isPrivate: Bool
     /// Whether other users' jobs are hidden from the viewer.
     package let isRestricted: Bool
-    /// The accounts that share their work with the viewer; empty unless ``isRestricted``.
+    /// The accounts that share their work with the viewer, or that the viewer teaches; empty unless ``isRestricted``.
     package let sharedAccounts: Set<AccountID>
 
     /// Creates the filter for a viewer in a cluster with these accounts.
@@ -49,8 +49,10 @@ package struct Visibility: Sendable, Equatable {
         node = viewer.node
         self.isPrivate = isPrivate
         self.isRestricted = isRestricted
-        let sharing = isRestricted ? shares.accounts.filter { $0.sharesWork == true } : []
-        sharedAccounts = Set(sharing.filter { viewer.user.map($0.hasMember) == true }.map(\.name))
+        let shared = (isRestricted ? shares.accounts : []).filter {
+            $0.isTaught(by: viewer.user) || $0.sharesWork == true && viewer.user.map($0.hasMember) == true
+        }
+        sharedAccounts = Set(shared.map(\.name))
     }
 
     /// Whether the viewer may see this owner's jobs in this account; nil means the owner's personal account.

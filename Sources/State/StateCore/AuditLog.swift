@@ -17,6 +17,10 @@ package struct AuditEntry: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 10.
     @BoxedOptional package var reason: Reason?
+    /// The typed action, object and account; nil for events that have no ``Activity/Action``.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package var activity: Activity?
 
     /// The code by which searches find the entry.
     package var kind: Reason.Code { reason?.code ?? (subject == nil ? .clusterChanged : .request) }
@@ -64,15 +68,21 @@ package struct AuditLog: Sendable, Codable, Equatable {
     }
 
     /// Appends a user's request.
-    package mutating func add(_ what: String, reason: Reason? = nil, of request: UserRequest, on subject: AuditSubject?)
-    {
+    package mutating func add(
+        _ what: String,
+        reason: Reason? = nil,
+        of request: UserRequest,
+        on subject: AuditSubject?,
+        as activity: Activity? = nil
+    ) {
         last += 1
         let entry = AuditEntry(
             sequence: last,
             time: request.time,
             by: request.user.rawValue,
             what: what,
-            reason: reason
+            reason: reason,
+            activity: activity
         )
         appendRequest(entry, of: request, on: subject)
     }
@@ -80,10 +90,17 @@ package struct AuditLog: Sendable, Codable, Equatable {
     /// Appends an action of a user's job.
     ///
     /// These entries cannot evict administrators' entries.
-    package mutating func add(_ what: String, reason: Reason, by user: UserID, at time: Timestamp, in job: AuditSubject)
-    {
+    package mutating func add(
+        _ what: String,
+        reason: Reason,
+        by user: UserID,
+        at time: Timestamp,
+        in job: AuditSubject,
+        as activity: Activity? = nil
+    ) {
         last += 1
-        let entry = AuditEntry(sequence: last, time: time, by: user.rawValue, what: what, subject: job, reason: reason)
+        var entry = AuditEntry(sequence: last, time: time, by: user.rawValue, what: what, subject: job, reason: reason)
+        entry.activity = activity
         Pages.append(entry, to: &jobActs)
     }
 
@@ -102,7 +119,8 @@ package struct AuditLog: Sendable, Codable, Equatable {
                 by: note.user.rawValue,
                 what: note.what,
                 origin: RequestOrigin(agent: node, address: note.address, isProved: false),
-                reason: Reason(note.kind.code)
+                reason: Reason(note.kind.code),
+                activity: note.activity
             )
             Pages.append(entry, to: &jobActs)
         }
@@ -124,9 +142,17 @@ package struct AuditLog: Sendable, Codable, Equatable {
     }
 
     /// Attributes the entries after a sequence number to a user's request.
-    package mutating func attribute(after sequence: UInt64, to request: UserRequest, on subject: AuditSubject?) {
-        let added = Array(entries[entries.firstSortedIndex { $0.sequence > sequence }...])
+    ///
+    /// Only the first of them gets the activity, so that the request counts once.
+    package mutating func attribute(
+        after sequence: UInt64,
+        to request: UserRequest,
+        on subject: AuditSubject?,
+        as activity: Activity? = nil
+    ) {
+        var added = Array(entries[entries.firstSortedIndex { $0.sequence > sequence }...])
         entries.removeLast(added.count)
+        if !added.isEmpty { added[0].activity = activity }
         for entry in added { appendRequest(entry, of: request, on: subject) }
     }
 

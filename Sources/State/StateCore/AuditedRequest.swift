@@ -5,7 +5,7 @@ package struct AuditedRequest: Sendable, Codable, Equatable {
     /// The reason for recording a request; the raw value is the code of its audit entry.
     package enum Kind: String, Sendable, Codable {
         case requestRefused
-        /// The request read the logs, output or checkpoint of another user's job.
+        /// The request read the logs, output or checkpoint of another user's job, or the logs of a job in a course.
         case dataRead
 
         /// The code of its audit entry.
@@ -24,6 +24,8 @@ package struct AuditedRequest: Sendable, Codable, Equatable {
     /// A one-sentence message, which must never contain a secret.
     package var what: String
     package var time: Timestamp
+    /// Set if the request read the logs of the user's own job in a course.
+    package var activity: Activity?
 
     package init(_ kind: Kind, user: UserID, address: String, what: String, time: Timestamp) {
         self.kind = kind
@@ -34,7 +36,13 @@ package struct AuditedRequest: Sendable, Codable, Equatable {
     }
 
     var isWithinLimits: Bool {
-        isDNSLabel(user.rawValue) && address.utf8.count <= 64 && what.utf8.count <= Self.messageByteLimit
+        // Any node may report requests, so it must not be able to report other activities in a user's name.
+        if let activity {
+            guard activity.action == .jobLogs, activity.object.utf8.count <= Self.messageByteLimit,
+                isDNSLabel(activity.account ?? "")
+            else { return false }
+        }
+        return isDNSLabel(user.rawValue) && address.utf8.count <= 64 && what.utf8.count <= Self.messageByteLimit
     }
 }
 

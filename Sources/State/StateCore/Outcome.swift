@@ -28,6 +28,10 @@ package struct Acceptance: Sendable, Equatable {
     package var usage: [UsageRecord] = []
     /// The provenance of ended jobs that used data sets, for the agents to store.
     package var provenance: [ProvenanceRecord] = []
+    /// The ends of jobs and of work spaces' sessions.
+    ///
+    /// The state takes them out, and writes those of courses to the audit log.
+    package var activities: [JobActivity] = []
     /// The job that a submission created, or the existing job if the submission was a repetition.
     package var submitted: JobID?
     /// Nodes whose records changed, sorted.
@@ -48,8 +52,27 @@ package struct Acceptance: Sendable, Equatable {
         archived += other.archived
         usage += other.usage
         provenance += other.provenance
+        activities += other.activities
         changedNodes += other.changedNodes
         changedTrust = changedTrust || other.changedTrust
+    }
+}
+
+/// Something that has happened to a job without a request of its user.
+package struct JobActivity: Sendable, Equatable {
+    package var action: Activity.Action
+    package var job: JobID
+    package var node: NodeID?
+    /// When a session began; nil for the end of a job.
+    package var since: Timestamp?
+    package var time: Timestamp
+
+    package init(_ action: Activity.Action, of job: JobID, on node: NodeID?, since: Timestamp? = nil, time: Timestamp) {
+        self.action = action
+        self.job = job
+        self.node = node
+        self.since = since
+        self.time = time
     }
 }
 

@@ -149,6 +149,8 @@ package enum StateFeature: Sendable {
     case replacedVersions
     /// Services can form stacks.
     case stacks
+    /// Audit entries have a typed action, object and account.
+    case activities
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -177,6 +179,7 @@ package enum StateFeature: Sendable {
         case .stableAddresses, .sleepCancellation, .replacedVersions: 11
         case .imageFacts: 11
         case .stacks: 11
+        case .activities: 11
         }
     }
 

@@ -10,6 +10,10 @@ package struct UserRequest: Sendable, Codable, Equatable {
     ///
     /// Nil if the request is unsigned, or if no agent other than the leader has seen it.
     package var stamp: RequestStamp?
+    /// What the user asked for, if the request's commands do not tell.
+    ///
+    /// Ignored before state format 11.
+    package var action: Activity.Action?
 
     package init(user: UserID, time: Timestamp, origin: RequestOrigin, stamp: RequestStamp? = nil) {
         self.user = user

@@ -49,6 +49,7 @@ extension Scheduler {
                 }
             }
         }
+        upcoming += expectedSeats(until: end)
         var demand = Demand(
             queue: admittedArrays.isEmpty && !waitingGangs.values.contains(true) ? queue : pessimisticQueue(),
             pools: [],

@@ -32,7 +32,11 @@ extension ClusterState {
         case .handedOn(let userRequest, let subject, let what):
             try requireNotReplayed(userRequest)
             replayCache.markUsed(userRequest)
-            auditLog.add(what, reason: requestReason(nil), of: userRequest, on: subject)
+            var typed: Activity?
+            if case .job(let id, _, _) = subject, let record = job(id) {
+                typed = activity(userRequest.action, on: record)
+            }
+            auditLog.add(what, reason: requestReason(nil), of: userRequest, on: subject, as: typed)
             return Acceptance()
         }
     }
@@ -64,29 +68,30 @@ extension ClusterState {
         switch command.auditAction {
         case .onJob(let id, let what):
             guard acceptance.changed.contains(id), let record = job(id) else { break }
-            auditLog.add(
-                "\(what) job '\(record.specification.name)'.",
-                reason: requestReason(command),
-                of: userRequest,
-                on: AuditSubject(record)
-            )
+            addEntry("\(what) job", record, for: command, of: userRequest)
         case .onJobs(let ids, let what):
             for record in Set(ids).intersection(acceptance.changed).sorted().compactMap(job) {
-                auditLog.add(
-                    "\(what) job '\(record.specification.name)'.",
-                    reason: requestReason(command),
-                    of: userRequest,
-                    on: AuditSubject(record)
-                )
+                addEntry("\(what) job", record, for: command, of: userRequest)
             }
         case .onParent(let id, let what):
             guard let record = (id ?? acceptance.submitted).flatMap(job) else { break }
-            let sentence = "\(what) \(record.role.noun) '\(record.specification.name)'."
-            auditLog.add(sentence, reason: requestReason(command), of: userRequest, on: AuditSubject(record))
+            addEntry("\(what) \(record.role.noun)", record, for: command, of: userRequest)
         case .onNode(let node): auditLog.attribute(after: before, to: userRequest, on: .node(name: node))
-        case .onCluster, nil: auditLog.attribute(after: before, to: userRequest, on: nil)
+        case .onCluster, nil:
+            auditLog.attribute(after: before, to: userRequest, on: nil, as: has(.activities) ? command.activity : nil)
         }
         return acceptance
+    }
+
+    /// Records a request about a job; `what` is the start of a message that ends with the job's name.
+    private mutating func addEntry(_ what: String, _ record: JobRecord, for command: Command, of request: UserRequest) {
+        auditLog.add(
+            "\(what) '\(record.specification.name)'.",
+            reason: requestReason(command),
+            of: request,
+            on: AuditSubject(record),
+            as: activity(of: command, request, on: record)
+        )
     }
 
     /// The reason of a request's audit entry, which names the destination of a migration.

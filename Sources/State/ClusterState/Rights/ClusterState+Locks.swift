@@ -81,11 +81,11 @@ extension ClusterState {
         return .setAccountShare(account, by: user, time: time)
     }
 
-    /// Marks an account as a group once it has a member.
+    /// Marks an account as a group once it has a member or a teacher.
     ///
     /// An existing user with the account's name becomes an explicit member, and so keeps access.
     private func markIfGroup(_ account: inout ShareAccount, at time: Timestamp) {
-        guard account.isGroup == nil, !account.members.isEmpty else { return }
+        guard account.isGroup == nil, !account.members.isEmpty || account.teachers?.isEmpty == false else { return }
         account.isGroup = true
         let user = UserID(rawValue: account.name.rawValue)
         if knows(user: user, at: time) { account.members = Set(account.members + [user]).sorted() }

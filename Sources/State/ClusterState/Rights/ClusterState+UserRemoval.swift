@@ -154,6 +154,7 @@ extension ClusterState {
         shares.updateAccounts { account in
             account.members.removeAll { $0 == user }
             account.formerMembers?.removeAll { $0 == user }
+            account.teachers?.removeAll { $0 == user }
         }
         // Keep the secrets and the Unix user that remaining data set versions need: versions in S3 or on a shared file
         // system are read with their creator's credentials.

@@ -1,0 +1,50 @@
+package import JobModel
+
+// The work in the account of a course.
+extension ClusterState {
+    /// The account that a record's work is charged to; nil for a workflow or stack with parts in several accounts.
+    package func account(of record: JobRecord) -> AccountID? {
+        let parts: [JobID]? =
+            record.flow?.templates ?? record.flow?.steps?.map(\.job)
+            ?? record.stack.map { ($0.parts + $0.leaving).map(\.job) }
+        guard let parts else { return record.shareAccount }
+        let accounts = Set(parts.lazy.compactMap { job($0)?.shareAccount })
+        return accounts.count == 1 ? accounts.first : nil
+    }
+
+    /// The work of some users in an account that has not ended, by user and then oldest first.
+    ///
+    /// The tasks, instances and steps of listed work are left out. So are sleeping work spaces, which hold no
+    /// resources.
+    package func runningWork(in name: AccountID, of users: Set<UserID>) -> [JobRecord] {
+        var found: [JobRecord] = []
+        var accounts: [JobID: AccountID?] = [:]
+        // Other users may have very many waiting jobs, which this does not visit.
+        for group in [JobGroup.active] + users.map({ JobGroup.waitingOwned(by: $0) }) {
+            visit(group) { record in
+                guard users.contains(record.submitter), !record.role.isTemplate, account(of: record) == name,
+                    !isSleepingWorkspace(record)
+                else { return true }
+                if let whole = whole(of: record) {
+                    // A workflow is looked at once, and not for each of its steps.
+                    if accounts[whole.id] == nil { accounts[whole.id] = .some(account(of: whole)) }
+                    if accounts[whole.id] == .some(name) { return true }
+                }
+                found.append(record)
+                return true
+            }
+        }
+        return found.sorted { ($0.submitter, $0.sortKey) < ($1.submitter, $1.sortKey) }
+    }
+
+    /// The parent or stack that a record is a part of.
+    private func whole(of record: JobRecord) -> JobRecord? {
+        if let parent = record.parent { return job(parent) }
+        return record.specification.stack.flatMap { jobTable.stack(named: $0.stack, of: record.submitter) }
+    }
+
+    private func isSleepingWorkspace(_ record: JobRecord) -> Bool {
+        guard record.specification.isWorkspace, let workspace = service(record.id) else { return false }
+        return workspace.status.desired == 0 && workspace.instances.allSatisfy(\.isAsleep)
+    }
+}
