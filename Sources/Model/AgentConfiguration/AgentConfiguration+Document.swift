@@ -38,6 +38,7 @@ extension AgentConfiguration {
         for override in fromEnvironment + fromFlags { problems += configuration.apply(override) }
         // Keys are checked against each other only if each is valid by itself.
         if problems.isEmpty { problems += configuration.network.problems + configuration.acme.problems }
+        if problems.isEmpty { problems += configuration.aws.problems }
         guard problems.isEmpty else { throw DocumentProblems(problems) }
         return configuration
     }

@@ -18,6 +18,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var https = HTTPSConfiguration()
     package var ingress = IngressConfiguration()
     package var acme = ACMESettings()
+    package var aws = AWSSettings()
     package var sampling = SamplingConfiguration()
     package var qos = AllocationConfiguration()
     package var checkpoints = CheckpointConfiguration()

@@ -7,7 +7,7 @@ extension ConfigurationField {
 
     /// Every field, in the order of the file.
     package static let all: [ConfigurationField] =
-        identity + cluster + folders + system + allocation + storage + gpus + operation + acme + notify
+        identity + cluster + folders + system + allocation + storage + gpus + operation + acme + aws + notify
 
     private static let notify: [ConfigurationField] = [
         .texts(

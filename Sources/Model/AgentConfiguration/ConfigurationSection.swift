@@ -2,7 +2,7 @@
 package enum ConfigurationSection: String, Sendable, CaseIterable {
     case identity, listen, cluster, gossip, folders, cgroup, network, programs, metrics, https, ingress, acme
     case sampling, qos, checkpoints, images, containerLogs, gpus, log
-    case machines, batch, notify, shutdown, limits
+    case machines, batch, aws, notify, shutdown, limits
 
     /// The prefix of this section's environment variables, such as `GODWIT_CONTAINER_LOGS_`.
     var variablePrefix: String { "GODWIT_\(upperSnakeCase(rawValue))_" }
@@ -34,6 +34,7 @@ package enum ConfigurationSection: String, Sendable, CaseIterable {
         case .machines: "Autoscaling (`godwit scale`)."
         case .batch:
             "The batch system, such as Slurm, to which an agent on a login node submits pilots and mirrored jobs."
+        case .aws: "With a budget, this node sends calls of functions with `runOn` to AWS Lambda and AWS Batch."
         case .notify:
             "Allowed destinations of job notifications. The leader sends them, so use the same values on all "
                 + "eligible voters."
