@@ -1,7 +1,7 @@
 import JobModel
 
 extension JobKey {
-    static let function: [JobKey] = calls + trigger + catalogue
+    static let function: [JobKey] = calls + trigger + catalogue + places
 
     private static let calls: [JobKey] = [
         JobKey("function", "1 to 63 of `a-z`, `0-9` and `-`", default: "none: the file is a job").since(10)
@@ -104,7 +104,7 @@ extension JobKey {
     }
 
     /// Binds the key to a field of `FunctionSettings`.
-    private func setting<Value: Equatable & Sendable>(
+    func setting<Value: Equatable & Sendable>(
         _ field: any WritableKeyPath<FunctionSettings, Value> & Sendable,
         _ format: ValueFormat<Value>
     ) -> JobKey {

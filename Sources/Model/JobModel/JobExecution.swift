@@ -8,11 +8,21 @@ package enum JobExecution: Sendable {
     case mirrored
     /// A running service, to which the node sends the input of a function call.
     case warmCall
+    /// AWS Lambda or AWS Batch, to which the node sends the image and the input of a function call.
+    case remoteCall
 
-    /// Whether the job has a container of its own, and so an image.
+    /// Whether the job has a container of its own on its node.
     package var hasContainer: Bool {
         switch self {
         case .container: true
+        case .mirrored, .warmCall, .remoteCall: false
+        }
+    }
+
+    /// Whether the job runs an image, so that the rules for images apply to it.
+    package var hasImage: Bool {
+        switch self {
+        case .container, .remoteCall: true
         case .mirrored, .warmCall: false
         }
     }
@@ -20,7 +30,7 @@ package enum JobExecution: Sendable {
     /// Whether the work takes CPU and memory in the cluster, so that the limits and features of nodes apply to it.
     package var usesClusterResources: Bool {
         switch self {
-        case .mirrored: false
+        case .mirrored, .remoteCall: false
         case .container, .warmCall: true
         }
     }
@@ -29,7 +39,7 @@ package enum JobExecution: Sendable {
     package var runsInService: Bool {
         switch self {
         case .warmCall: true
-        case .container, .mirrored: false
+        case .container, .mirrored, .remoteCall: false
         }
     }
 
@@ -38,7 +48,7 @@ package enum JobExecution: Sendable {
     /// The program then outlives its node, and the cluster can neither pause, migrate nor isolate it.
     package var isExternallyManaged: Bool {
         switch self {
-        case .mirrored: true
+        case .mirrored, .remoteCall: true
         case .container, .warmCall: false
         }
     }
@@ -47,7 +57,7 @@ package enum JobExecution: Sendable {
     package var needsLoginNode: Bool {
         switch self {
         case .mirrored: true
-        case .container, .warmCall: false
+        case .container, .warmCall, .remoteCall: false
         }
     }
 
@@ -55,7 +65,7 @@ package enum JobExecution: Sendable {
     package var hasRootFolder: Bool {
         switch self {
         case .mirrored: false
-        case .container, .warmCall: true
+        case .container, .warmCall, .remoteCall: true
         }
     }
 
@@ -65,6 +75,7 @@ package enum JobExecution: Sendable {
         case .container: "Its container is being created."
         case .mirrored: "Is being submitted to the batch system."
         case .warmCall: "Its service is working on it."
+        case .remoteCall: "Is being sent to AWS, or waits for a machine there."
         }
     }
 
@@ -74,7 +85,7 @@ package enum JobExecution: Sendable {
     package var startFailureSummary: String {
         switch self {
         case .container, .mirrored: "It could not be started"
-        case .warmCall: "It got no result"
+        case .warmCall, .remoteCall: "It got no result"
         }
     }
 }
@@ -83,6 +94,7 @@ extension JobSpecification {
     /// The way in which the job's program is run.
     package var execution: JobExecution {
         if isMirrored { return .mirrored }
+        if isRemoteCall { return .remoteCall }
         return isWarm ? .warmCall : .container
     }
 }

@@ -47,6 +47,7 @@ extension JobSpecification {
     private var versionOfFields: Int {
         if volumes.contains(where: { $0.isShared != nil || $0.isExclusive != nil }) { return 11 }
         if stack != nil { return 11 }
+        if function?.runOn != nil || function?.lambdaTimeLimit != nil { return 11 }
         if volumes.contains(where: { $0.isFilledFromImage != nil }) { return 11 }
         if files.inputs?.contains(where: { $0.isReadOnly != nil || $0.goesIntoVolume != nil }) == true { return 11 }
         if hasExtraContainers || !instanceVolumes.isEmpty { return 11 }

@@ -101,7 +101,9 @@ extension AccessPolicy {
     package func imageRule(for job: JobSpecification, isBuilt: Bool = false) throws(AccessDenial) -> ImageRule? {
         // A separate setting governs jobs on the host's root file system, and a function backed by a service has no
         // container.
-        guard let images, !job.runsOnNodeFiles, job.hasContainer, job.image.nodeProgramNames == nil else { return nil }
+        guard let images, !job.runsOnNodeFiles, job.execution.hasImage, job.image.nodeProgramNames == nil else {
+            return nil
+        }
         if let name = job.imageDataset?.name, let rule = rule(forImageIn: name, isBuilt: isBuilt) { return rule }
         let isUpload = job.files.imageDigest != nil
         if !isUpload, let rule = images.last(where: { $0.covers(job.image) }) { return rule }

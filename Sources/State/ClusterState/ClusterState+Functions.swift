@@ -25,6 +25,15 @@ extension ClusterState {
         try jobTable.requireNoLoop(through: function, of: owner)
     }
 
+    /// The US dollars that calls in AWS have cost this month, and that are set aside for those that are still there.
+    package func remoteSpending(at time: Timestamp) -> (spent: Double, reserved: Double) {
+        let reserved = jobs(in: .remoteCalls).reduce(0.0) { $0 + ($1.call?.lastRemoteRun?.attempt.reserved ?? 0) }
+        return (jobTable.remoteSpending.amount(at: time), reserved)
+    }
+
+    /// The monthly budget for calls in AWS, which is the lowest that a live node offers; nil if none does.
+    package var remoteBudget: Double? { nodes.filter(\.state.isLive).compactMap(\.awsOffer?.monthBudget).min() }
+
     /// Whether a user owns a function, or belongs to an account that may call it.
     package func mayCall(_ function: JobRecord, as user: UserID) -> Bool {
         function.submitter == user

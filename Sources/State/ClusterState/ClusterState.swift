@@ -180,7 +180,7 @@ extension ClusterState: Codable {
         case runNumbers, handledObjects, invitations
         // Stored since state format 11.
         case addressLeases, freedAddresses
-        case runHistory
+        case runHistory, remoteSpending
         // Present only after a recovery. An agent that is too old to know this key is then rejected by the other nodes.
         case recovery
         // Present only after a job has been archived.
@@ -226,6 +226,8 @@ extension ClusterState: Codable {
         jobTable.addressLeases = try container.decodeIfPresent([AddressLease].self, forKey: .addressLeases) ?? []
         jobTable.freedAddresses =
             try container.decodeIfPresent(FreedAddresses.self, forKey: .freedAddresses) ?? FreedAddresses()
+        jobTable.remoteSpending =
+            try container.decodeIfPresent(RemoteSpending.self, forKey: .remoteSpending) ?? RemoteSpending()
         let handled = try container.decodeIfPresent([String: HandledObjects].self, forKey: .handledObjects)
         for (function, objects) in handled ?? [:] { jobTable.handledObjects[JobID(rawValue: function)] = objects }
         machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
@@ -267,6 +269,9 @@ extension ClusterState: Codable {
         if !addressLeases.isEmpty { try container.encode(addressLeases, forKey: .addressLeases) }
         if jobTable.freedAddresses != FreedAddresses() {
             try container.encode(jobTable.freedAddresses, forKey: .freedAddresses)
+        }
+        if jobTable.remoteSpending != RemoteSpending() {
+            try container.encode(jobTable.remoteSpending, forKey: .remoteSpending)
         }
         let handled = Dictionary(uniqueKeysWithValues: jobTable.handledObjects.map { ($0.rawValue, $1) })
         if !handled.isEmpty { try container.encode(handled, forKey: .handledObjects) }

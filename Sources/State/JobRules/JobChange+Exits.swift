@@ -64,6 +64,7 @@ extension JobChange {
             record.request = nil
             requeueAfterEviction(by: user, cause: cause)
         case .checkpoint, nil:
+            if leavePlace(after: exit) { return }
             if record.instance != nil {
                 restartInstance(after: exit, ran: ran, cause: cause)
             } else if record.specification.isMirrored, !exit.isSuccess {

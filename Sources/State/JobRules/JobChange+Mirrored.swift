@@ -45,8 +45,11 @@ extension Reason.Code {
 }
 
 extension JobRecord {
-    /// Refuses an operation that needs a container if this is a mirrored job; `verb` is a past participle.
+    /// Refuses an operation that needs a container if another system runs the job; `verb` is a past participle.
     package func requireNotMirrored(_ verb: String) throws(Refusal) {
+        if specification.isRemoteCall {
+            throw Refusal(.conflict, "'\(specification.name)' is in AWS, and cannot be \(verb). Cancel it, or wait.")
+        }
         guard specification.isMirrored else { return }
         throw Refusal(
             .conflict,

@@ -122,7 +122,7 @@ extension JobChange {
 
     mutating func wait(because reason: String, _ cause: Reason?) throws(Refusal) {
         guard record.state == .queued else { throw refuse("only a queued job waits", "There is nothing to do.") }
-        guard record.message != reason, !record.isGated else { return }
+        guard record.message != reason, !record.isGated || record.awaitsRemotePlace else { return }
         if record.isReplaceable, record.resumption != nil, cause?.code == .noCompatibleNode {
             return startCold(because: "No node can restore it.")
         }

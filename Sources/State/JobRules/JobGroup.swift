@@ -96,6 +96,8 @@ package enum JobGroup: Sendable, Comparable {
     case failedCalls(of: JobID)
     /// A function's ended calls that the leader is to retry.
     case dueCalls(of: JobID)
+    /// The calls that are in AWS.
+    case remoteCalls
     /// Gangs (multi-node jobs) whose members are assigned to nodes.
     case placedGangs
     /// Placed gangs that do not run yet.
@@ -192,6 +194,7 @@ extension JobRecord {
     /// The subsets of ``JobGroup/active`` that an active job belongs to.
     private var activeGroups: [JobGroup] {
         var groups: [JobGroup] = []
+        if specification.isRemoteCall { return [.remoteCalls] }
         if specification.objective != nil { groups.append(.activeDeadline) }
         if state == .queued || specification.resources.gpus > 0 && assignment?.gpus == nil {
             groups.append(.activeQueued)

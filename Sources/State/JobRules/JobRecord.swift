@@ -330,7 +330,7 @@ extension JobRecord {
     /// It must be running with `recovery: restore`, and not be backing off after a failed checkpoint.
     package func canEvictWithCheckpoint(at now: Timestamp) -> Bool {
         // A checkpoint would interrupt an instance's open requests, so its service replaces it instead.
-        guard !isReplaceable, instance?.retirement == nil else { return false }
+        guard !isReplaceable, instance?.retirement == nil, !specification.isRemoteCall else { return false }
         guard state == .running, request == nil, migration == nil, specification.checkpoint.recovery == .restore else {
             return false
         }

@@ -71,6 +71,8 @@ package struct JobTable: Sendable, Equatable {
     package var addressLeases: [AddressLease] = []
     /// The addresses that have become free most recently.
     package var freedAddresses = FreedAddresses()
+    /// What calls in AWS have cost.
+    package var remoteSpending = RemoteSpending()
     var records = RecordTable()
     /// The sequence number of the newest decision, which is an entry in a job's history.
     package private(set) var lastDecision: UInt64
@@ -204,6 +206,7 @@ extension JobTable {
     /// Updates the run time, usage and history for a transition, without storing its record.
     mutating func account(for change: inout JobChange, after old: JobRecord?, into acceptance: inout Acceptance) {
         change.stopIfGPUFailed()
+        if let cost = change.settleRemoteAttempt(after: old) { remoteSpending.add(cost, at: change.time) }
         change.reconcileInstance()
         change.reconcileMemoryShortage()
         change.recordUsage(in: &usage)

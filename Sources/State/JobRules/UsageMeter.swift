@@ -39,6 +39,15 @@ extension JobRecord {
         usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
         // A function call that a service answers has no container. The service's instances are charged instead.
         guard !specification.execution.runsInService else { return usage }
+        if specification.isRemoteCall {
+            usage.site = RemoteAttempt.site
+            usage.currency = RemoteAttempt.currency
+            usage.amounts.cpuHours = heldResources.vcpus * hours
+            usage.amounts.memoryHours = Double(specification.remoteMemory.rawValue) / 0x1p30 * hours
+            usage.amounts.gpuHours = heldResources.gpus * hours
+            usage.amounts.cost = (call?.lastRemoteRun?.attempt.price ?? 0) * hours
+            return usage
+        }
         if specification.isMirrored {
             usage.amounts.cpuHours = Double(mirror?.cpus ?? 0) * hours
             return usage

@@ -38,6 +38,10 @@ package struct FunctionCall: Sendable, Codable, Equatable {
     package var inputs: [Input]
     /// The user who called the function directly, or nil if the trigger started the call.
     package var caller: UserID?
+    /// The place that the caller has chosen among those of the function.
+    ///
+    /// Stored since state format 11.
+    package var place: CallPlace?
 
     package init(inputs: [Input], caller: UserID? = nil) {
         self.inputs = inputs
@@ -61,6 +65,8 @@ extension JobSpecification {
         }
         job.environment = (environment + parameters).sorted { $0.name < $1.name }
         job.files.call = call
+        // A retry can meet a newer version of the function, which no longer has the caller's place.
+        if let place = call.place, function?.runOn?.contains(place) != true { job.files.call?.place = nil }
         job.files.samples = nil
         if call.caller != nil {
             job.files.trigger = nil

@@ -115,6 +115,9 @@ extension JobEvent {
     static func completed(_ job: JobRecord, after duration: Duration) -> Self {
         let what =
             job.specification.kind == .iterative ? "all \(job.totalIterations) iterations" : "after \(duration.text)"
+        if let place = job.specification.function?.remotePlace {
+            return Self(.completed, "Completed \(what) in \(place.title).")
+        }
         let use = job.mirror.map { "as batch job \($0.id)" } ?? "with \(job.ledger.total.text) of CPU time"
         return Self(.completed, "Completed \(what) \(use).")
     }

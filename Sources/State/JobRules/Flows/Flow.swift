@@ -206,6 +206,7 @@ extension JobRecord {
     package var isGated: Bool {
         if awaitedWriter != nil { return true }
         guard flow != nil else { return false }
+        if awaitsRemotePlace { return true }
         let role = role
         return !role.isRunnable || isThrottled || hasUnmetDependencies || awaitsDatasets
             || !role.hasOwnLifecycle && !isPlaced

@@ -40,11 +40,23 @@ package struct CallStatus: Sendable, Codable, Equatable {
         case closed
     }
 
+    /// One incarnation of a call in AWS.
+    package struct RemoteRun: Sendable, Codable, Equatable {
+        package var place: CallPlace
+        package var incarnation: Incarnation
+        package var attempt: RemoteAttempt
+    }
+
     package var phase = Phase.live
     /// Hashes of the names of the files that triggered the call.
     ///
     /// They keep two versions of one file from being processed concurrently.
     package var names: [UInt64] = []
+    /// The places that the call does not try again, because it ran out of time or got no result.
+    ///
+    /// Stored since state format 11, like the next.
+    package var abandonedPlaces: [CallPlace]?
+    package var lastRemoteRun: RemoteRun?
 }
 
 extension JobRecord {

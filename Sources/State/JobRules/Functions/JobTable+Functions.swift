@@ -8,6 +8,10 @@ extension JobTable {
         switch command {
         case .applyFunction(let submission, let skipped, let version):
             try applyFunction(submission, skipped: skipped, replacing: version, in: cluster)
+        case .sendCall(let id, let place, let node, let attempt, let reason, let time):
+            try change(id, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.send(to: place, through: node, attempt, because: reason)
+            }
         case .callFunction(let id, let call): try addDirectCall(call, of: id, in: cluster)
         case .retryOrDiscardCalls(let id, let calls, let retries, let user, let time):
             try retryOrDiscardCalls(calls, of: id, retries: retries, by: user, at: time, in: cluster)

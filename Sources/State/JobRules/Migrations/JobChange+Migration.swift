@@ -274,7 +274,8 @@ extension JobRecord {
     ///
     /// The CLI of release 0.4.0 matches the exact text "Runs.".
     var runningMessage: String {
-        totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
+        if let place = specification.function?.remotePlace { return "Runs in \(place.title)." }
+        return totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
     }
 
     /// The machine-readable form of the message of a running or mirrored job; nil for other jobs.

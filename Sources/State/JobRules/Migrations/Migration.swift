@@ -201,6 +201,7 @@ extension JobRecord {
 
     /// The nodes on which the job occupies capacity.
     package var occupiedNodes: [NodeID] {
+        guard !specification.isRemoteCall else { return [] }
         var nodes = state.mayHaveContainer ? [node] : [assignedNode]
         if let migration { nodes += [migration.source, migration.destination] }
         return Set(nodes.compactMap { $0 }).sorted()
