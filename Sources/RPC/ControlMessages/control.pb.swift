@@ -1423,6 +1423,24 @@ package nonisolated struct WireClusterEvent: @unchecked Sendable {
   /// Clears the value of `reason`. Subsequent reads from it will return its default value.
   package mutating func clearReason() {_uniqueStorage()._reason = nil}
 
+  /// The typed form of an entry; empty if it has none, or is from before every node was upgraded from 0.5.0.
+  package var action: String {
+    get {_storage._action}
+    set {_uniqueStorage()._action = newValue}
+  }
+
+  /// the name of the job, secret or other object, without the index of a task
+  package var object: String {
+    get {_storage._object}
+    set {_uniqueStorage()._object = newValue}
+  }
+
+  /// of the object; empty if it has none
+  package var account: String {
+    get {_storage._account}
+    set {_uniqueStorage()._account = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -6711,7 +6729,7 @@ nonisolated extension WireClusterEventsReply: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ClusterEvent"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{1}source\0\u{1}kind\0\u{1}node\0\u{1}by\0\u{1}sentence\0\u{1}index\0\u{1}job\0\u{3}job_id\0\u{1}agent\0\u{1}address\0\u{3}on_word_of_agent\0\u{1}reason\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{1}source\0\u{1}kind\0\u{1}node\0\u{1}by\0\u{1}sentence\0\u{1}index\0\u{1}job\0\u{3}job_id\0\u{1}agent\0\u{1}address\0\u{3}on_word_of_agent\0\u{1}reason\0\u{1}action\0\u{1}object\0\u{1}account\0")
 
   fileprivate class _StorageClass {
     var _timeUnixSeconds: Double = 0
@@ -6727,6 +6745,9 @@ nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _address: String = String()
     var _onWordOfAgent: Bool = false
     var _reason: WireReason? = nil
+    var _action: String = String()
+    var _object: String = String()
+    var _account: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -6750,6 +6771,9 @@ nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._Me
       _address = source._address
       _onWordOfAgent = source._onWordOfAgent
       _reason = source._reason
+      _action = source._action
+      _object = source._object
+      _account = source._account
     }
   }
 
@@ -6781,6 +6805,9 @@ nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 11: try { try decoder.decodeSingularStringField(value: &_storage._address) }()
         case 12: try { try decoder.decodeSingularBoolField(value: &_storage._onWordOfAgent) }()
         case 13: try { try decoder.decodeSingularMessageField(value: &_storage._reason) }()
+        case 14: try { try decoder.decodeSingularStringField(value: &_storage._action) }()
+        case 15: try { try decoder.decodeSingularStringField(value: &_storage._object) }()
+        case 16: try { try decoder.decodeSingularStringField(value: &_storage._account) }()
         default: break
         }
       }
@@ -6832,6 +6859,15 @@ nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._Me
       try { if let v = _storage._reason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
       } }()
+      if !_storage._action.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._action, fieldNumber: 14)
+      }
+      if !_storage._object.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._object, fieldNumber: 15)
+      }
+      if !_storage._account.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._account, fieldNumber: 16)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -6854,6 +6890,9 @@ nonisolated extension WireClusterEvent: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._address != rhs_storage._address {return false}
         if _storage._onWordOfAgent != rhs_storage._onWordOfAgent {return false}
         if _storage._reason != rhs_storage._reason {return false}
+        if _storage._action != rhs_storage._action {return false}
+        if _storage._object != rhs_storage._object {return false}
+        if _storage._account != rhs_storage._account {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -39,7 +39,7 @@ package nonisolated struct WireAuditSearchRequest: Sendable {
   /// a job's name or ID, a node, an account, or any other words of the entry
   package var object: String = String()
 
-  /// any of these codes of ClusterEvent.reason
+  /// any of these codes of ClusterEvent.reason, or of these actions
   package var kinds: [String] = []
 
   /// nothing before this time; 0: no bound
@@ -77,7 +77,7 @@ package nonisolated struct WireAuditSearchReply: Sendable {
   /// says that the answering node lacks entries; empty: none
   package var warning: String = String()
 
-  /// the codes that occur in the log
+  /// the codes and actions that occur in the log
   package var knownKinds: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()

@@ -193,6 +193,12 @@ package nonisolated struct WireShareAccount: @unchecked Sendable {
     set {_uniqueStorage()._sites = newValue}
   }
 
+  /// they see and may stop its work; a request adds them
+  package var teachers: [String] {
+    get {_storage._teachers}
+    set {_uniqueStorage()._teachers = newValue}
+  }
+
   /// Only in replies.
   package var held: WireAmounts {
     get {_storage._held ?? WireAmounts()}
@@ -448,6 +454,8 @@ package nonisolated struct WireAccountSetRequest: Sendable {
 
   /// takes its sites away, so that it may use all
   package var allSites: Bool = false
+
+  package var removeTeachers: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -814,7 +822,7 @@ nonisolated extension WireSiteAgreement: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ShareAccount"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}weight\0\u{1}quota\0\u{3}longest_run_seconds\0\u{3}highest_priority\0\u{1}members\0\u{1}held\0\u{1}used\0\u{1}share\0\u{1}usage\0\u{3}waiting_jobs\0\u{3}shares_work\0\u{1}sites\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}weight\0\u{1}quota\0\u{3}longest_run_seconds\0\u{3}highest_priority\0\u{1}members\0\u{1}held\0\u{1}used\0\u{1}share\0\u{1}usage\0\u{3}waiting_jobs\0\u{3}shares_work\0\u{1}sites\0\u{1}teachers\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -825,6 +833,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _members: [String] = []
     var _sharesWork: Bool? = nil
     var _sites: [WireSiteAgreement] = []
+    var _teachers: [String] = []
     var _held: WireAmounts? = nil
     var _used: WireAmounts? = nil
     var _share: Double = 0
@@ -848,6 +857,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
       _members = source._members
       _sharesWork = source._sharesWork
       _sites = source._sites
+      _teachers = source._teachers
       _held = source._held
       _used = source._used
       _share = source._share
@@ -884,6 +894,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 11: try { try decoder.decodeSingularUInt32Field(value: &_storage._waitingJobs) }()
         case 12: try { try decoder.decodeSingularBoolField(value: &_storage._sharesWork) }()
         case 13: try { try decoder.decodeRepeatedMessageField(value: &_storage._sites) }()
+        case 14: try { try decoder.decodeRepeatedStringField(value: &_storage._teachers) }()
         default: break
         }
       }
@@ -935,6 +946,9 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
       if !_storage._sites.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._sites, fieldNumber: 13)
       }
+      if !_storage._teachers.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._teachers, fieldNumber: 14)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -952,6 +966,7 @@ nonisolated extension WireShareAccount: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._members != rhs_storage._members {return false}
         if _storage._sharesWork != rhs_storage._sharesWork {return false}
         if _storage._sites != rhs_storage._sites {return false}
+        if _storage._teachers != rhs_storage._teachers {return false}
         if _storage._held != rhs_storage._held {return false}
         if _storage._used != rhs_storage._used {return false}
         if _storage._share != rhs_storage._share {return false}
@@ -1280,7 +1295,7 @@ nonisolated extension WireSharesReply: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireAccountSetRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccountSetRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}account\0\u{3}remove_members\0\u{1}remove\0\u{3}half_life_seconds\0\u{3}all_sites\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}account\0\u{3}remove_members\0\u{1}remove\0\u{3}half_life_seconds\0\u{3}all_sites\0\u{3}remove_teachers\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1293,6 +1308,7 @@ nonisolated extension WireAccountSetRequest: SwiftProtobuf.Message, SwiftProtobu
       case 3: try { try decoder.decodeSingularBoolField(value: &self.remove) }()
       case 4: try { try decoder.decodeSingularDoubleField(value: &self._halfLifeSeconds) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.allSites) }()
+      case 6: try { try decoder.decodeRepeatedStringField(value: &self.removeTeachers) }()
       default: break
       }
     }
@@ -1318,6 +1334,9 @@ nonisolated extension WireAccountSetRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.allSites != false {
       try visitor.visitSingularBoolField(value: self.allSites, fieldNumber: 5)
     }
+    if !self.removeTeachers.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.removeTeachers, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1327,6 +1346,7 @@ nonisolated extension WireAccountSetRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs.remove != rhs.remove {return false}
     if lhs._halfLifeSeconds != rhs._halfLifeSeconds {return false}
     if lhs.allSites != rhs.allSites {return false}
+    if lhs.removeTeachers != rhs.removeTeachers {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
