@@ -240,6 +240,7 @@ package struct Authenticator: Authenticating {
     ) async throws {
         let origin = RequestOrigin(agent: node, address: request.address, isProved: true)
         var userRequest = UserRequest(user: UserID(rawValue: request.peer.commonName), time: now(), origin: origin)
+        userRequest.action = Self.action(of: method)
         switch evidence {
         // Mark the signature as used, so that the node to which the request is forwarded cannot replay it.
         case .connection where method.effect != .write:
@@ -267,6 +268,17 @@ package struct Authenticator: Authenticating {
             try await AuditedOperation.with(userRequest, body)
         } catch {
             throw RPCFailure(refusing: error) ?? error
+        }
+    }
+
+    /// The action of a method whose commands do not tell what the user asked for.
+    private static func action(of method: MethodDescriptor) -> Activity.Action? {
+        switch method.number {
+        case .jobRestart: .jobRestart
+        case .jobResize: .jobResize
+        case .jobExec: .jobExec
+        case .portOpen: .jobForward
+        default: nil
         }
     }
 

@@ -245,12 +245,17 @@ extension Subsystem {
         return Subsystem("trust", routes: routes.flatMap(\.self))
     }
 
-    /// Manages accounts, queues, reservations and node labels.
+    /// Manages accounts, courses, queues, reservations and node labels.
     package static func shares(
         replica: Replica,
         controller: NodeController,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
-        Subsystem("shares", routes: ShareHandler(replica: replica, controller: controller, now: now).routes)
+        let routes = [
+            ShareHandler(replica: replica, controller: controller, now: now).routes,
+            CourseHandler(replica: replica, now: now).routes,
+            CourseReportHandler(replica: replica, now: now).routes,
+        ]
+        return Subsystem("shares", routes: routes.flatMap(\.self))
     }
 }

@@ -1,11 +1,11 @@
-import ClusterModel
+package import ClusterModel
 package import Replication
 package import Storage
 import Transport
 
 extension Timestamp {
     /// The start or end of a requested period; nil for 0, which means unset.
-    init?(bound seconds: Double, _ name: String) throws {
+    package init?(bound seconds: Double, _ name: String) throws {
         guard seconds != 0 else { return nil }
         // A timestamp counts nanoseconds in 64 bits, and so overflows in the year 2262.
         guard seconds < 9e9 else { throw RPCFailure(.invalid, "\(name) must be a time before the year 2255") }
@@ -13,7 +13,7 @@ extension Timestamp {
     }
 
     /// The period from this time to a later one.
-    func period(until end: Timestamp) throws -> Range<Timestamp> {
+    package func period(until end: Timestamp) throws -> Range<Timestamp> {
         guard self < end else { throw RPCFailure(.invalid, "the period is empty: since must be earlier than until") }
         return self..<end
     }

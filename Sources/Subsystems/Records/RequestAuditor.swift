@@ -11,7 +11,7 @@ import Synchronization
 import TLS
 package import Transport
 
-/// Writes refused requests, and reads of other users' data, to the audit log.
+/// Writes refused requests, reads of other users' data, and students' reads of their logs to the audit log.
 ///
 /// No request waits for its entry, so that logs can still be read without a quorum.
 package final class RequestAuditor: CallAuditing, Service {
@@ -41,9 +41,11 @@ package final class RequestAuditor: CallAuditing, Service {
             // For a fetch of output kept on a node, do not look up the job: the output outlives the job's record, and
             // the name may match several jobs.
             if request.method != .keptFetch, let job = try? await replica.resolve(reference, for: viewer) {
+                let what = "Asked for the \(data) of job '\(job.specification.name)' (\(job.id)) of \(job.submitter)."
                 if job.submitter != viewer.user, job.caller != viewer.user {
-                    let name = job.specification.name
-                    add(.dataRead, "Asked for the \(data) of job '\(name)' (\(job.id)) of \(job.submitter).", request)
+                    add(.dataRead, what, request)
+                } else if request.method == .jobLogs, let activity = await readingInCourse(of: job) {
+                    add(.dataRead, what, request, as: activity)
                 }
             } else {
                 unresolved = "Asked for the \(data) of '\(reference.prefix(200))'."
@@ -60,6 +62,13 @@ package final class RequestAuditor: CallAuditing, Service {
             }
             throw failure
         }
+    }
+
+    /// The activity of reading a job's logs; nil unless the job is in the account of a course.
+    private func readingInCourse(of job: JobRecord) async -> Activity? {
+        let state = await replica.state
+        guard state.account(of: job).flatMap(state.shares.account)?.teachers != nil else { return nil }
+        return state.activity(.jobLogs, on: job)
     }
 
     /// The kind of data that a request reads and the job that it belongs to; nil if the request is not audited here.
@@ -86,9 +95,10 @@ package final class RequestAuditor: CallAuditing, Service {
         return method.scope == .ownJob && (method.effect != .read || method.streaming == .serverStream)
     }
 
-    private func add(_ kind: AuditedRequest.Kind, _ what: String, _ request: RPCRequest) {
+    private func add(_ kind: AuditedRequest.Kind, _ what: String, _ request: RPCRequest, as activity: Activity? = nil) {
         let user = UserID(rawValue: request.peer.commonName)
-        let note = AuditedRequest(kind, user: user, address: request.address, what: what, time: now())
+        var note = AuditedRequest(kind, user: user, address: request.address, what: what, time: now())
+        note.activity = activity
         limiter.withLock { $0.add(note) }
         wakeups.continuation.yield()
     }

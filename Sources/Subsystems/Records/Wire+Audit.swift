@@ -27,5 +27,10 @@ extension WireClusterEvent {
         case nil: break
         }
         if let reason = entry.reason { self.reason = reason.wire }
+        if let activity = entry.activity {
+            action = activity.action.rawValue
+            object = activity.object
+            account = activity.account ?? ""
+        }
     }
 }

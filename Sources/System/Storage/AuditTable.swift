@@ -9,7 +9,7 @@ package struct AuditQuery: Sendable {
     package var by: String?
     /// Words that must occur in the entry's message, or among the names of its job and nodes.
     package var searchText = ""
-    /// The reason codes to match; empty matches all.
+    /// The reason codes and actions to match; empty matches all.
     package var kinds: [String] = []
     package var period = Timestamp(rawValue: .min)..<Timestamp(rawValue: .max)
     /// The order of the entries; by default the newest comes first.
@@ -65,9 +65,10 @@ enum AuditTable {
                 .text(entry.kind.rawValue),
                 .text(" " + words(of: entry).joined(separator: " ") + " ")
             )
+            try ActivityTable.write(entry, to: database)
         }
-        for kind in Set(entries.map(\.kind)) {
-            try database.execute("INSERT OR IGNORE INTO auditKind VALUES (?)", .text(kind.rawValue))
+        for kind in Set(entries.map(\.kind.rawValue) + entries.compactMap(\.activity?.action.rawValue)) {
+            try database.execute("INSERT OR IGNORE INTO auditKind VALUES (?)", .text(kind))
         }
     }
 
@@ -91,8 +92,12 @@ enum AuditTable {
             values.append(.text(by))
         }
         if !query.kinds.isEmpty {
-            conditions.append("instr(?, ' ' || kind || ' ')")
-            values.append(.text(" " + query.kinds.joined(separator: " ") + " "))
+            let list = Database.Value.text(" " + query.kinds.joined(separator: " ") + " ")
+            let hasKind = "instr(?, ' ' || kind || ' ')"
+            let hasAction = "number IN (SELECT number FROM activity WHERE instr(?, ' ' || action || ' '))"
+            let namesAction = query.kinds.contains { Activity.Action(rawValue: $0) != nil }
+            conditions.append(namesAction ? "(\(hasKind) OR \(hasAction))" : hasKind)
+            values += namesAction ? [list, list] : [list]
         }
         for word in words(in: query.searchText).prefix(wordLimit) {
             conditions.append("instr(words, ?)")
@@ -111,7 +116,7 @@ enum AuditTable {
     static func expire(before time: Timestamp, in database: Database) throws -> Int {
         let expiredNumbers =
             "SELECT number FROM (SELECT number, time FROM auditSearch ORDER BY number LIMIT 2000) WHERE time < ?"
-        for table in ["audit", "auditSearch"] {
+        for table in ["audit", "activity", "auditSearch"] {
             try database.execute("DELETE FROM \(table) WHERE number IN (\(expiredNumbers))", .integer(time.rawValue))
         }
         return database.changedRowCount
@@ -133,6 +138,8 @@ enum AuditTable {
         var names = [entry.what, entry.reason?.node?.rawValue, entry.reason?.job?.rawValue]
         // Index the data set's bare name too, because the message has only `NAME@VERSION`.
         names.append(entry.reason?.names["dataset"])
+        // A personal account is left out, or a search for a user's name would find all of that user's jobs.
+        if let activity = entry.activity, activity.account != entry.by { names.append(activity.account) }
         switch entry.subject {
         case .job(let id, let name, let node): names += [id.rawValue, name, node?.rawValue]
         case .node(let node), .address(let node): names.append(node.rawValue)

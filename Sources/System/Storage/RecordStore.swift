@@ -15,6 +15,7 @@ package final class RecordStore: Sendable {
     private static let schema = """
         CREATE TABLE IF NOT EXISTS held (series TEXT NOT NULL, first INTEGER NOT NULL, beyond INTEGER NOT NULL);
         \(AuditTable.schema)
+        \(ActivityTable.schema)
         \(UsageTable.schema)
         \(ProvenanceTable.schema)
         """
@@ -93,7 +94,7 @@ package final class RecordStore: Sendable {
         try await reading { try AuditTable.search(query, in: $0) }
     }
 
-    /// The kinds of audit entries that were ever stored, sorted.
+    /// The kinds and actions of the audit entries that were ever stored, sorted.
     package func auditKinds() async throws -> [String] { try await reading(AuditTable.kinds) }
 
     /// Adds the usage recorded up to the log entry `index` to a report.

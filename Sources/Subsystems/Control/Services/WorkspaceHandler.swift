@@ -81,7 +81,7 @@ struct WorkspaceHandler: Sendable {
         _ = try await services.apply(job, call, isPlan: false, allowsInfeasible: true)
     }
 
-    private static func template(_ name: String, in state: ClusterState) throws -> WorkspaceTemplate {
+    static func template(_ name: String, in state: ClusterState) throws -> WorkspaceTemplate {
         let all = state.access.workspaceTemplates
         if let found = all.first(where: { $0.name == name }) { return found }
         let remedy =
@@ -193,7 +193,7 @@ struct WorkspaceHandler: Sendable {
     }
 
     /// Reads a template and checks all its keys.
-    private static func read(_ text: String) throws -> WorkspaceFile {
+    static func read(_ text: String) throws -> WorkspaceFile {
         do {
             let file = try WorkspaceFile(YAMLDocument.read(Array(text.utf8)))
             guard let path = try file.specification(named: file.name, now: .epoch).missingAttachment else {

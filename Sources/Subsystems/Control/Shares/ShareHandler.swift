@@ -28,8 +28,9 @@ struct ShareHandler: Sendable {
         if case let viewer = await replica.visibility, viewer.isRestricted {
             let table = await replica.state.shares
             reply.accounts.removeAll {
-                $0.name != ShareAccount.defaultName.rawValue
-                    && !table.effectiveSettings(of: AccountID(rawValue: $0.name)).hasMember(call.user)
+                let account = table.effectiveSettings(of: AccountID(rawValue: $0.name))
+                return account.name != ShareAccount.defaultName && !account.hasMember(call.user)
+                    && !account.isTaught(by: call.user)
             }
         }
         guard !request.account.isEmpty else { return reply }
@@ -42,7 +43,7 @@ struct ShareHandler: Sendable {
     }
 
     private func setAccount(_ request: WireAccountSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
-        let changesMembers = !request.account.members.isEmpty || !request.removeMembers.isEmpty
+        let changesMembers = !(request.account.members + request.removeMembers + request.account.teachers).isEmpty
         if changesMembers, let formatUpgrade = await replica.state.versionRaise(for: .accessLocks) {
             _ = try await replica.commit(formatUpgrade)
         }

@@ -66,6 +66,9 @@ extension ShareAccount {
         if request.allSites { new.sites = nil }
         if !wire.sites.isEmpty { new.sites = try wire.sites.map(SiteAgreement.init).sorted { $0.site < $1.site } }
         new.members = try edited(members, adding: wire.members, removing: request.removeMembers)
+        if !wire.teachers.isEmpty || !request.removeTeachers.isEmpty {
+            new.teachers = try edited(teachers ?? [], adding: wire.teachers, removing: request.removeTeachers)
+        }
         return new
     }
 }
@@ -190,6 +193,7 @@ extension ShareAccount {
         wire.name = name.rawValue
         wire.weight = weight
         wire.members = members.map(\.rawValue)
+        wire.teachers = (teachers ?? []).map(\.rawValue)
         wire.highestPriority = Int32(highestPriority)
         if let sharesWork { wire.sharesWork = sharesWork }
         if let vcpus = quota.vcpus { wire.quota.vcpus = vcpus.rawValue }

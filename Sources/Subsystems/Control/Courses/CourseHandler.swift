@@ -1,0 +1,142 @@
+import ClusterState
+import ControlMessages
+import JobFile
+import JobModel
+import Methods
+import Peers
+import Replication
+import SwiftProtobuf
+import TLS
+import Transport
+import YAML
+
+/// Answers `godwit course set`, `remove` and `stop`.
+struct CourseHandler: Sendable {
+    let replica: Replica
+    let now: @Sendable () -> Timestamp
+
+    private static let refusalLimit = 20
+
+    var routes: [Route] { [Route(.courseSet, set), Route(.courseStop, stop)] }
+
+    // MARK: Exercises and lessons
+
+    private func set(_ request: WireCourseSetRequest, _ call: RPCCall) async throws -> WireCourseSetReply {
+        let state = await replica.state
+        guard request.remove.isEmpty else {
+            let access = try CourseAccess(named: request.remove, in: state, for: call)
+            try access.requireTeacher()
+            _ = try await replica.commit(.share(.removeCourse(access.account.name, by: call.user, time: now())))
+            return .with { $0.course.name = request.remove }
+        }
+        let file = try Self.read(request.text)
+        var course = file.course
+        let access = try CourseAccess(named: course.account.rawValue, in: state, for: call)
+        try access.requireTeacher()
+        course.seat = try file.template.map { try seat(from: $0, in: access.account, state) }
+        _ = try await replica.commit(.share(.setCourse(course, by: call.user, time: now())))
+        var reply = WireCourseSetReply()
+        reply.course = try await CourseAccess(named: course.account.rawValue, in: replica.state, for: call)
+            .wire(at: now(), withExercises: true)
+        reply.warnings = Self.warnings(about: course, in: access.account, state)
+        return reply
+    }
+
+    private static func read(_ text: String) throws -> CourseFile {
+        guard text.utf8.count <= CourseFile.byteLimit else {
+            throw RPCFailure(.invalid, "a course file has at most \(CourseFile.byteLimit >> 10) KiB; shorten it")
+        }
+        do throws(DocumentProblems) { return try CourseFile(YAMLDocument.read(Array(text.utf8))) } catch {
+            throw RPCFailure(.invalid, "the course file is not valid", problems: error.problems)
+        }
+    }
+
+    /// A work space as a student would get it; throws if the account would refuse it.
+    private func seat(from template: String, in account: ShareAccount, _ state: ClusterState) throws -> JobSpecification
+    {
+        let file = try WorkspaceHandler.read(WorkspaceHandler.template(template, in: state).text)
+        var seat = try file.specification(named: "seat", account: account.name.rawValue, mountsHome: false, now: now())
+        // Real work spaces are bound to the nodes that have their homes.
+        let homes = state.volumes.storages.filter { $0.homeQuota > .zero }
+        if file.home != nil, seat.constraints == JobSpecification.Constraints(), homes.count == 1 {
+            seat.constraints = homes[0].nodes
+        }
+        guard let student = account.members.first else {
+            let remedy = "an administrator adds them with `godwit account set \(account.name) --add-member USER`"
+            throw RPCFailure(.conflict, "a course with lessons needs students; \(remedy)")
+        }
+        do throws(Refusal) {
+            return try state.shares.admit(seat, of: student, isAdministrator: false, at: now())
+        } catch {
+            throw RPCFailure(.invalid, "students could not open the work space '\(template)'. \(error.message)")
+        }
+    }
+
+    private static func warnings(about course: Course, in account: ShareAccount, _ state: ClusterState) -> [String] {
+        var warnings: [String] = []
+        if !state.access.isEnforced(.privacy) {
+            warnings.append("Students see each other's jobs until an administrator runs `godwit access enforce privacy`.")
+        } else if account.sharesWork == true {
+            warnings.append("Students see each other's jobs, because account '\(account.name)' shares its work.")
+        }
+        guard let seat = course.seat else { return warnings }
+        if state.machines.classes.isEmpty {
+            warnings.append("The cluster has no machine class, so no machines are started for the lessons.")
+        } else if seat.resources.memory == nil, seat.resources.gpus == 0, seat.requiredCPUs == nil {
+            warnings.append(
+                "The template has no `resources.memory`, so all seats fit on any one node. Have an administrator add it."
+            )
+        }
+        let count = course.lessons.map { account.seatCount(of: $0) }.max() ?? 0
+        let total = repeatElement(Amounts(seat.resources), count: count).reduce(Amounts.zero, +)
+        if let limit = account.quota.limitExceeded(by: total) {
+            warnings.append("Account '\(account.name)' may have \(limit) at once, which is too little for \(count) seats.")
+        }
+        return warnings
+    }
+
+    // MARK: Stopping work
+
+    private func stop(_ request: WireCourseStopRequest, _ call: RPCCall) async throws -> WireCourseStopReply {
+        let state = await replica.state
+        let access = try CourseAccess(named: request.course, in: state, for: call)
+        try access.requireTeacher()
+        guard request.all == (request.student.isEmpty && request.work.isEmpty) else {
+            throw RPCFailure(.invalid, "name a student, a piece of work or both, or else ask for all")
+        }
+        var work = access.runningWork(of: try access.selectedUser(request.student), in: state)
+        if !request.work.isEmpty {
+            // An ID goes first, so that work which is named like another's ID is not stopped with it.
+            let withID = work.filter { $0.id.rawValue == request.work }
+            work = withID.isEmpty ? work.filter { $0.activityName == request.work } : withID
+            guard !work.isEmpty else {
+                let remedy = "`godwit course progress \(access.account.name)` shows what is left running"
+                throw RPCFailure(.notFound, "the course has no running work \(quoted(request.work)); \(remedy)")
+            }
+        }
+        // Waiting jobs go first, or they would start on the capacity that the others free.
+        let ordered = work.filter { $0.state == .queued } + work.filter { $0.state != .queued }
+        var reply = WireCourseStopReply()
+        for record in ordered {
+            do {
+                _ = try await replica.commit(command(toStop: record, in: state, by: call.user))
+                reply.stoppedCount += 1
+            } catch let refusal as Refusal {
+                let hasEnded = await replica.state.job(record.id)?.state.isFinal ?? true
+                guard !hasEnded, reply.refusals.count < Self.refusalLimit else { continue }
+                reply.refusals.append("\(record.submitter)/\(record.activityName): \(refusal.message)")
+            }
+        }
+        return reply
+    }
+
+    private func command(toStop record: JobRecord, in state: ClusterState, by user: UserID) throws -> Command {
+        // A work space only goes to sleep, so that its student loses nothing.
+        if record.specification.isWorkspace {
+            return .service(.setWorkspaceAwake(service: record.id, isAwake: false, by: user, time: now()))
+        }
+        for service in state.stack(record.id)?.services ?? [] { try service.requireWakeable() }
+        try state.service(record.id)?.requireWakeable()
+        return .job(.requestCancel(job: record.id, grace: nil, by: user, time: now()))
+    }
+}
