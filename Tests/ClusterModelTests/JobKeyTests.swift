@@ -55,6 +55,7 @@ struct JobKeyTests {
         ],
         StagingTests.whole, ExtraContainerTests.whole, ExtraContainerTests.withInstanceVolumes,
         ["function": "a", "image": "/i", "trigger": ["dicomweb": "http://pacs/dicom-web?StudyDate=20270101-"]],
+        ["function": "a", "image": "/i", "trigger": ["queue": "amqps://broker/lab/scans", "login": "broker"]],
         [
             "name": "a",
             "steps": [

@@ -29,7 +29,7 @@ extension JobKey {
     private static let trigger: [JobKey] = [
         JobKey(
             "trigger",
-            "one of `folder`, `s3`, `dicom` and `dicomweb`, and the keys below",
+            "one of `folder`, `s3`, `dicom`, `dicomweb` and `queue`, and the keys below",
             default: "only direct calls"
         )
         .help("the source to watch; new files there trigger calls")
@@ -39,8 +39,10 @@ extension JobKey {
         JobKey("trigger.dicom", "an http or https URL").help("the finished studies of this Orthanc server"),
         JobKey("trigger.dicomweb", "an http or https URL").since(11)
             .help("the studies of this DICOMweb service; a query may select by `StudyDate` and `ModalitiesInStudy`"),
+        JobKey("trigger.queue", "`amqp://HOST/QUEUE`, `amqps://HOST/VHOST/QUEUE`, or an SQS queue's URL").since(11)
+            .help("the messages of this queue, of at most 64 KiB each"),
         JobKey("trigger.login", "a secret", default: "none")
-            .help("a secret with the credentials for S3, or with `USER:PASSWORD` for a DICOM server"),
+            .help("a secret with the credentials for S3 or SQS, or with `USER:PASSWORD` for DICOM or AMQP"),
         JobKey("trigger.suffix", "a text, or a list of at most 64", default: "all names")
             .help("only files with this suffix trigger calls"),
         JobKey("trigger.existing", "`process` or `skip`", default: "`process`")
@@ -126,6 +128,7 @@ extension FunctionTrigger {
             case .storage: "s3"
             case .dicom: "dicom"
             case .dicomWeb: "dicomweb"
+            case .queue: "queue"
             }
         return .mapping([
             (kind, .text(source.description)), ("login", login.map(DocumentNode.text)),

@@ -63,6 +63,12 @@ extension JobSpecificationParser {
             if mapping["login"] == nil { reader.report(node.position, "trigger.login", Self.missingS3LoginMessage) }
         case .dicom: refuse(mapping, keys: ["settle", "marker", "suffix"], "does not apply to studies")
         case .dicomWeb: refuse(mapping, keys: ["marker", "suffix"], "does not apply to studies")
+        case .queue(let queue):
+            refuse(mapping, keys: ["settle", "marker", "suffix", "existing", "interval"], "does not apply to a queue")
+            if mapping["login"] == nil {
+                let content = queue.isAMQP ? "USER:PASSWORD" : "AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..."
+                reader.report(node.position, "trigger.login", "a queue needs it; name a secret with \(content)")
+            }
         }
         trigger.login = mapping["login"].flatMap { secretName($0, "trigger.login") }
         trigger.suffixes = entries(mapping["suffix"], "trigger.suffix") { $0.shortText($1, $2, limit: 255) } ?? []
@@ -85,9 +91,9 @@ extension JobSpecificationParser {
     }
 
     private mutating func triggerSource(_ mapping: DocumentMapping) -> FunctionTrigger.Source? {
-        switch (mapping["folder"], mapping["s3"], mapping["dicom"], mapping["dicomweb"]) {
-        case (let node?, nil, nil, nil): return nodePath(node, "trigger.folder").map { .folder(path: $0) }
-        case (nil, let node?, nil, nil):
+        switch (mapping["folder"], mapping["s3"], mapping["dicom"], mapping["dicomweb"], mapping["queue"]) {
+        case (let node?, nil, nil, nil, nil): return nodePath(node, "trigger.folder").map { .folder(path: $0) }
+        case (nil, let node?, nil, nil, nil):
             guard let text = reader.text(node, path: "trigger.s3") else { return nil }
             if let place = S3Location(text: text.contains("://") ? text : "s3://\(text)") { return .storage(place) }
             reader.report(
@@ -95,7 +101,7 @@ extension JobSpecificationParser {
                 "trigger.s3",
                 "write s3://BUCKET/PREFIX; the server's URL belongs in the `login`"
             )
-        case (nil, nil, let node?, nil):
+        case (nil, nil, let node?, nil, nil):
             guard let text = reader.text(node, path: "trigger.dicom") else { return nil }
             if let url = Self.serverURL(text) { return .dicom(url: url) }
             // The message does not quote the URL, which may hold a password.
@@ -104,12 +110,21 @@ extension JobSpecificationParser {
                 "trigger.dicom",
                 "write the URL of Orthanc's REST API, such as http://pacs:8042, with a user only in `login`"
             )
-        case (nil, nil, nil, let node?): return dicomWebSource(node)
+        case (nil, nil, nil, let node?, nil): return dicomWebSource(node)
+        case (nil, nil, nil, nil, let node?):
+            guard let text = reader.text(node, path: "trigger.queue") else { return nil }
+            if let location = QueueLocation(text: text) { return .queue(location) }
+            reader.report(
+                node.position,
+                "trigger.queue",
+                "write amqp://HOST/QUEUE, amqps://HOST/VHOST/QUEUE or https://sqs.REGION.amazonaws.com/ACCOUNT/QUEUE, "
+                    + "with special characters percent-encoded, and a user only in `login`"
+            )
         default:
             reader.report(
                 mapping.position,
                 "trigger",
-                "write exactly one of folder, s3, dicom and dicomweb, as in {folder: /inbox}"
+                "write exactly one of folder, s3, dicom, dicomweb and queue, as in {folder: /inbox}"
             )
         }
         return nil
@@ -227,6 +242,11 @@ extension JobSpecificationParser {
         }
         report("servicePath", if: !job.isWarm, "it belongs to a warm function; add `service`, or remove it")
         report("batch", if: function.batchFiles == 1 && function.batchWait > .zero, "`wait` needs `files` above 1")
+        report(
+            "batch",
+            if: function.batchFiles > 1 && function.batchWait > .zero && job.files.trigger?.queue != nil,
+            "a call takes the messages that are in the queue at that moment; remove `wait`"
+        )
         report("samples", if: function.input == .none, "a function with `input: none` takes no files; remove them")
         report("mounts", if: job.mounts.contains { "\($0.target)/".hasPrefix("/godwit/") }, Self.reservedFolder)
         report("volumes", if: job.volumes.contains { "\($0.target)/".hasPrefix("/godwit/") }, Self.reservedFolder)

@@ -5,8 +5,8 @@ extension JobSpecification {
     /// The texts that are encrypted together with the environment's values.
     ///
     /// These are inline file contents, the query strings of file URLs, the webhook's URL after its host, private extra
-    /// keys, the environments of steps and extra containers, the arguments of a build, and the input file names of a
-    /// function call. The setter expects the same number and order of strings that the getter returns.
+    /// keys, the environments of steps and extra containers, the arguments of a build, and the input file names and
+    /// messages of a function call. The setter expects the same number and order of strings that the getter returns.
     package var sensitiveFields: [String] {
         get {
             // A fast path, because this getter runs whenever a job record is stored.
@@ -19,9 +19,11 @@ extension JobSpecification {
             let buildParts: [String] = (build?.options.arguments ?? []).map(\.value)
             let containerParts: [String] = extraContainers.flatMap(\.environment).map(\.value)
             let parts: [String] = fileParts + buildParts + stepParts + containerParts
+            let inputs = files.call?.inputs ?? []
+            let callParts: [String] = inputs.map(\.name) + inputs.compactMap(\.content)
             return parts
                 + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
-                + privateExtraPaths.compactMap { extraKeys[$0]?.text } + (files.call?.inputs.map(\.name) ?? [])
+                + privateExtraPaths.compactMap { extraKeys[$0]?.text } + callParts
         }
         set {
             var remainingParts = newValue[...]
@@ -53,6 +55,9 @@ extension JobSpecification {
             for path in privateExtraPaths { extraKeys[path]?.text = remainingParts.popFirst() ?? "" }
             guard var call = files.call else { return }
             for index in call.inputs.indices { call.inputs[index].name = remainingParts.popFirst() ?? "" }
+            for index in call.inputs.indices where call.inputs[index].content != nil {
+                call.inputs[index].content = remainingParts.popFirst() ?? ""
+            }
             files.call = call
         }
     }

@@ -59,6 +59,7 @@ extension JobSpecification {
         if imageDataset != nil { return 11 }
         if steps != nil { return JobStep.stateVersion }
         if files.readsPublicBucket || files.trigger?.isDICOMweb == true { return 11 }
+        if files.trigger?.queue != nil { return 11 }
         if constraints.excludedNodes != nil { return 11 }
         if nestsContainers || build != nil { return 11 }
         if service?.routes.contains(where: { $0.options != ServiceRoute.Options() }) == true { return 11 }

@@ -28,7 +28,7 @@ package nonisolated struct WireSkippedFiles: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// forgotten, suffixCase, name, unlistedFolder, sameVersion, existing, suffix, special, temporary
+  /// oversized, forgotten, suffixCase, name, unlistedFolder, sameVersion, existing, suffix, special, temporary
   package var cause: String = String()
 
   package var count: UInt64 = 0
@@ -237,7 +237,7 @@ package nonisolated struct WireFunction: @unchecked Sendable {
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
     // methods supported on all messages.
 
-    /// a folder, s3://BUCKET/PREFIX, or Orthanc's URL
+    /// a folder, s3://BUCKET/PREFIX, or the URL of a DICOM server or queue
     package var source: String = String()
 
     /// the last one that succeeded
@@ -262,6 +262,9 @@ package nonisolated struct WireFunction: @unchecked Sendable {
 
     /// only from METHOD_FUNCTION_SHOW
     package var skippedFiles: [WireSkippedFiles] = []
+
+    /// then a listing is a read, an event is a message, and files are messages
+    package var isQueue: Bool = false
 
     package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -942,7 +945,7 @@ nonisolated extension WireFunction.Parameter: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireFunction.Trigger: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = WireFunction.protoMessageName + ".Trigger"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}source\0\u{3}last_listing_unix_seconds\0\u{3}last_event_unix_seconds\0\u{1}error\0\u{1}backlog\0\u{1}unfinished\0\u{1}skipped\0\u{1}remembered\0\u{3}skipped_files\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}source\0\u{3}last_listing_unix_seconds\0\u{3}last_event_unix_seconds\0\u{1}error\0\u{1}backlog\0\u{1}unfinished\0\u{1}skipped\0\u{1}remembered\0\u{3}skipped_files\0\u{3}is_queue\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -959,6 +962,7 @@ nonisolated extension WireFunction.Trigger: SwiftProtobuf.Message, SwiftProtobuf
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.skipped) }()
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.remembered) }()
       case 9: try { try decoder.decodeRepeatedMessageField(value: &self.skippedFiles) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.isQueue) }()
       default: break
       }
     }
@@ -992,6 +996,9 @@ nonisolated extension WireFunction.Trigger: SwiftProtobuf.Message, SwiftProtobuf
     if !self.skippedFiles.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.skippedFiles, fieldNumber: 9)
     }
+    if self.isQueue != false {
+      try visitor.visitSingularBoolField(value: self.isQueue, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1005,6 +1012,7 @@ nonisolated extension WireFunction.Trigger: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.skipped != rhs.skipped {return false}
     if lhs.remembered != rhs.remembered {return false}
     if lhs.skippedFiles != rhs.skippedFiles {return false}
+    if lhs.isQueue != rhs.isQueue {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

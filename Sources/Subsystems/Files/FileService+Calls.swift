@@ -1,5 +1,6 @@
 import ClusterState
 import Containers
+import FoundationEssentials
 import HTTPClient
 package import JobModel
 import Jobs
@@ -65,6 +66,12 @@ extension FileService {
                 }
                 if let digest = input.digest {
                     return LocalInput(name: input.name, path: try await copy(digest, of: job, progress).contentPath)
+                }
+                if let content = input.content {
+                    guard let body = Data(base64Encoded: content) else { throw FileProblem("its message is damaged") }
+                    let path = "\(folder)/\(number)"
+                    try store.writer(toFile: path, of: job.submitter).append([UInt8](body))
+                    return LocalInput(name: input.name, path: path)
                 }
                 guard let trigger else { throw FileProblem("it was not uploaded, and the call has no trigger") }
                 guard let source = trigger.folder else {

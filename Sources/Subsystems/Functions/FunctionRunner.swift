@@ -1,7 +1,6 @@
 package import JobModel
 import ClusterState
 import FunctionPlanning
-import LinuxSystem
 import Raft
 import Replication
 import Secrets
@@ -32,7 +31,9 @@ actor FunctionRunner {
     /// It is short because the change event that prompted the listing will not be sent again.
     private static let outageInterval = Duration.seconds(10)
 
-    private(set) var report = TriggerReport()
+    private var report = TriggerReport()
+    /// Set if the trigger is a queue, which leaves only the retries to this runner.
+    private var queueReader: QueueReader?
     private let id: JobID
     private let term: Term
     private let dependencies: FunctionDependencies
@@ -54,8 +55,12 @@ actor FunctionRunner {
     /// Watches the source and creates calls until the task is cancelled.
     func run(_ function: JobRecord) async {
         let events = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        await withDiscardingTaskGroup { group in
+        if function.specification.files.trigger?.queue != nil {
+            queueReader = QueueReader(of: function, in: term, dependencies)
+        }
+        await withDiscardingTaskGroup { [queueReader] group in
             group.addTask(name: "function.calls") { await self.callLoop.run { await self.makeCalls(of: function) } }
+            if let queueReader { return group.addTask(name: "function.queue") { await queueReader.run() } }
             guard let trigger = function.specification.files.trigger else { return }
             group.addTask(name: "function.list") { await self.listingLoop.run { await self.list(function, trigger) } }
             group.addTask(name: "function.events") { for await _ in events.stream { await self.requestListing() } }
@@ -65,6 +70,13 @@ actor FunctionRunner {
                 } while (try? await Task.sleep(for: max(trigger.interval, Self.retryDelay))) != nil
             }
         }
+    }
+
+    /// The status of the trigger.
+    func currentReport() async -> TriggerReport {
+        guard var combined = await queueReader?.report else { return report }
+        combined.callError = combined.callError ?? report.callError
+        return combined
     }
 
     /// Records an event which suggests that the source has new files.
@@ -99,7 +111,9 @@ actor FunctionRunner {
         }
         let duration = began.duration(to: .now)
         let hasFailed = report.listingError != nil
-        if hasFailed != (previousError != nil) { await recordOutage(report.listingError, of: trigger) }
+        if hasFailed != (previousError != nil) {
+            await dependencies.recordOutage(report.listingError, of: function, in: term)
+        }
         // Pause so that listing takes at most half of the time, however many events arrive.
         try? await Task.sleep(for: hasFailed ? min(trigger.interval, Self.retryDelay) : min(duration, .seconds(10)))
         isListing = false
@@ -110,21 +124,10 @@ actor FunctionRunner {
             : min(regularInterval, report.summary.settlesIn ?? regularInterval)
     }
 
-    /// Adds the beginning or the end of an outage to the function's history.
-    private func recordOutage(_ error: String?, of trigger: FunctionTrigger) async {
-        let event =
-            error.map {
-                JobEvent(.warned, reason: Reason(.triggerFailing), "\(trigger.source) cannot be listed: \($0)")
-            } ?? JobEvent(.started, code: "triggerRecovered", "\(trigger.source) can be listed again.")
-        let decision = event.decision(for: id, at: dependencies.now())
-        await bestEffort("record the state of a trigger", of: id) {
-            try await dependencies.replica.propose(.job(.note([decision])), in: term)
-        }
-    }
-
     // MARK: Calling
 
     private func makeCalls(of originalRecord: JobRecord) async -> Duration? {
+        queueReader?.loop.wake()
         let state = await dependencies.replica.state
         let now = dependencies.now()
         // Stop if the function was updated: the backlog belongs to this version, and the new version gets its own
@@ -154,31 +157,20 @@ actor FunctionRunner {
     private func propose(_ steps: [CallPlanner.Step], of function: JobRecord, now: Timestamp) async throws {
         let secrets = dependencies.secrets
         let template = try await secrets.specification(of: function)
-        var commands = [Command]()
-        var generator = SystemRandomNumberGenerator()
+        var calls = [NewCall]()
         for step in steps {
-            var submission = Submission(
-                id: .random(using: &generator),
-                specification: template,
-                submitter: function.submitter,
-                time: now
-            )
             switch step {
             case .call(let items, let arrived, _):
                 let inputs = items.map { FunctionCall.Input(name: $0.object.name, size: $0.object.size) }
-                submission.specification = template.call(FunctionCall(inputs: inputs))
-                submission.time = arrived
+                calls.append(
+                    NewCall(template.call(FunctionCall(inputs: inputs)), arrived: arrived, origin: step.origin)
+                )
             case .retry(let failed):
-                submission.specification = template.call(repeating: try await secrets.specification(of: failed))
+                let job = template.call(repeating: try await secrets.specification(of: failed))
+                calls.append(NewCall(job, arrived: now, origin: step.origin))
             }
-            let call = try await secrets.encrypted(submission)
-            let version = function.function?.version ?? 0
-            commands.append(
-                .function(.addCall(function: id, version: version, call: call, origin: step.origin, time: now))
-            )
         }
-        let refusals = try await dependencies.replica.propose(commands, in: term).compactMap(\.refusal)
-        if let refusal = refusals.first(where: { $0.code != .stale }) { throw refusal }
+        try await dependencies.propose(calls, of: function, in: term)
     }
 }
 

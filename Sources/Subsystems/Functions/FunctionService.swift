@@ -66,7 +66,7 @@ package actor FunctionService: Service {
     }
 
     /// The status of a function's trigger; nil unless this agent is the leader.
-    package func report(of function: JobID) async -> TriggerReport? { await slots[function]?.runner.report }
+    package func report(of function: JobID) async -> TriggerReport? { await slots[function]?.runner.currentReport() }
 
     /// Asks for an early listing of a function's source.
     package func requestListing(_ function: JobID) async { await slots[function]?.runner.requestListing() }
@@ -81,6 +81,15 @@ package actor FunctionService: Service {
         var count = 0
         var objects = HandledObjects()
         let trigger = function.specification.files.trigger
+        if trigger?.queue != nil {
+            let queue = try await dependencies.source.connect(toQueueOf: function)
+            do { count = try await queue.exchange(acknowledging: [], taking: 0).backlog } catch {
+                await queue.close()
+                throw error
+            }
+            await queue.close()
+            return (count, objects)
+        }
         _ = try await dependencies.source.list(function) { page in
             count += page.count { trigger?.selects($0.name) == true }
             for object in page { objects.insert(HandledObjects.Key(object), limit: Self.skippedLimit) }
@@ -148,15 +157,17 @@ extension ClusterState {
     /// The problem that keeps some of a function's files from being processed; nil if there is none.
     package func problem(of function: JobRecord, _ report: TriggerReport?) -> Problem? {
         let name = function.specification.name
+        let isQueue = function.specification.files.trigger?.queue != nil
+        let inputs = isQueue ? "messages" : "files"
         if isStalled(function) {
             return Problem(
                 Reason(.functionStalled, job: function.id),
-                message: "Function '\(name)' takes no new files, because \(FunctionStatus.failureLimit) of its calls "
-                    + "have failed. Fix the cause and run `godwit function retry \(name)`, or add --discard."
+                message: "Function '\(name)' takes no new \(inputs), because \(FunctionStatus.failureLimit) of its "
+                    + "calls have failed. Fix the cause and run `godwit function retry \(name)`, or add --discard."
             )
         }
         let cause =
-            report?.listingError.map { "cannot list its source: \($0)" }
+            report?.listingError.map { "cannot \(isQueue ? "read its queue" : "list its source"): \($0)" }
             ?? report?.callError.map { "cannot make calls: \($0)" }
         if let cause {
             return Problem(Reason(.triggerFailing, job: function.id), message: "Function '\(name)' \(cause)")
@@ -172,7 +183,7 @@ extension ClusterState {
         guard let group = report?.summary.skipped.groups.first(where: \.cause.needsAttention) else { return nil }
         return Problem(
             Reason(.filesSkipped, job: function.id),
-            message: "Function '\(name)' skips files (\(group.count)): \(group.cause.explanation). "
+            message: "Function '\(name)' skips \(inputs) (\(group.count)): \(group.cause.explanation). "
                 + "`godwit function show \(name)` names them."
         )
     }

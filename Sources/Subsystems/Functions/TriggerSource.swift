@@ -2,7 +2,7 @@ package import ClusterState
 package import ControlMessages
 package import JobModel
 
-/// Lists the folders, buckets and DICOM servers that trigger functions; used only on the leader.
+/// Lists the folders, buckets and DICOM servers that trigger functions, and reads queues; used only on the leader.
 package protocol TriggerSource: Sendable {
     /// Passes every completely written object in the trigger's source to `page`, unordered and not filtered by suffix.
     ///
@@ -14,6 +14,9 @@ package protocol TriggerSource: Sendable {
     ///
     /// It returns at once for a source without events. If it returns later, it is called again after a pause.
     func watch(_ function: JobRecord, onChange: @escaping @Sendable () -> Void) async
+
+    /// Connects to the queue of a trigger that has one; such a trigger is neither listed nor watched.
+    func connect(toQueueOf function: JobRecord) async throws -> any QueueConnection
 }
 
 /// The files that a listing left out.

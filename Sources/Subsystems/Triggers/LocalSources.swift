@@ -14,6 +14,7 @@ final class LocalSources: Sendable {
         case storage(S3Location)
         case orthanc(OrthancSource)
         case dicomWeb(DICOMwebSource)
+        case queue
     }
 
     private struct Entry {
@@ -60,6 +61,7 @@ final class LocalSources: Sendable {
                 )
             case .dicomWeb(let server): try await server.list(login: login, through: http)
             case .orthanc(let server): try await server.list(login: login, through: http)
+            case .queue: throw ListingError("a queue cannot be listed")
             }
         }
     }
@@ -106,6 +108,7 @@ final class LocalSources: Sendable {
                 switch request.trigger.source {
                 case .folder(let path): .folder(FolderSource(path, of: request.trigger))
                 case .storage(let place): .storage(place)
+                case .queue: .queue
                 case .dicom(let url): .orthanc(OrthancSource(url: url))
                 case .dicomWeb(let url, let filter):
                     .dicomWeb(DICOMwebSource(url: url, filter: filter, settleTime: request.trigger.settleTime))

@@ -33,6 +33,7 @@ package final class TriggerLister: TriggerSource {
     private let link: any PeerLink
     private let secrets: SecretManager
     private let local: LocalSources
+    private let queues = QueueSessions()
 
     /// `nodeFiles` is nil when containers are simulated, and then every path is allowed.
     package init(node: NodeID, replica: Replica, link: any PeerLink, secrets: SecretManager, nodeFiles: NodeFiles?) {
@@ -85,6 +86,52 @@ package final class TriggerLister: TriggerSource {
             }
             await group.next()
             group.cancelAll()
+        }
+    }
+
+    package func connect(toQueueOf function: JobRecord) async throws -> any QueueConnection {
+        guard let query = ListingRequest(function), let name = query.trigger.login else {
+            throw ListingError("the trigger has no `login`")
+        }
+        var request = WireQueueExchangeRequest()
+        request.order = Data(try StateCoding.encode(query))
+        request.login = Data(try await secrets.secret(name, of: query.owner))
+        var failure = ListingError("no active node meets the function's constraints, so its queue cannot be read")
+        for reader in listers(of: function, in: await replica.state).prefix(Self.attemptLimit) {
+            let send: QueueSession.Send = { [self] in
+                reader == node ? try await exchange($0) : try await link.call(.queueExchange, $0, on: reader)
+            }
+            do {
+                return QueueSession(node: reader, session: try await send(request).session, send: send)
+            } catch let error as RPCFailure {
+                failure = ListingError("node \(reader): \(error.message)")
+                guard error.code == .unavailable || error.code == .exhausted else { break }
+            }
+        }
+        throw failure
+    }
+
+    /// Opens a connection to a queue from this node, or uses an open one.
+    private func exchange(_ request: WireQueueExchangeRequest) async throws -> WireQueueExchangeReply {
+        do {
+            guard request.session == 0 else { return try await queues.exchange(request) }
+            guard let query = try? StateCoding.decode(ListingRequest.self, from: Array(request.order)),
+                let location = query.trigger.queue
+            else { throw RPCFailure(.invalid, "this agent cannot read the trigger; upgrade it") }
+            let refusal = try await replica.connectionRefusal(for: query.isolatedAccount, on: node)
+            let login = Array(request.login)
+            let queue: any QueueConnection
+            if location.isAMQP {
+                queue = try await AMQPQueue(location, secret: login, refusing: refusal)
+            } else {
+                let http = CurlClient(timeLimit: .seconds(30), responseLimitBytes: SQSQueue.replyLimit, threadLimit: 1)
+                queue = try SQSQueue(location, secret: login, through: http.withAddressCheck(refusal))
+            }
+            let session = try await queues.add(queue, of: query.function)
+            return .with { $0.session = session }
+        } catch {
+            try Task.checkCancellation()
+            throw error as? RPCFailure ?? RPCFailure(.conflict, "\(error)")
         }
     }
 
@@ -171,14 +218,26 @@ package final class TriggerLister: TriggerSource {
         return received.listing.withLock { $0 }
     }
 
-    fileprivate func handle(_ request: WireTriggerListRequest, _ replies: Replies<WireTriggerListReply>) async throws {
-        let caller = try replies.call.request.callingNode()
+    private func requireVoter(_ call: RPCCall) async throws {
+        let caller = try call.request.callingNode()
         guard await replica.isVoter(caller) else {
             throw RPCFailure(
                 .forbidden,
                 "node \(caller) is not a voter, and only a leader lists the sources of triggers"
             )
         }
+    }
+
+    fileprivate func handleQueue(
+        _ request: WireQueueExchangeRequest,
+        _ call: RPCCall
+    ) async throws -> WireQueueExchangeReply {
+        try await requireVoter(call)
+        return try await exchange(request)
+    }
+
+    fileprivate func handle(_ request: WireTriggerListRequest, _ replies: Replies<WireTriggerListReply>) async throws {
+        try await requireVoter(replies.call)
         if let query = try? StateCoding.decode(BranchRequest.self, from: Array(request.order)) {
             var head = WireTriggerObject()
             head.name = "head"
@@ -296,6 +355,9 @@ extension Method<WireTriggerListRequest, WireTriggerListReply> {
 extension Subsystem {
     /// Lists the sources of triggers for the leader.
     package static func triggers(_ lister: TriggerLister) -> Subsystem {
-        Subsystem("triggers", routes: [Route(streaming: .triggerList, lister.handle)])
+        Subsystem(
+            "triggers",
+            routes: [Route(streaming: .triggerList, lister.handle), Route(.queueExchange, lister.handleQueue)]
+        )
     }
 }

@@ -12,6 +12,10 @@ package struct FunctionCall: Sendable, Codable, Equatable {
         ///
         /// The upload is stored under the function's owner.
         package var digest: String?
+        /// The body of a queue's message in Base64, of which the call has the only copy; nil for a file.
+        ///
+        /// It is private like the name. Stored since state format 11.
+        package var content: String?
 
         package init(name: String, size: ByteCount, digest: String? = nil) {
             self.name = name
@@ -42,6 +46,9 @@ package struct FunctionCall: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var place: CallPlace?
+
+    /// Whether the inputs are messages from a queue.
+    package var holdsMessages: Bool { inputs.first?.content != nil }
 
     package init(inputs: [Input], caller: UserID? = nil) {
         self.inputs = inputs

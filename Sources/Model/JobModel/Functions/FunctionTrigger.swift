@@ -12,11 +12,16 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
         ///
         /// Stored since state format 11.
         case dicomWeb(url: String, filter: String)
+        /// The messages of a queue, which is read instead of listed.
+        ///
+        /// Stored since state format 11.
+        case queue(QueueLocation)
 
         package var description: String {
             switch self {
             case .folder(let text), .dicom(let text): text
             case .storage(let place): place.description
+            case .queue(let location): location.description
             case .dicomWeb(let url, let filter): filter.isEmpty ? url : "\(url)?\(filter)"
             }
         }
@@ -28,7 +33,7 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     }
 
     package var source: Source
-    /// The owner's secret with the credentials for S3, or with `USER:PASSWORD` for a DICOM server.
+    /// The owner's secret with the credentials for S3 or SQS, or with `USER:PASSWORD` for a DICOM server or RabbitMQ.
     package var login: String?
     /// The file name suffixes that start a call; an empty list accepts all names.
     package var suffixes: [String] = []
@@ -53,6 +58,9 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
 
     /// The folder that is listed; nil for other sources.
     package var folder: String? { if case .folder(let path) = source { path } else { nil } }
+
+    /// The queue that is read; nil for other sources.
+    package var queue: QueueLocation? { if case .queue(let location) = source { location } else { nil } }
 
     /// Whether the suffixes select a name.
     package func selects(_ name: String) -> Bool {

@@ -2,14 +2,19 @@
 package struct SkippedFiles: Sendable, Equatable {
     /// The reason why an entry was skipped.
     package enum Cause: String, Sendable, CaseIterable {
-        case forgotten, suffixCase, name, unlistedFolder, sameVersion, existing, suffix, special, temporary
+        case oversized, forgotten, suffixCase, name, unlistedFolder, sameVersion, existing, suffix, special, temporary
 
         /// Whether the function's owner probably expected the skipped entry to start a call.
-        package var needsAttention: Bool { [.forgotten, .suffixCase, .name, .unlistedFolder].contains(self) }
+        package var needsAttention: Bool {
+            [.oversized, .forgotten, .suffixCase, .name, .unlistedFolder].contains(self)
+        }
 
         /// A message with the cause and the remedy, without a full stop.
         package var explanation: String {
             switch self {
+            case .oversized:
+                "larger than \(QueueLocation.bodyLimit >> 10) KiB, and left in the queue; pause the function to remove "
+                    + "such messages, and send the data's address instead"
             case .forgotten:
                 "older than all files that the function remembers; move processed files away, and store the others again"
             case .suffixCase: "the suffix differs only in case; add that spelling to `trigger.suffix`"
@@ -60,6 +65,7 @@ package struct SkippedFiles: Sendable, Equatable {
     /// The number of entries that cannot be used as input, excluding temporary files and those treated as already
     /// processed.
     package var unusableCount: Int {
-        [Cause.suffixCase, .name, .unlistedFolder, .suffix, .special].reduce(0) { $0 + (byCause[$1]?.count ?? 0) }
+        [Cause.oversized, .suffixCase, .name, .unlistedFolder, .suffix, .special]
+            .reduce(0) { $0 + (byCause[$1]?.count ?? 0) }
     }
 }

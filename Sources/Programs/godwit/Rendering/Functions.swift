@@ -2,12 +2,17 @@ import ClusterModel
 import ControlMessages
 import Reports
 
+extension WireFunction.Trigger {
+    /// What one input is called.
+    fileprivate var noun: String { isQueue ? "message" : "file" }
+}
+
 extension Presentation {
     /// The result message of `function apply`.
     func functionApplied(_ reply: WireFunctionApplyReply) -> String {
         let text = "function \(reply.function.name) is \(reply.change)"
         guard reply.existingFiles > 0 else { return printable(text) }
-        let files = count(reply.existingFiles, "existing file")
+        let files = count(reply.existingFiles, "existing \(reply.function.trigger.noun)")
         return printable("\(text); it \(reply.skipsExisting ? "skips" : "will process") \(files)")
     }
 
@@ -53,8 +58,10 @@ extension Presentation {
         fields.add("warning", oneLine(function.warning), .warning)
         fields.add(function.delivery)
         fields.add("trigger", function.trigger.source)
-        if function.hasTrigger { fields.add("listing", listing(function.trigger)) }
-        for group in function.trigger.skippedFiles { fields.add("skipped", oneLine(text(of: group))) }
+        if function.hasTrigger { fields.add(function.trigger.isQueue ? "queue" : "listing", listing(function.trigger)) }
+        for group in function.trigger.skippedFiles {
+            fields.add("skipped", oneLine(text(of: group, noun: function.trigger.noun)))
+        }
         fields.add("output", function.output)
         fields.add("service", function.service)
         if function.mayManage { fields.add("calls", "\(calls(function.counts)); at most \(function.atOnce) at once") }
@@ -110,9 +117,11 @@ extension Presentation {
         ]
         return [functionLine(function)]
             + (notes.filter(\.0).map(\.1) + function.delivery.notes).map { printable(oneLine($0)) }
-            + trigger.skippedFiles.map { printable(oneLine("It skips \(count($0.count, "file")): \($0.explanation).")) }
+            + trigger.skippedFiles.map {
+                printable(oneLine("It skips \(count($0.count, trigger.noun)): \($0.explanation)."))
+            }
             + (trigger.skippedFiles.isEmpty
-                ? [] : [printable("'godwit function show \(name)' names the skipped files.")])
+                ? [] : [printable("'godwit function show \(name)' names the skipped \(trigger.noun)s.")])
     }
 
     private func tone(of function: WireFunction) -> Tone {
@@ -124,15 +133,20 @@ extension Presentation {
     }
 
     private func listing(_ trigger: WireFunction.Trigger) -> String {
-        guard trigger.lastListingUnixSeconds > 0 else { return "not listed by this leader yet" }
+        let verb = trigger.isQueue ? "read" : "listed"
+        guard trigger.lastListingUnixSeconds > 0 else { return "not \(verb) by this leader yet" }
         func ago(_ time: Double) -> String { time > 0 ? "\(durationText(max(0, now - time))) ago" : "none" }
+        if trigger.isQueue {
+            return "read \(ago(trigger.lastListingUnixSeconds)), last message \(ago(trigger.lastEventUnixSeconds)); "
+                + "\(count(trigger.backlog, "message")) without a call"
+        }
         return "listed \(ago(trigger.lastListingUnixSeconds)), last event \(ago(trigger.lastEventUnixSeconds)); "
             + "\(count(trigger.backlog, "file")) without a call, \(trigger.unfinished) unfinished, \(trigger.skipped) skipped"
     }
 
-    private func text(of group: WireSkippedFiles) -> String {
+    private func text(of group: WireSkippedFiles, noun: String) -> String {
         let names = group.names.joined(separator: ", ") + (group.count > group.names.count ? ", ..." : "")
-        return "\(count(group.count, "file"))\(group.names.isEmpty ? "" : " (\(names))"): \(group.explanation)"
+        return "\(count(group.count, noun))\(group.names.isEmpty ? "" : " (\(names))"): \(group.explanation)"
     }
 
     private func text(of parameter: WireFunction.Parameter) -> String {

@@ -31,12 +31,14 @@ package enum FunctionCommand: SubsystemCommand {
     /// The submission's time is when the input arrived. The command is refused as stale if one of its objects has been
     /// handled, so a repeated or late proposal cannot create a second job.
     indirect case addCall(function: JobID, version: Int, call: Submission, origin: Origin, time: Timestamp)
+    /// Updates ``FunctionStatus/backlog`` while the function makes no calls.
+    case setBacklog(function: JobID, backlog: Int, time: Timestamp)
     /// Begins a waiting call in AWS; `node` relays its files, and `reason` completes a sentence after "because".
     case sendCall(job: JobID, place: CallPlace, node: NodeID, attempt: RemoteAttempt, reason: String, time: Timestamp)
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case applyFunction, callFunction, addCall
+        case applyFunction, callFunction, addCall, setBacklog
         case retryOrDiscardCalls = "settleCalls"
         case sendCall
     }
@@ -44,6 +46,7 @@ package enum FunctionCommand: SubsystemCommand {
     package var requiredVersion: Int {
         if case .sendCall = self { return 11 }
         if case .applyFunction(let submission, _, _) = self { return max(10, submission.specification.requiredVersion) }
+        if case .setBacklog = self { return 11 }
         return 10
     }
 
@@ -52,6 +55,7 @@ package enum FunctionCommand: SubsystemCommand {
         case .applyFunction(let submission, _, _), .callFunction(_, let submission): submission.time
         case .sendCall(_, _, _, _, _, let time): time
         case .retryOrDiscardCalls(_, _, _, _, let time), .addCall(_, _, _, _, let time): time
+        case .setBacklog(_, _, let time): time
         }
     }
 }

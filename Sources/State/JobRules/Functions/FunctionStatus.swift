@@ -17,7 +17,7 @@ package struct FunctionStatus: Sendable, Codable, Equatable {
     package var lastCall = 0
     /// How many calls have completed.
     package var completed = 0
-    /// The number of calls that the trigger still had to create when it created its newest call.
+    /// The number of calls that the trigger still had to create when it created its newest call, or last counted.
     ///
     /// Autoscaling counts them as demand.
     package var backlog = 0
@@ -66,6 +66,9 @@ extension JobRecord {
     package var call: CallStatus? { flow?.call }
     /// The user who made this direct call.
     package var caller: UserID? { specification.files.call?.caller }
+
+    /// Whether this is a call with the only copy of a queue's messages.
+    package var holdsMessages: Bool { specification.files.call?.holdsMessages == true }
 
     /// Whether this job is a call whose state, input and result `user` may see without the admin role.
     package func isCall(visibleTo user: UserID) -> Bool { call != nil && (submitter == user || caller == user) }

@@ -70,6 +70,16 @@ package struct HandledObjects: Sendable, Equatable {
         return watermark.map { key <= $0 } == true ? .forgotten : .new(key)
     }
 
+    /// The key under which to record a message of a queue; nil if its fingerprint is remembered.
+    ///
+    /// The key is above the watermark even if the clock has gone back, because a message that wrongly counted as
+    /// handled would be acknowledged, and so be lost.
+    package func newKey(ofMessage id: String, version: String, at time: Timestamp) -> Key? {
+        let key = Key(SourceObject(name: id, version: version, size: .zero, arrivalTime: time))
+        guard arrivals[key.fingerprint] == nil else { return nil }
+        return Key(arrived: max(key.arrived, watermark.map { $0.arrived + 1 } ?? .min), fingerprint: key.fingerprint)
+    }
+
     /// Remembers a version; beyond `limit` fingerprints, the oldest tenth is folded into the watermark.
     package mutating func insert(_ key: Key, limit: Int = limit) {
         guard !contains(key) else { return }

@@ -17,6 +17,7 @@ extension JobTable {
             try retryOrDiscardCalls(calls, of: id, retries: retries, by: user, at: time, in: cluster)
         case .addCall(let id, let version, let call, let origin, let time):
             try addCall(call, origin, of: id, version: version, at: time, in: cluster)
+        case .setBacklog(let id, let backlog, let time): try setBacklog(backlog, of: id, at: time, in: cluster)
         }
     }
 
@@ -78,13 +79,27 @@ extension JobTable {
             boundHandledObjects()
             change.record.flow?.function?.triggerSince = time
             // Failed triggered calls are discarded, because a retry would look for their files in the new source.
-            let outdated = callsForRetry(of: existing.id).filter { $0.caller == nil }
+            // A call with messages needs no source.
+            let outdated = callsForRetry(of: existing.id).filter { $0.caller == nil && !$0.holdsMessages }
             setPhase(.closed, of: outdated, at: time, in: cluster, into: &acceptance)
         }
         change.emit(.functionUpdated(to: version, by: submission.submitter))
         store(change, into: &acceptance)
         follow(new, in: existing.id, at: time, in: cluster, into: &acceptance)
         acceptance.submitted = existing.id
+        return acceptance
+    }
+
+    private mutating func setBacklog(
+        _ backlog: Int,
+        of id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        var change = JobChange(try liveFunction(id).record, at: time, in: cluster)
+        var acceptance = Acceptance()
+        change.record.flow?.function?.backlog = max(0, backlog)
+        store(change, into: &acceptance)
         return acceptance
     }
 

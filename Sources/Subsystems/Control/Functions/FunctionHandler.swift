@@ -129,7 +129,7 @@ struct FunctionHandler: Sendable {
             return reply.skipsExisting ? objects : nil
         } catch {
             try Task.checkCancellation()
-            let problem = "\(trigger.source) cannot be listed: \(error)"
+            let problem = "\(trigger.source) cannot be \(trigger.queue == nil ? "listed" : "read"): \(error)"
             guard trigger.existing == .process else {
                 throw RPCFailure(.conflict, "nothing was applied, because `existing: skip` needs a listing. \(problem)")
             }
@@ -194,6 +194,19 @@ struct FunctionHandler: Sendable {
         return WireFunctionNotifyReply()
     }
 
+    /// Refuses to remove a function with acknowledged messages that have no result yet, unless it is paused.
+    private func requireNoMessages(in function: JobRecord, _ state: ClusterState) throws {
+        let calls = Array(state.jobs(in: .children(of: function.id))) + state.callsForRetry(of: function.id)
+        let count = calls.count(where: \.holdsMessages)
+        guard count > 0, !function.isOnHold, function.request == nil else { return }
+        let name = function.specification.name
+        throw RPCFailure(
+            .conflict,
+            "unfinished or failed calls of '\(name)' (\(count)) have the only copies of their messages. Let them "
+                + "complete, or run `godwit function pause \(name)` and remove it again to delete these messages"
+        )
+    }
+
     func change(_ request: WireFunctionChangeRequest, _ call: RPCCall) async throws -> WireFunctionReply {
         let before = await replica.state
         let function = try before.managedFunction(request.function, for: call)
@@ -210,6 +223,7 @@ struct FunctionHandler: Sendable {
             // After `job pause` the running calls are frozen too, and must be resumed.
             _ = try await replica.commit(each: (function.isPaused ? [control(.resume)] : []) + [control(.release)])
         case "remove":
+            try requireNoMessages(in: function, before)
             _ = try await replica.commit(.job(.requestCancel(job: id, grace: nil, by: call.user, time: time)))
         case "retry", "discard":
             let calls = request.calls.map { name in

@@ -44,6 +44,7 @@ extension JobRecord {
         }
         guard let trigger = specification.files.trigger else { return wire }
         wire.trigger.source = trigger.source.description
+        wire.trigger.isQueue = trigger.queue != nil
         wire.trigger.remembered = UInt64(cluster.handledObjects(of: id).count)
         guard let report else { return wire }
         wire.trigger.lastListingUnixSeconds = report.lastListing?.seconds ?? 0
