@@ -25,6 +25,7 @@ package struct MigrationPlan: Sendable {
     package static func blocker(to job: JobRecord) -> String? {
         let name = job.specification.name
         guard !job.state.isFinal else { return "it has ended" }
+        if job.specification.isRemoteCall { return "it is in AWS" }
         if job.specification.isMirrored { return "it is a mirrored job, which its batch system runs" }
         guard job.state == .running else {
             return
@@ -225,6 +226,7 @@ package struct MigrationPlan: Sendable {
         if job.request?.isEviction == true, job.state == .running || job.state == .checkpointing {
             return (nil, "stops with a final checkpoint and resumes on another node", false)
         }
+        if job.specification.isRemoteCall { return (nil, "is in AWS, and this node waits for its result", false) }
         if job.specification.isMirrored, job.request == nil {
             return (nil, "is a mirrored job, and stays until it ends or is cancelled", true)
         }

@@ -27,7 +27,7 @@ enum RescueNeeds {
         func host(of job: JobRecord) -> NodeID? { job.state.mayHaveContainer ? job.node : job.assignedNode }
         return Set(state.jobs(in: .activeDeadline).compactMap(host)).contains { node in
             guard let record = state.node(node) else { return false }
-            let jobs = state.jobs(in: .on(node)).filter { host(of: $0) == node }
+            let jobs = state.jobs(in: .on(node)).filter { host(of: $0) == node && !$0.specification.isRemoteCall }
             return RescuePlan.cpuShortfall(jobs.map { PlacementCandidate($0, now: now) }, on: NodeView(record)) > 0
         }
     }

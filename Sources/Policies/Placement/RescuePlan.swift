@@ -164,7 +164,7 @@ package struct RescuePlan: Sendable {
     private static func hosts(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [NodeJobs] {
         var hosts = NodeView.all(of: state, suspects: suspects, now: now).map { NodeJobs(view: $0) }
         let hostIndices = Dictionary(hosts.enumerated().map { ($1.view.record.node, $0) }) { first, _ in first }
-        for record in state.jobs(in: .active) {
+        for record in state.jobs(in: .active) where !record.specification.isRemoteCall {
             guard let node = record.state.mayHaveContainer ? record.node : record.assignedNode,
                 let index = hostIndices[node]
             else { continue }

@@ -123,6 +123,7 @@ package enum ReservationPlan {
             (job.plannedDeadline == nil ? -state.shares.priority(of: job.specification) : .min, job.sortKey)
         }
         let jobs = state.activeJobs(on: node.node).filter { job in
+            guard !job.specification.isRemoteCall else { return false }
             // Allow one second of tolerance, because a job's run time starts to count only shortly after its placement.
             let left = state.gang(of: job)?.declaredRunTimeLeft(at: now) ?? job.runTimeLeft(at: now)
             let end = job.isPaused ? nil : left.map { now + $0 - .seconds(1) }

@@ -70,6 +70,7 @@ extension Scheduler {
             guard array.mayQueueChildren, earliestStart(of: array) == nil, array.specification.hasContainer else {
                 return nil
             }
+            guard array.specification.function?.runOn?.contains(.cluster) != false else { return nil }
             let throttled = state.count(of: .throttled(by: array.id))
             let live = state.count(of: .children(of: array.id)) - throttled
             // A function with a backlog always has calls that wait for its concurrency limit (throttled calls). Without
