@@ -112,6 +112,7 @@ struct SystemAgent: Sendable {
             supplier: fileServices.files,
             datasets: fileServices.content,
             mirroring: mirroring,
+            awsRelay: AWSRelay(configuration, cluster: base.settings.nodeInfo.cluster),
             clusterVersion: { [replica = base.replica] in await replica.state.usableStateVersion },
             logger: base.logger
         )

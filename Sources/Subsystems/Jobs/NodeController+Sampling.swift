@@ -179,6 +179,7 @@ extension NodeController {
             guard record.role.runsOnNode, record.state != .suspended, record.state != .queued || !record.isGated else {
                 return false
             }
+            guard !record.specification.isRemoteCall else { return false }
             return record.state.mayHaveContainer ? record.node == node : isLocal(record)
         }
     }
@@ -318,6 +319,7 @@ extension NodeController {
             other.map { record in
                 state.activeJobs(on: record.node).filter {
                     $0.state != .suspended && ($0.state.mayHaveContainer ? $0.node : $0.assignedNode) == record.node
+                        && !$0.specification.isRemoteCall
                 }
             } ?? localJobs(among: relevantJobs(state))
         let answer = qos.admit(

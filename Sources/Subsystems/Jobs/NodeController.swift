@@ -173,6 +173,7 @@ package import Waiting
             group.addTask(name: "node.tick") { await self.tickUntilCancelled() }
             group.addTask(name: "node.fence") { await self.fenceUntilCancelled() }
             group.addTask(name: "node.mirrors") { await self.cancelOrphanedMirrors() }
+            group.addTask(name: "node.remote") { await self.cancelOrphanedRemoteCalls() }
             group.addTask(name: "node.retired") {
                 for await _ in self.deletionRequests.stream {
                     await self.deleteRetiredCheckpoints(await self.newestState)

@@ -112,6 +112,9 @@ final class PortService: Sendable {
         guard !job.specification.scansImage else {
             throw RPCFailure(.forbidden, "'\(name)' scans an image, and nobody may enter it, so that its result holds")
         }
+        guard !job.specification.isRemoteCall else {
+            throw RPCFailure(.conflict, "call '\(name)' is in AWS, where it cannot be entered; see `godwit job logs`")
+        }
         guard !job.specification.isMirrored else {
             let remedy = "try `srun --overlap --jobid \(job.mirror?.id ?? "ID") --pty bash` on the login node"
             throw RPCFailure(.conflict, "job '\(name)' is a mirrored job, and has no container; \(remedy)")

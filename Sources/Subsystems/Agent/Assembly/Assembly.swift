@@ -111,6 +111,7 @@ struct Assembly: Sendable {
             // reconcile pass.
             unlessUserOwned(.services(loads: serviceLoads, reporter: serviceReporter)),
             .jobs(controller: controller),
+            unlessUserOwned(.overflow(replica: base.replica, now: base.now)),
             .migrations(endpoint: endpoint),
             .gpus(controller: controller) { [cluster] in await cluster.registrar.registerInBackground() },
             unlessUserOwned(.secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now)),

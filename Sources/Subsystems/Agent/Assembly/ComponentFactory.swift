@@ -141,7 +141,9 @@ struct ComponentFactory: Sendable {
     ) -> ClusterNode {
         let node = settings.controller
         let missing = NodeFeature.labels(missing: node.missingFeatures)
-        let permissionLabels = LinuxCapability.labels(allowing: node.allowedCapabilities) + node.hostAccess.labels
+        let awsLabels: [Label] = dependencies.systemHost?.awsRelay?.offer.map { [$0.label] } ?? []
+        let permissionLabels =
+            LinuxCapability.labels(allowing: node.allowedCapabilities) + node.hostAccess.labels + awsLabels
         var offer = NodeOffer(
             vcpus: node.capacity,
             memory: node.memory,

@@ -16,6 +16,7 @@ extension JobRunner {
         switch record.specification.execution {
         case .mirrored: return MirrorDriver(runner: self)
         case .warmCall: return WarmCallDriver(runner: self)
+        case .remoteCall: return RemoteCallDriver(runner: self)
         case .container:
             guard let block = record.lease ?? record.heldBlock else { return ContainerDriver(runner: self) }
             return BlockTaskDriver(runner: self, block: block.first)

@@ -134,8 +134,8 @@ import Waiting
 }
 
 extension NodeController {
-    /// The record of a mirrored job, while this incarnation of it is on this node.
-    fileprivate func mirroredJob(_ key: ContainerKey) async -> JobRecord? {
+    /// The record of an externally managed job, while this incarnation of it is on this node.
+    func mirroredJob(_ key: ContainerKey) async -> JobRecord? {
         guard let record = await newestState.job(key.job), record.incarnation == key.incarnation, record.node == node,
             record.state.mayHaveContainer
         else { return nil }

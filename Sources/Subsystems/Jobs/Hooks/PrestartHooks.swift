@@ -45,7 +45,7 @@ struct ImageHook: JobHook {
     let host: any ContainerHost
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
-        guard record.specification.hasContainer else { return }
+        guard record.specification.execution.hasImage else { return }
         plan.array = record.arrayID
         plan.image = try await host.image(for: plan)
         // Only the node knows every kind of image.

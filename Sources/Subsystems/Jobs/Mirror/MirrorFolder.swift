@@ -56,11 +56,11 @@ struct MirrorFolder: Sendable {
 
     // MARK: Input
 
-    /// Recreates the folder, with the job's input files and script.
-    func prepare(_ plan: ContainerPlan) throws {
+    /// Recreates the folder, with a job's input files.
+    func stage(_ files: [ContainerFile]) throws {
         try FileSystem.removeAll(path)
         try FileSystem.createFolder(workingDirectory, mode: 0o700)
-        for file in plan.files {
+        for file in files {
             do { try put(file) } catch let error as SystemError {
                 // The input file of a function call may have a sensitive name (a patient's, say), so the message omits
                 // it.
@@ -71,6 +71,11 @@ struct MirrorFolder: Sendable {
                 )
             }
         }
+    }
+
+    /// Recreates the folder, with the job's input files and script.
+    func prepare(_ plan: ContainerPlan) throws {
+        try stage(plan.files)
         let job = plan.specification
         let script = "\(path)/script"
         try FileSystem.move(workingDirectory + JobSpecification.batchScriptPath, to: script)

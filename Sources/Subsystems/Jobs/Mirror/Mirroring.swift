@@ -35,20 +35,27 @@ package final class Mirroring: Sendable {
 
     func folder(of key: ContainerKey) -> MirrorFolder { MirrorFolder(path: "\(root)/\(key)") }
 
-    func log(of key: ContainerKey) -> MirrorLog {
-        MirrorLog(
-            source: folder(of: key),
+    func log(of key: ContainerKey) -> MirrorLog { MirrorLog(of: key, source: folder(of: key), configuration) }
+
+    /// The incarnations that have a folder.
+    func keys() -> [ContainerKey] { ((try? FileSystem.list(root)) ?? []).compactMap(ContainerKey.init(folderName:)) }
+}
+
+extension MirrorLog {
+    init(of key: ContainerKey, source: MirrorFolder, _ configuration: AgentConfiguration) {
+        self.init(
+            source: source,
             folder: "\(configuration.folders.state)/logs/\(key.job)/\(key.incarnation)",
             fileSize: configuration.containerLogs.fileSize.rawValue,
             fileCount: configuration.containerLogs.fileCount
         )
     }
+}
 
-    /// The incarnations that have a folder.
-    func keys() -> [ContainerKey] {
-        ((try? FileSystem.list(root)) ?? []).compactMap { name in
-            guard let dash = name.lastIndex(of: "-"), let number = UInt32(name[dash...].dropFirst()) else { return nil }
-            return ContainerKey(job: JobID(rawValue: String(name[..<dash])), incarnation: Incarnation(rawValue: number))
-        }
+extension ContainerKey {
+    /// Reads the name of a folder that is named after a key.
+    init?(folderName name: String) {
+        guard let dash = name.lastIndex(of: "-"), let number = UInt32(name[dash...].dropFirst()) else { return nil }
+        self.init(job: JobID(rawValue: String(name[..<dash])), incarnation: Incarnation(rawValue: number))
     }
 }

@@ -27,11 +27,7 @@ struct BundleBuilder {
     /// Builds the specification for a new container, and rejects settings that runc would fail on.
     func specification(for request: StartRequest, edits: DeviceEdits? = nil) throws -> RuntimeSpecification {
         let image = request.image
-        // These are the rules of Kubernetes for `command` and `args`.
-        let overridesCommand = !request.command.isEmpty || !request.arguments.isEmpty
-        var arguments =
-            (request.command.isEmpty ? image.entryPoint : request.command)
-            + (overridesCommand ? request.arguments : image.command)
+        let arguments = image.commandLine(command: request.command, arguments: request.arguments)
         guard !arguments.isEmpty else {
             throw ContainerError(
                 .programInvalid,
@@ -39,7 +35,6 @@ struct BundleBuilder {
                 remedy: "Give the job a `command`."
             )
         }
-        if image.hasLauncher == true { arguments.insert(SIFLauncher.path, at: 0) }
         var (user, home) = try user(of: request)
         let devices = try edits ?? deviceEdits(for: request)
         let hasAllIDs = privileges.hasAllIDs && portable == nil

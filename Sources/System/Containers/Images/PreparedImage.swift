@@ -11,10 +11,10 @@ package struct ImageKey: Identifier {
     package init(rawValue: String) { self.rawValue = rawValue }
 
     /// Whether the image is a folder on the node, used as it is.
-    var isHostFolder: Bool { rawValue.hasPrefix("folder-") }
+    package var isHostFolder: Bool { rawValue.hasPrefix("folder-") }
 
     /// Whether the image is the node's own software.
-    var isNodeRoot: Bool { rawValue.hasPrefix("node-") }
+    package var isNodeRoot: Bool { rawValue.hasPrefix("node-") }
 
     /// The key without the `@NODE` suffix of a copy.
     package var origin: ImageKey { ImageKey(rawValue: String(rawValue.prefix { $0 != "@" })) }
@@ -96,6 +96,14 @@ package struct PreparedImage: Sendable, Codable, Equatable {
     private enum CodingKeys: String, CodingKey {
         case key, rootFolder, entryPoint, command, environment, workingDirectory, user, stopSignal, size
         case registryDigest, hasLauncher, healthCheck, volumes, layers, blobs
+    }
+
+    /// The program and its arguments for a job's `command` and `arguments`; empty if nothing names a program.
+    ///
+    /// These are the rules of Kubernetes for `command` and `args`.
+    package func commandLine(command given: [String], arguments: [String]) -> [String] {
+        let words = (given.isEmpty ? entryPoint : given) + (given.isEmpty && arguments.isEmpty ? command : arguments)
+        return hasLauncher == true && !words.isEmpty ? [SIFLauncher.path] + words : words
     }
 
     /// The pin with which a job or checkpoint refers to this image.

@@ -5,9 +5,10 @@ import LinuxSystem
 import Logging
 
 extension SystemContainerHost {
-    /// The folder of a job that runs in an external batch system; nil for other jobs.
+    /// The folder of a job that runs in an external batch system or in AWS; nil for other jobs.
     func mirrorFolder(of key: ContainerKey, for job: JobRecord) -> MirrorFolder? {
-        job.specification.isMirrored ? mirroring?.folder(of: key) : nil
+        if job.specification.isRemoteCall { return awsRelay?.folder(of: key) }
+        return job.specification.isMirrored ? mirroring?.folder(of: key) : nil
     }
 
     /// Collects the job's files at `paths` into ``outputFolder(of:)``, leaving out its secrets.

@@ -21,6 +21,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     let supplier: any JobSupplier
     let datasets: any DatasetSupplier
     package let mirroring: Mirroring?
+    package let awsRelay: AWSRelay?
     let archive: LogArchive
     let logQuota: LogQuota
     /// The DNS domains of users on this node.
@@ -59,6 +60,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         supplier: any JobSupplier,
         datasets: any DatasetSupplier,
         mirroring: Mirroring?,
+        awsRelay: AWSRelay? = nil,
         clusterVersion: @escaping @Sendable () async -> Int,
         logger: Logger
     ) throws {
@@ -79,6 +81,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         self.supplier = supplier
         self.datasets = datasets
         self.mirroring = mirroring
+        self.awsRelay = awsRelay
         archive = LogArchive(folder: configuration.folders.state + "/logs")
         logQuota = LogQuota(archive, limit: configuration.containerLogs.userLimit)
         userDomains = UserDomains(runtimeFolder: configuration.folders.runtime)
