@@ -178,6 +178,12 @@ package nonisolated struct WireFunction: @unchecked Sendable {
   /// Clears the value of `delivery`. Subsequent reads from it will return its default value.
   package mutating func clearDelivery() {_uniqueStorage()._delivery = nil}
 
+  /// cluster, lambda, batch; empty for only the cluster; also set for callers
+  package var runOn: [String] {
+    get {_storage._runOn}
+    set {_uniqueStorage()._runOn = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated struct Parameter: Sendable {
@@ -295,54 +301,110 @@ package nonisolated struct WireFunction: @unchecked Sendable {
   fileprivate var _storage = _StorageClass.defaultInstance
 }
 
-package nonisolated struct WireFunctionCall: Sendable {
+package nonisolated struct WireFunctionCall: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   /// of its job
-  package var id: String = String()
+  package var id: String {
+    get {_storage._id}
+    set {_uniqueStorage()._id = newValue}
+  }
 
   /// "classify[17]"
-  package var name: String = String()
+  package var name: String {
+    get {_storage._name}
+    set {_uniqueStorage()._name = newValue}
+  }
 
   /// ID
-  package var function: String = String()
+  package var function: String {
+    get {_storage._function}
+    set {_uniqueStorage()._function = newValue}
+  }
 
   /// empty for a call of the trigger
-  package var caller: String = String()
+  package var caller: String {
+    get {_storage._caller}
+    set {_uniqueStorage()._caller = newValue}
+  }
 
   /// queued, running, completed, failed, cancelled
-  package var state: String = String()
+  package var state: String {
+    get {_storage._state}
+    set {_uniqueStorage()._state = newValue}
+  }
 
-  package var message: String = String()
+  package var message: String {
+    get {_storage._message}
+    set {_uniqueStorage()._message = newValue}
+  }
 
   /// file names: the first 10, and none once the job is archived
-  package var inputs: [String] = []
+  package var inputs: [String] {
+    get {_storage._inputs}
+    set {_uniqueStorage()._inputs = newValue}
+  }
 
-  package var inputCount: UInt32 = 0
+  package var inputCount: UInt32 {
+    get {_storage._inputCount}
+    set {_uniqueStorage()._inputCount = newValue}
+  }
 
-  package var attempts: UInt32 = 0
+  package var attempts: UInt32 {
+    get {_storage._attempts}
+    set {_uniqueStorage()._attempts = newValue}
+  }
 
-  package var arrivedUnixSeconds: Double = 0
+  package var arrivedUnixSeconds: Double {
+    get {_storage._arrivedUnixSeconds}
+    set {_uniqueStorage()._arrivedUnixSeconds = newValue}
+  }
 
-  package var startedUnixSeconds: Double = 0
+  package var startedUnixSeconds: Double {
+    get {_storage._startedUnixSeconds}
+    set {_uniqueStorage()._startedUnixSeconds = newValue}
+  }
 
-  package var endedUnixSeconds: Double = 0
+  package var endedUnixSeconds: Double {
+    get {_storage._endedUnixSeconds}
+    set {_uniqueStorage()._endedUnixSeconds = newValue}
+  }
 
-  package var deadlineUnixSeconds: Double = 0
+  package var deadlineUnixSeconds: Double {
+    get {_storage._deadlineUnixSeconds}
+    set {_uniqueStorage()._deadlineUnixSeconds = newValue}
+  }
 
-  package var node: String = String()
+  package var node: String {
+    get {_storage._node}
+    set {_uniqueStorage()._node = newValue}
+  }
 
   /// where its results are stored; empty when they are kept for the caller
-  package var output: String = String()
+  package var output: String {
+    get {_storage._output}
+    set {_uniqueStorage()._output = newValue}
+  }
 
   /// about its result
-  package var warning: String = String()
+  package var warning: String {
+    get {_storage._warning}
+    set {_uniqueStorage()._warning = newValue}
+  }
+
+  /// where it runs or ran last, if its function has `runOn`
+  package var place: String {
+    get {_storage._place}
+    set {_uniqueStorage()._place = newValue}
+  }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 package nonisolated struct WireFunctionApplyRequest: Sendable {
@@ -495,6 +557,9 @@ package nonisolated struct WireFunctionCallRequest: Sendable {
 
   /// answers when the call has ended, or after this time; at most 60
   package var waitSeconds: Double = 0
+
+  /// one of Function.run_on; empty lets the cluster choose
+  package var place: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -664,7 +729,7 @@ nonisolated extension WireSkippedFiles: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Function"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}title\0\u{1}description\0\u{1}input\0\u{1}parameters\0\u{1}samples\0\u{3}is_warm\0\u{3}may_call\0\u{3}may_manage\0\u{1}message\0\u{1}version\0\u{3}at_once\0\u{1}trigger\0\u{1}output\0\u{1}service\0\u{1}callers\0\u{1}counts\0\u{1}warning\0\u{1}delivery\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}state\0\u{1}title\0\u{1}description\0\u{1}input\0\u{1}parameters\0\u{1}samples\0\u{3}is_warm\0\u{3}may_call\0\u{3}may_manage\0\u{1}message\0\u{1}version\0\u{3}at_once\0\u{1}trigger\0\u{1}output\0\u{1}service\0\u{1}callers\0\u{1}counts\0\u{1}warning\0\u{1}delivery\0\u{3}run_on\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -689,6 +754,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
     var _counts: WireFunction.Counts? = nil
     var _warning: String = String()
     var _delivery: WireDelivery? = nil
+    var _runOn: [String] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -721,6 +787,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
       _counts = source._counts
       _warning = source._warning
       _delivery = source._delivery
+      _runOn = source._runOn
     }
   }
 
@@ -761,6 +828,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
         case 20: try { try decoder.decodeSingularMessageField(value: &_storage._counts) }()
         case 21: try { try decoder.decodeSingularStringField(value: &_storage._warning) }()
         case 22: try { try decoder.decodeSingularMessageField(value: &_storage._delivery) }()
+        case 23: try { try decoder.decodeRepeatedStringField(value: &_storage._runOn) }()
         default: break
         }
       }
@@ -839,6 +907,9 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
       try { if let v = _storage._delivery {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 22)
       } }()
+      if !_storage._runOn.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._runOn, fieldNumber: 23)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -870,6 +941,7 @@ nonisolated extension WireFunction: SwiftProtobuf.Message, SwiftProtobuf._Messag
         if _storage._counts != rhs_storage._counts {return false}
         if _storage._warning != rhs_storage._warning {return false}
         if _storage._delivery != rhs_storage._delivery {return false}
+        if _storage._runOn != rhs_storage._runOn {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -1065,104 +1137,177 @@ nonisolated extension WireFunction.Counts: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FunctionCall"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}function\0\u{1}caller\0\u{1}state\0\u{1}message\0\u{1}inputs\0\u{3}input_count\0\u{1}attempts\0\u{3}arrived_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{1}node\0\u{1}output\0\u{1}warning\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}function\0\u{1}caller\0\u{1}state\0\u{1}message\0\u{1}inputs\0\u{3}input_count\0\u{1}attempts\0\u{3}arrived_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{1}node\0\u{1}output\0\u{1}warning\0\u{1}place\0")
+
+  fileprivate class _StorageClass {
+    var _id: String = String()
+    var _name: String = String()
+    var _function: String = String()
+    var _caller: String = String()
+    var _state: String = String()
+    var _message: String = String()
+    var _inputs: [String] = []
+    var _inputCount: UInt32 = 0
+    var _attempts: UInt32 = 0
+    var _arrivedUnixSeconds: Double = 0
+    var _startedUnixSeconds: Double = 0
+    var _endedUnixSeconds: Double = 0
+    var _deadlineUnixSeconds: Double = 0
+    var _node: String = String()
+    var _output: String = String()
+    var _warning: String = String()
+    var _place: String = String()
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _id = source._id
+      _name = source._name
+      _function = source._function
+      _caller = source._caller
+      _state = source._state
+      _message = source._message
+      _inputs = source._inputs
+      _inputCount = source._inputCount
+      _attempts = source._attempts
+      _arrivedUnixSeconds = source._arrivedUnixSeconds
+      _startedUnixSeconds = source._startedUnixSeconds
+      _endedUnixSeconds = source._endedUnixSeconds
+      _deadlineUnixSeconds = source._deadlineUnixSeconds
+      _node = source._node
+      _output = source._output
+      _warning = source._warning
+      _place = source._place
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularStringField(value: &self.id) }()
-      case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
-      case 3: try { try decoder.decodeSingularStringField(value: &self.function) }()
-      case 4: try { try decoder.decodeSingularStringField(value: &self.caller) }()
-      case 5: try { try decoder.decodeSingularStringField(value: &self.state) }()
-      case 6: try { try decoder.decodeSingularStringField(value: &self.message) }()
-      case 7: try { try decoder.decodeRepeatedStringField(value: &self.inputs) }()
-      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.inputCount) }()
-      case 9: try { try decoder.decodeSingularUInt32Field(value: &self.attempts) }()
-      case 10: try { try decoder.decodeSingularDoubleField(value: &self.arrivedUnixSeconds) }()
-      case 11: try { try decoder.decodeSingularDoubleField(value: &self.startedUnixSeconds) }()
-      case 12: try { try decoder.decodeSingularDoubleField(value: &self.endedUnixSeconds) }()
-      case 13: try { try decoder.decodeSingularDoubleField(value: &self.deadlineUnixSeconds) }()
-      case 14: try { try decoder.decodeSingularStringField(value: &self.node) }()
-      case 15: try { try decoder.decodeSingularStringField(value: &self.output) }()
-      case 16: try { try decoder.decodeSingularStringField(value: &self.warning) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularStringField(value: &_storage._id) }()
+        case 2: try { try decoder.decodeSingularStringField(value: &_storage._name) }()
+        case 3: try { try decoder.decodeSingularStringField(value: &_storage._function) }()
+        case 4: try { try decoder.decodeSingularStringField(value: &_storage._caller) }()
+        case 5: try { try decoder.decodeSingularStringField(value: &_storage._state) }()
+        case 6: try { try decoder.decodeSingularStringField(value: &_storage._message) }()
+        case 7: try { try decoder.decodeRepeatedStringField(value: &_storage._inputs) }()
+        case 8: try { try decoder.decodeSingularUInt32Field(value: &_storage._inputCount) }()
+        case 9: try { try decoder.decodeSingularUInt32Field(value: &_storage._attempts) }()
+        case 10: try { try decoder.decodeSingularDoubleField(value: &_storage._arrivedUnixSeconds) }()
+        case 11: try { try decoder.decodeSingularDoubleField(value: &_storage._startedUnixSeconds) }()
+        case 12: try { try decoder.decodeSingularDoubleField(value: &_storage._endedUnixSeconds) }()
+        case 13: try { try decoder.decodeSingularDoubleField(value: &_storage._deadlineUnixSeconds) }()
+        case 14: try { try decoder.decodeSingularStringField(value: &_storage._node) }()
+        case 15: try { try decoder.decodeSingularStringField(value: &_storage._output) }()
+        case 16: try { try decoder.decodeSingularStringField(value: &_storage._warning) }()
+        case 17: try { try decoder.decodeSingularStringField(value: &_storage._place) }()
+        default: break
+        }
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if !self.id.isEmpty {
-      try visitor.visitSingularStringField(value: self.id, fieldNumber: 1)
-    }
-    if !self.name.isEmpty {
-      try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
-    }
-    if !self.function.isEmpty {
-      try visitor.visitSingularStringField(value: self.function, fieldNumber: 3)
-    }
-    if !self.caller.isEmpty {
-      try visitor.visitSingularStringField(value: self.caller, fieldNumber: 4)
-    }
-    if !self.state.isEmpty {
-      try visitor.visitSingularStringField(value: self.state, fieldNumber: 5)
-    }
-    if !self.message.isEmpty {
-      try visitor.visitSingularStringField(value: self.message, fieldNumber: 6)
-    }
-    if !self.inputs.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.inputs, fieldNumber: 7)
-    }
-    if self.inputCount != 0 {
-      try visitor.visitSingularUInt32Field(value: self.inputCount, fieldNumber: 8)
-    }
-    if self.attempts != 0 {
-      try visitor.visitSingularUInt32Field(value: self.attempts, fieldNumber: 9)
-    }
-    if self.arrivedUnixSeconds.bitPattern != 0 {
-      try visitor.visitSingularDoubleField(value: self.arrivedUnixSeconds, fieldNumber: 10)
-    }
-    if self.startedUnixSeconds.bitPattern != 0 {
-      try visitor.visitSingularDoubleField(value: self.startedUnixSeconds, fieldNumber: 11)
-    }
-    if self.endedUnixSeconds.bitPattern != 0 {
-      try visitor.visitSingularDoubleField(value: self.endedUnixSeconds, fieldNumber: 12)
-    }
-    if self.deadlineUnixSeconds.bitPattern != 0 {
-      try visitor.visitSingularDoubleField(value: self.deadlineUnixSeconds, fieldNumber: 13)
-    }
-    if !self.node.isEmpty {
-      try visitor.visitSingularStringField(value: self.node, fieldNumber: 14)
-    }
-    if !self.output.isEmpty {
-      try visitor.visitSingularStringField(value: self.output, fieldNumber: 15)
-    }
-    if !self.warning.isEmpty {
-      try visitor.visitSingularStringField(value: self.warning, fieldNumber: 16)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      if !_storage._id.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._id, fieldNumber: 1)
+      }
+      if !_storage._name.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._name, fieldNumber: 2)
+      }
+      if !_storage._function.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._function, fieldNumber: 3)
+      }
+      if !_storage._caller.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._caller, fieldNumber: 4)
+      }
+      if !_storage._state.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._state, fieldNumber: 5)
+      }
+      if !_storage._message.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._message, fieldNumber: 6)
+      }
+      if !_storage._inputs.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._inputs, fieldNumber: 7)
+      }
+      if _storage._inputCount != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._inputCount, fieldNumber: 8)
+      }
+      if _storage._attempts != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._attempts, fieldNumber: 9)
+      }
+      if _storage._arrivedUnixSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._arrivedUnixSeconds, fieldNumber: 10)
+      }
+      if _storage._startedUnixSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._startedUnixSeconds, fieldNumber: 11)
+      }
+      if _storage._endedUnixSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._endedUnixSeconds, fieldNumber: 12)
+      }
+      if _storage._deadlineUnixSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._deadlineUnixSeconds, fieldNumber: 13)
+      }
+      if !_storage._node.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._node, fieldNumber: 14)
+      }
+      if !_storage._output.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._output, fieldNumber: 15)
+      }
+      if !_storage._warning.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._warning, fieldNumber: 16)
+      }
+      if !_storage._place.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._place, fieldNumber: 17)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireFunctionCall, rhs: WireFunctionCall) -> Bool {
-    if lhs.id != rhs.id {return false}
-    if lhs.name != rhs.name {return false}
-    if lhs.function != rhs.function {return false}
-    if lhs.caller != rhs.caller {return false}
-    if lhs.state != rhs.state {return false}
-    if lhs.message != rhs.message {return false}
-    if lhs.inputs != rhs.inputs {return false}
-    if lhs.inputCount != rhs.inputCount {return false}
-    if lhs.attempts != rhs.attempts {return false}
-    if lhs.arrivedUnixSeconds != rhs.arrivedUnixSeconds {return false}
-    if lhs.startedUnixSeconds != rhs.startedUnixSeconds {return false}
-    if lhs.endedUnixSeconds != rhs.endedUnixSeconds {return false}
-    if lhs.deadlineUnixSeconds != rhs.deadlineUnixSeconds {return false}
-    if lhs.node != rhs.node {return false}
-    if lhs.output != rhs.output {return false}
-    if lhs.warning != rhs.warning {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._id != rhs_storage._id {return false}
+        if _storage._name != rhs_storage._name {return false}
+        if _storage._function != rhs_storage._function {return false}
+        if _storage._caller != rhs_storage._caller {return false}
+        if _storage._state != rhs_storage._state {return false}
+        if _storage._message != rhs_storage._message {return false}
+        if _storage._inputs != rhs_storage._inputs {return false}
+        if _storage._inputCount != rhs_storage._inputCount {return false}
+        if _storage._attempts != rhs_storage._attempts {return false}
+        if _storage._arrivedUnixSeconds != rhs_storage._arrivedUnixSeconds {return false}
+        if _storage._startedUnixSeconds != rhs_storage._startedUnixSeconds {return false}
+        if _storage._endedUnixSeconds != rhs_storage._endedUnixSeconds {return false}
+        if _storage._deadlineUnixSeconds != rhs_storage._deadlineUnixSeconds {return false}
+        if _storage._node != rhs_storage._node {return false}
+        if _storage._output != rhs_storage._output {return false}
+        if _storage._warning != rhs_storage._warning {return false}
+        if _storage._place != rhs_storage._place {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1421,7 +1566,7 @@ nonisolated extension WireFunctionChangeRequest: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension WireFunctionCallRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FunctionCallRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}function\0\u{1}inputs\0\u{1}parameters\0\u{3}idempotency_key\0\u{3}wait_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}function\0\u{1}inputs\0\u{1}parameters\0\u{3}idempotency_key\0\u{3}wait_seconds\0\u{1}place\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1434,6 +1579,7 @@ nonisolated extension WireFunctionCallRequest: SwiftProtobuf.Message, SwiftProto
       case 3: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.parameters) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.idempotencyKey) }()
       case 5: try { try decoder.decodeSingularDoubleField(value: &self.waitSeconds) }()
+      case 6: try { try decoder.decodeSingularStringField(value: &self.place) }()
       default: break
       }
     }
@@ -1455,6 +1601,9 @@ nonisolated extension WireFunctionCallRequest: SwiftProtobuf.Message, SwiftProto
     if self.waitSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.waitSeconds, fieldNumber: 5)
     }
+    if !self.place.isEmpty {
+      try visitor.visitSingularStringField(value: self.place, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1464,6 +1613,7 @@ nonisolated extension WireFunctionCallRequest: SwiftProtobuf.Message, SwiftProto
     if lhs.parameters != rhs.parameters {return false}
     if lhs.idempotencyKey != rhs.idempotencyKey {return false}
     if lhs.waitSeconds != rhs.waitSeconds {return false}
+    if lhs.place != rhs.place {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

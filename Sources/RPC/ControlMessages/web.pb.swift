@@ -248,6 +248,9 @@ package nonisolated struct WireCallOptions: Sendable {
   /// answer with the result itself if the call completes in time
   package var returnResult: Bool = false
 
+  /// cluster, lambda or batch
+  package var place: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -724,7 +727,7 @@ nonisolated extension WireEventsRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireCallOptions: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".CallOptions"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}function\0\u{3}file_name\0\u{1}parameter\0\u{1}sample\0\u{3}wait_seconds\0\u{3}return_result\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}function\0\u{3}file_name\0\u{1}parameter\0\u{1}sample\0\u{3}wait_seconds\0\u{3}return_result\0\u{1}place\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -738,6 +741,7 @@ nonisolated extension WireCallOptions: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 4: try { try decoder.decodeRepeatedStringField(value: &self.sample) }()
       case 5: try { try decoder.decodeSingularDoubleField(value: &self.waitSeconds) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.returnResult) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self.place) }()
       default: break
       }
     }
@@ -762,6 +766,9 @@ nonisolated extension WireCallOptions: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.returnResult != false {
       try visitor.visitSingularBoolField(value: self.returnResult, fieldNumber: 6)
     }
+    if !self.place.isEmpty {
+      try visitor.visitSingularStringField(value: self.place, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -772,6 +779,7 @@ nonisolated extension WireCallOptions: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.sample != rhs.sample {return false}
     if lhs.waitSeconds != rhs.waitSeconds {return false}
     if lhs.returnResult != rhs.returnResult {return false}
+    if lhs.place != rhs.place {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
