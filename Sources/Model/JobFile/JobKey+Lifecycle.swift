@@ -119,6 +119,7 @@ extension JobKey {
             .field(\.ifNever, read: { $0.unmetDependencyPolicy($1) }, write: { $0.map { .text($0.rawValue) } }),
         JobKey.check("checkAddress") { $0.checkAddress($1) },
         JobKey.check("checkReuse") { $0.checkReuse($1) },
+        JobKey.check("checkGPUFallback") { $0.checkGPUFallback($1) },
     ]
 
     static let notify: [JobKey] = [

@@ -44,6 +44,10 @@ extension JobKey {
             .help("takes only `memory` of one device, and leaves the rest to other jobs"),
         JobKey("resources.gpus.checkpoint", "`true` or `false`", default: "`false`").since(10)
             .help("allows checkpoints, preemption and migration; experimental: it has never run on a real GPU"),
+        JobKey("resources.gpus.optional", "`true` or `false`", default: "`false`").since(11)
+            .help("takes the GPUs if they are free, and otherwise runs without"),
+        JobKey("resources.gpus.remote", "`allowed`, or the name of a profile", default: "none").since(11)
+            .help("without a free local GPU, uses one on another node of its site; such a job has no checkpoints"),
         JobKey("resources.licences", "names, each with a count: `{solver: 2}`", default: "none").since(11)
             .help("the job waits until these software licences are free; `godwit licence list` shows them")
             .optionalField(\.resources.licences, .licences),

@@ -66,12 +66,16 @@ extension JobSpecification.Mount {
 
 extension JobSpecification.Resources {
     var gpusDocument: DocumentNode? {
-        guard gpus > 0 else { return nil }
-        guard gpuKind != nil || checkpointsGPUs else { return .plain("\(gpus)") }
+        let count: Int = gpuFallback?.count ?? gpus
+        guard count > 0 else { return nil }
+        guard gpuKind != nil || checkpointsGPUs || gpuFallback != nil else { return .plain("\(count)") }
+        let optional: DocumentNode? = gpuFallback?.isOptional == true ? .flag(true) : nil
+        let remote: DocumentNode? = gpuFallback?.remote.map(DocumentNode.text)
         return .mapping([
-            ("count", .plain("\(gpus)")), ("model", gpuKind?.model.map(DocumentNode.text)),
+            ("count", .plain("\(count)")), ("model", gpuKind?.model.map(DocumentNode.text)),
             ("memory", gpuKind?.memory.map { .plain($0.documentText) }),
             ("shared", gpuOptions.isShared ? .flag(true) : nil), ("checkpoint", checkpointsGPUs ? .flag(true) : nil),
+            ("optional", optional), ("remote", remote),
         ])
     }
 }

@@ -83,6 +83,8 @@ extension JobSpecificationParser {
             }
             if resources.gpus > 1 { refuse(mapping, keys: ["count"], "cannot exceed 1 for a share") }
         }
+        resources.gpuOptions.fallback = gpuFallback(mapping, count: resources.gpus)
+        resources.resetGPUChoice()
         return resources
     }
 }

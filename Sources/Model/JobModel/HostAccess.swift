@@ -76,6 +76,7 @@ extension JobSpecification {
     package var checkpointBlocker: String? {
         if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
         if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }
+        if resources.gpuOptions.remoteProfile != nil { return "the state of a remote GPU cannot be saved" }
         if build != nil { return "it builds an image" }
         if hasExtraContainers { return "it has several containers (`init` or `sidecars`)" }
         if nestsContainers { return "it starts containers of its own (`nestedContainers`)" }

@@ -10,6 +10,12 @@ package struct GPUOptions: Sendable, Codable, Equatable {
     ///
     /// It is stored here even for a job without GPUs, because older agents read it from this field.
     package var runTime: Duration?
+    /// The job's alternatives to a local GPU; stored since state format 11.
+    @BoxedOptional package var fallback: GPUFallback?
+    /// The profile of a job that may use a remote GPU, and of its server.
+    ///
+    /// This is not a key of the job file. Stored since state format 11.
+    @BoxedOptional package var remoteProfile: RemoteGPUProfile?
 
     package init() {}
 }
@@ -22,7 +28,7 @@ extension JobSpecification.Resources {
     }
 
     /// The memory that the job reserves on a shared GPU, or nil if it uses whole GPUs.
-    package var gpuShare: ByteCount? { gpuOptions.isShared ? gpuKind?.memory : nil }
+    package var gpuShare: ByteCount? { gpus > 0 && gpuOptions.isShared ? gpuKind?.memory : nil }
 
     /// Asks for a share of one device.
     package mutating func shareGPU(_ memory: ByteCount) {

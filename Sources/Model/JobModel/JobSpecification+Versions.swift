@@ -53,6 +53,7 @@ extension JobSpecification {
         if hasExtraContainers || !instanceVolumes.isEmpty { return 11 }
         if resources.maxMemory != nil { return 11 }
         if resources.licences != nil { return 11 }
+        if resources.gpuFallback != nil { return 11 }
         if usesProjectKeys { return 11 }
         if checkpoint.onConflict != nil { return 11 }
         if hasBareDeadline { return 11 }
