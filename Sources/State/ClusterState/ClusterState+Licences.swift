@@ -21,12 +21,14 @@ extension ClusterState {
     /// the job first.
     func requireLicences(for command: Command) throws(Refusal) {
         guard !shares.licences.all.isEmpty else { return }
+        let id: JobID
         switch command {
-        case .job(.assign(let id, _, _, _, _)), .gang(.assignGang(let id, _, _, _, _)):
-            guard let record = job(id) ?? implicitTask(id), let missing = missingLicence(for: record) else { return }
-            throw Refusal(.stale, "Job \(id) cannot start yet. Other jobs hold licence '\(missing.name)'.")
-        default: break
+        case .job(.assign(let job, _, _, _, _)), .gang(.assignGang(let job, _, _, _, _)): id = job
+        case .job(.assignGPUs(let order)): id = order.job
+        default: return
         }
+        guard let record = job(id) ?? implicitTask(id), let missing = missingLicence(for: record) else { return }
+        throw Refusal(.stale, "Job \(id) cannot start yet. Other jobs hold licence '\(missing.name)'.")
     }
 
     /// Refuses to remove a licence that a job needs.

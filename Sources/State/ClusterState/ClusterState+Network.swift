@@ -130,7 +130,8 @@ extension JobRecord {
         guard let routedAddress, let node else { return nil }
         var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: networkName)
         placed.isMigratingIn = migration?.phase == .handedOver
-        placed.refusesConnections = specification.type.isOwnerOnly
+        placed.refusesConnections = specification.type.isOwnerOnly || isGPUServer
+        if isGPUServer { placed.soleClient = remoteGPU?.peerAddress }
         placed.owner = submitter
         placed.account = shareAccount
         placed.isIsolated = specification.isIsolated

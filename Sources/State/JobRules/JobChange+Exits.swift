@@ -33,6 +33,8 @@ extension JobChange {
     /// the program uses a retry. `cause` replaces the exit's own explanation in messages.
     mutating func handleContainerEnd(_ exit: ContainerExit, vcpus: VCPUCount? = nil, cause: String? = nil) {
         if let failure = takeGPUFailure(exit) { return handleContainerEnd(.lost, cause: failure) }
+        if let failure = takeServerFailure(exit) { return handleContainerEnd(failure.exit, cause: failure.cause) }
+        if record.isGPUServer { return gpuServerEnded(exit, cause: cause) }
         if record.role == .member { return memberEnded(exit, cause: cause) }
         let ran = record.incarnationStarted.map { time - $0 }
         let base = record.iterationBase

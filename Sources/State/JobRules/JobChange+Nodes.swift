@@ -9,6 +9,9 @@ extension JobChange {
             throw refuse("only a queued job is assigned to a node", "There is nothing to do.")
         }
         try requireUngated()
+        guard record.remoteGPU == nil else {
+            throw refuse("a job and its GPU server are assigned together", "Wait for the scheduler to place it.")
+        }
         guard !record.specification.type.isCoscheduled else {
             throw refuse("the members of a job are assigned together", "Wait for the scheduler to place it.")
         }

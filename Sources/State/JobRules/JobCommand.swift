@@ -19,6 +19,14 @@ package enum JobCommand: SubsystemCommand {
     case waiting(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
     /// Assigns a queued job to a node and, since state format 10, to the GPUs with these IDs.
     case assign(job: JobID, node: NodeID, reason: String, time: Timestamp, gpus: [String]? = nil)
+    /// Assigns a queued job that accepts a remote GPU or none.
+    ///
+    /// Needs state format 11.
+    indirect case assignGPUs(GPUAssignment)
+    /// The server of a remote GPU listens, so its client may start.
+    ///
+    /// Needs state format 11.
+    case gpuServerReady(job: JobID, incarnation: Incarnation, time: Timestamp)
     /// A node reports the GPUs that it chose itself for a job whose assignment names none.
     ///
     /// Needs state format 10.
@@ -75,6 +83,7 @@ package enum JobCommand: SubsystemCommand {
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case configure, submit, requestResize, requestCancel, waiting, assign, unassign, begin, started, adopted
         case exited, ledger, allocate, note, prune, archive, reportGPUs, startDeclined, quarantine, estimate
+        case assignGPUs, gpuServerReady
     }
 
     package var requiredVersion: Int {
@@ -88,7 +97,7 @@ package enum JobCommand: SubsystemCommand {
         case .configure(let limits) where limits.liveJobs > StateLimits.maximumJobsWithoutViews: 11
         case .configure(let limits) where limits.liveJobs > 100_000: 9
         case .archive: 9
-        case .estimate, .startDeclined, .quarantine: 11
+        case .estimate, .startDeclined, .quarantine, .assignGPUs, .gpuServerReady: 11
         case .assign(_, _, _, _, .some), .reportGPUs: 10
         case .configure, .requestResize, .requestCancel, .waiting, .assign, .unassign, .begin, .started,
             .adopted, .exited, .ledger, .allocate, .note, .prune:
@@ -111,6 +120,8 @@ package enum JobCommand: SubsystemCommand {
         case .submit(let submission): submission.time
         case .requestResize(let resize): resize.time
         case .estimate(let update): update.time
+        case .assignGPUs(let order): order.time
+        case .gpuServerReady(_, _, let time): time
         case .configure, .note, .archive: nil
         }
     }
@@ -132,6 +143,10 @@ extension JobTable {
             }
         case .assign(let job, let node, let reason, let time, let gpus):
             try assign(job, to: node, gpus: gpus, because: reason, at: time, in: cluster)
+        case .assignGPUs(let order): try assign(order, in: cluster)
+        case .gpuServerReady(let job, let incarnation, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.gpuServerReady(incarnation)
+            }
         case .reportGPUs(let job, let indexes, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.reportGPUs(indexes) }
         case .unassign(let job, let reason, let time, let cause):

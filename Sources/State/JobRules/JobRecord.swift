@@ -200,6 +200,10 @@ package struct JobRecord: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 10.
     @BoxedOptional package internal(set) var datasets: JobDatasets?
+    /// Set for a placed job that uses a remote GPU, and for its server.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package internal(set) var remoteGPU: RemoteGPULink?
 
     package init(_ submission: Submission) {
         id = submission.id

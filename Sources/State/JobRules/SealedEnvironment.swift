@@ -49,6 +49,7 @@ extension JobRecord {
         var specification = specification
         specification.scheduling = submission.specification.scheduling
         specification.allowedSites = submission.specification.allowedSites
+        specification.resources.copyGPUChoice(from: submission.specification.resources)
         if cluster.has(.sharedDeadlines), specification.objective != nil {
             specification.copyDeadlineAndWork(from: submission.specification)
         }

@@ -220,11 +220,16 @@ package struct Firewall: Sendable, Equatable {
         ]
     }
 
-    /// Drops all incoming TCP connections to work spaces, which do no authentication of their own.
+    /// Drops incoming TCP connections to work spaces and GPU servers, which do no authentication of their own.
     ///
-    /// The owner is not affected, because the owner's connections originate inside the work space's network namespace.
+    /// A work space's owner is not affected, because the owner's connections originate inside its network namespace. A
+    /// GPU server's client is exempt, and its packets go on to the other rules.
     private var workspaceRules: [String] {
-        forEachFamily { "\($0) daddr @workspaces_\($0) tcp flags & (syn | ack) == syn counter drop" }
+        let opening = "tcp flags & (syn | ack) == syn counter drop"
+        return [
+            "ip daddr @workspaces_ip ip saddr . ip daddr != @sole_clients \(opening)",
+            "ip6 daddr @workspaces_ip6 \(opening)",
+        ]
     }
 
     /// The default policy, under which an isolated container may connect only to containers of its own account.

@@ -12,6 +12,8 @@ struct FirewallSets {
     private(set) var addresses: [String: [IPPrefix]] = [:]
     /// The pairs of MAC and IPv6 address with which local containers may send.
     let senders: [String]
+    /// The pairs of a client and a local server that accepts no other connections.
+    let soleClients: [String]
     /// The MAC addresses of the site's lost workers and lost gateways.
     let lost: (workers: [String], gateways: [String])
     /// The names of the sets that each hold the isolated containers of one account.
@@ -42,6 +44,7 @@ struct FirewallSets {
         let neighbours = plan.members(of: own.site)
         let lostMembers = neighbours.filter { !$0.isLive }
         senders = here.sorted().map { "\(Firewall.text($0.hardwareAddress)) . \(settings.ipv6($0))" }
+        soleClients = hosted.compactMap { server in server.soleClient.map { "\($0) . \(server.address)" } }.sorted()
         lost = (
             lostMembers.filter { !$0.isGateway }.map { Firewall.text($0.hardwareAddress) },
             lostMembers.filter(\.isGateway).map { Firewall.text($0.hardwareAddress) }
@@ -98,13 +101,15 @@ struct FirewallSets {
         let names =
             "set name_clients {\ntype ipv4_addr . inet_service\n}\n"
             + "map name_servers {\ntype ipv4_addr : inet_service\n}\n"
-        return names + "set senders {\ntype ether_addr . ipv6_addr\n}\n"
+        let pairs = "set sole_clients {\ntype ipv4_addr . ipv4_addr\n}\n"
+        return names + pairs + "set senders {\ntype ether_addr . ipv6_addr\n}\n"
             + "set lost_workers {\ntype ether_addr\n}\nset lost_gateways {\ntype ether_addr\n}\n" + intervals.joined()
     }
 
     /// The elements of each set.
     var elements: [String: [String]] {
         var elements = ["senders": senders, "lost_workers": lost.workers, "lost_gateways": lost.gateways]
+        elements["sole_clients"] = soleClients
         elements["name_clients"] = nameServers.map { "\($0.key) . \($0.value)" }
         elements["name_servers"] = nameServers.map { "\($0.key) : \($0.value)" }
         for (name, prefixes) in addresses {

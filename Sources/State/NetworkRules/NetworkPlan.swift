@@ -49,6 +49,8 @@ package struct PlacedAddress: Sendable, Hashable, Codable {
     package var isIsolated = false
     /// Whether nobody may open a TCP connection to it, whatever the rules say.
     package var refusesConnections = false
+    /// The one address that is exempt from ``refusesConnections``: the client of a remote GPU's server.
+    package var soleClient: IPv4Address?
     /// Whether the container is still migrating to that node.
     package var isMigratingIn = false
 

@@ -37,8 +37,8 @@ extension ClusterState {
     }
 
     private func lock(for job: JobRecord) -> AccessLock? {
-        // A gang member's lock is set through its gang.
-        guard job.role.hasOwnLifecycle else { return job.lock }
+        // A gang member's lock is set through its gang, and a GPU server's through its client.
+        guard job.role.hasOwnLifecycle, !job.isGPUServer else { return job.lock }
         if let owner = users[job.submitter] {
             if owner.isDisabled { return .ownerDisabled }
             if let revoked = owner.revoked, admissionTime(of: job) <= revoked { return .ownerRevoked }

@@ -72,7 +72,7 @@ extension JobCommand {
         case .begin(let job, let node, _, _): .jobOn(job, node)
         // The node applies a resize, and reverts it if the kernel refuses.
         case .requestResize(let resize): .job(resize.job)
-        case .reportGPUs(let job, _, _): .job(job)
+        case .reportGPUs(let job, _, _), .gpuServerReady(let job, _, _): .job(job)
         case .startDeclined(let job, _, _, _, _): .job(job)
         case .quarantine(let job, let node, _): .jobOn(job, node)
         case .ledger, .allocate, .note: .list

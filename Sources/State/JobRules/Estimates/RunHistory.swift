@@ -123,6 +123,9 @@ extension RunHistory {
         guard job.state == .completed, let ended = job.ended, role.isRunnable, role.countsAsJob, !role.runsUntilStopped,
             job.specification.kind == .batch, job.specification.hasContainer, job.ledger.total > .zero
         else { return }
+        // A job with an optional GPU is planned without it, so a run on a GPU would promise too much.
+        let resources = job.specification.resources
+        guard job.remoteGPU == nil, resources.gpuFallback?.isOptional != true || resources.gpus == 0 else { return }
         let run = job.runSample(at: ended)
         add(run, of: job.specification, by: job.submitter, parent: job.sharesParentsEstimate ? job.parent : nil)
     }

@@ -49,6 +49,9 @@ extension JobTable {
                 reconcileStack(stack.id, at: time, in: cluster, into: &acceptance)
             }
             revokeTokenIfExposed(of: job, into: &acceptance)
+            if job.specification.resources.gpuFallback != nil || job.isGPUServer {
+                reconcileGPUChoice(of: job.id, at: time, in: cluster, into: &acceptance)
+            }
         }
         if cluster.has(.exclusiveVolumes) { gateVolumeWriters(at: time, in: cluster, into: &acceptance) }
         if hasRelatedJobs || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }

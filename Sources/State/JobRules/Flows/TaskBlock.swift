@@ -71,7 +71,7 @@ extension JobRecord {
         role == .task && flow?.block == nil && specification.hasContainer && specification.objective == nil
             && (specification.network == nil || usesAddressLease) && specification.checkpoint.recovery != .fail
             && !isOnHold && specification.notAfter == nil && specification.resources.maxMemory == nil
-            && !specification.hasExtraContainers
+            && !specification.hasExtraContainers && specification.resources.gpuFallback == nil
     }
 
     var blockGroups: [JobGroup] {

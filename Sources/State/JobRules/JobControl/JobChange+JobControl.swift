@@ -9,6 +9,7 @@ extension JobChange {
         try requireLive(else: "nothing is left to \(control.verb).")
         let name = record.specification.name
         try record.requireNotGangMember(control.verb.pastParticiple.lowercased())
+        try record.requireNotGPUServer(control.verb.pastParticiple.lowercased())
         let endsQuarantine = control.verb == .release && record.isQuarantined
         if control.verb != .update, !endsQuarantine {
             try record.requireNotService(control.verb.pastParticiple.lowercased())

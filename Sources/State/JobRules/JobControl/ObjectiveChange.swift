@@ -30,6 +30,9 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
         if specification.type.isDeclarative { return "belongs to a service or function. Apply its file again." }
         if specification.isMirrored { return "runs in a batch system, which decides when it ends." }
         if !record.role.hasOwnLifecycle { return "is a member of a job on several nodes. Update that job." }
+        if specification.resources.gpuOptions.remoteProfile != nil {
+            return "may use a remote GPU, whose speed is unknown. Submit it without `resources.gpus.remote`."
+        }
         if !record.role.hasOwnAdmission { return "is a task. Update its array." }
         if record.sharesDeadline, frame != nil { return "has the deadline of its workflow. Update the workflow." }
         if specification.objective == nil, frame == nil { return "has no deadline. Add --deadline." }
