@@ -17,6 +17,8 @@ package indirect enum WaitReason: Sendable {
     /// The node is the one with the most free vCPUs.
     case vcpus(needed: VCPUCount, free: VCPUCount, on: NodeID)
     case guaranteedVCPUs
+    /// The job would start with a local or a remote GPU.
+    case anyGPU
     case jobLimit(NodeID)
     case members(MemberShortage)
     /// The job is exclusive, and needs a node without other jobs.
@@ -95,6 +97,7 @@ package indirect enum WaitReason: Sendable {
         case .siteLimits(_, _, let elsewhere): elsewhere?.subject ?? "its quota"
         case .licence(let name, _, _): "licence '\(name)'"
         case .vcpus, .guaranteedVCPUs: "vCPUs"
+        case .anyGPU: "a local or remote GPU"
         case .jobLimit, .machine, .exclusiveJob: "a node"
         case .members: "nodes"
         case .emptyNode: "an empty node"
@@ -126,6 +129,9 @@ package indirect enum WaitReason: Sendable {
         case .licence(_, let needed, let total): ": it needs \(needed) of \(total), and too few are free."
         case .vcpus(let needed, let free, let node): ": it needs \(needed); \(node) has the most free, \(free)."
         case .guaranteedVCPUs: ": jobs with admitted deadlines need the vCPUs that it would hold."
+        case .anyGPU:
+            ": none that suits it is free in the sites where it can start, or a GPU server does not fit on that node or "
+                + "in the account's quota."
         case .jobLimit(let node): ": \(node) has reached its limit of jobs."
         case .members(let shortage): ": \(shortage.explanation)"
         case .emptyNode: ": it is exclusive."
@@ -173,6 +179,7 @@ package indirect enum WaitReason: Sendable {
             let amounts = ["neededVCPUs": needed.rawValue, "freeVCPUs": free.rawValue]
             return Reason(.insufficientVCPUs, node: node, numbers: amounts)
         case .guaranteedVCPUs: return Reason(.guaranteedVCPUs)
+        case .anyGPU: return Reason(.insufficientGPUs, numbers: ["neededGPUs": 1])
         case .jobLimit(let node): return Reason(.nodeJobLimit, node: node)
         case .members(let shortage): return shortage.reason
         case .emptyNode: return Reason(.insufficientNodes)

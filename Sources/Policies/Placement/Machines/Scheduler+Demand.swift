@@ -55,6 +55,7 @@ extension Scheduler {
             pools: [],
             upcomingJobs: upcoming
         )
+        demand.queue = awaitingLocalGPUs(demand.queue)
         demand.queue.usesFirstFit = true
         demand.backlogs = backlogs
         let accounts = nodeCache.poolAccounts.mapValues(state.shares.effectiveSettings).filter(\.value.ranksSites)

@@ -24,6 +24,8 @@ struct NodeCache: Sendable {
         var storage: [JobSpecification.Constraints?]
         var reservation: ReservationID?
         var gpus: GPURequest?
+        /// The GPU that a job needs although it waits without; a pass that finds none skips the rest of the pool.
+        var awaitedGPU: GPURequest?
         var capabilities: [String]?
         var devices: [String]?
         var usesHostNetwork: Bool
@@ -237,6 +239,7 @@ struct NodeCache: Sendable {
             storage: record.specification.volumes.map(\.nodes),
             reservation: scheduling.reservation.flatMap { shares.reservation($0)?.name },
             gpus: isWaiting ? record.gpuRequest : resources.gpuRequest,
+            awaitedGPU: isWaiting && record.awaitsAnyGPU ? record.unassigned(withLocalGPUs: true).gpuRequest : nil,
             capabilities: record.specification.container.addedCapabilities,
             devices: record.specification.container.devices,
             usesHostNetwork: record.specification.usesHostNetwork,

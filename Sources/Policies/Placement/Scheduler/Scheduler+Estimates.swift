@@ -49,7 +49,7 @@ extension Scheduler {
         // Create the entries before copying the queue, because creating them may add accounts and pools to the queue.
         let backlogs = arrayBacklogs()
         let delayedJobs = delayedJobs()
-        var simulator = QueueSimulator(queue, now: now.seconds)
+        var simulator = QueueSimulator(awaitingLocalGPUs(queue), now: now.seconds)
         for (entry, moment) in delayedJobs { simulator.scheduleArrival(entry, at: moment.seconds) }
         for backlog in backlogs { simulator.addBacklog(backlog.count, like: backlog.entry, allowed: backlog.allowed) }
         for reservation in state.shares.reservations { simulator.schedulePass(at: reservation.end.seconds) }
@@ -132,7 +132,7 @@ extension Scheduler {
         {
             // Only a pass can tell whether a waiting job goes first.
             let needsPass = queue.waitingCount > 0 || entry.size.gpus > 0 || takesCPUOrQuota(record)
-            return DryRun(start: start, needsSchedulingPass: needsPass)
+            return DryRun(start: start, needsSchedulingPass: needsPass || start.gpuSource != nil)
         }
         let exact = dryRun(of: specification, by: user, limit: limit)
         if exact.start == nil { recentWaits.dryRuns[key] = exact }
@@ -148,7 +148,7 @@ extension Scheduler {
         )
         // Fill the caches before copying the scheduler, so that the next dry run can reuse the pool and the views.
         let entry = makeEntry(for: record)
-        let job = PlacementCandidate(record, now: now)
+        let job = PlacementCandidate(record.hasGPUChoice ? record.unassigned(withLocalGPUs: false) : record, now: now)
         nodeCache.refresh(nodeCache.activeViewIndices, for: job, state, now: now)
         var copy = self
         copy.dryRunJob = record
@@ -158,7 +158,7 @@ extension Scheduler {
         let (starts, booked) = copy.runPass(limit: 512)
         var dryRun = DryRun(start: starts.first { $0.job == id }, needsSchedulingPass: takesCPUOrQuota(record))
         dryRun.runSeconds = entry.expectedDuration
-        if dryRun.start?.gpus != nil { dryRun.needsSchedulingPass = true }
+        if dryRun.start?.gpus != nil || dryRun.start?.gpuSource != nil { dryRun.needsSchedulingPass = true }
         if dryRun.start == nil {
             dryRun.reason = copy.waitReason(for: record, booked)
             dryRun.eventualNode =

@@ -27,9 +27,16 @@ extension Scheduler {
         var memberNodes: [NodeID]?
         /// The IDs of the job's GPUs on each node; nil if it needs none, or if the nodes choose the GPUs themselves.
         var gpus: [[String]]?
+        /// Set for a job that accepts a remote GPU or none; `gpus` are then those of that source.
+        var gpuSource: GPUAssignment.Source?
 
         func command(at time: Timestamp) -> Command {
-            memberNodes.map { .gang(.assignGang(job: job, nodes: $0, reason: reason, time: time, gpus: gpus)) }
+            if let source = gpuSource {
+                let ids = gpus?.first
+                let order = GPUAssignment(job: job, node: node, source: source, gpus: ids, reason: reason, time: time)
+                return .job(.assignGPUs(order))
+            }
+            return memberNodes.map { .gang(.assignGang(job: job, nodes: $0, reason: reason, time: time, gpus: gpus)) }
                 ?? .job(.assign(job: job, node: node, reason: reason, time: time, gpus: gpus?.first))
         }
     }
@@ -84,9 +91,13 @@ extension Scheduler {
                 queue.decline(in: &pass)
                 continue
             }
-            let nodes = start.memberNodes ?? [start.node]
-            start.gpus = gpus(of: offer, on: nodes)
-            markRunning(record, on: nodes, gpus: start.gpus)
+            if start.gpuSource == nil {
+                let nodes = start.memberNodes ?? [start.node]
+                start.gpus = gpus(of: offer, on: nodes)
+                markRunning(record, on: nodes, gpus: start.gpus)
+            } else {
+                markRunning(record, as: start)
+            }
             dirtyJobs.append(record.id)
             // A job that would miss its deadline here holds its capacity in this pass, but does not start until late
             // admission has decided whether to start a machine for it.
@@ -116,7 +127,7 @@ extension Scheduler {
         return (starts, pass.bookings)
     }
 
-    private func gpus(of offer: SchedulingPass.Offer, on nodes: [NodeID]) -> [[String]]? {
+    func gpus(of offer: SchedulingPass.Offer, on nodes: [NodeID]) -> [[String]]? {
         guard offer.entry.size.gpus > 0 else { return nil }
         let offered = offer.nodes + offer.alternatives.joined()
         let queueNodes = nodes.compactMap { node in offered.first { nodeCache.node($0) == node } }
@@ -134,6 +145,16 @@ extension Scheduler {
         budget: inout Int
     ) -> PlannedAssignment? {
         if record.specification.type.isCoscheduled { return choose(forGang: record, offer, beside: booked) }
+        if record.hasGPUChoice { return chooseGPUSource(for: record, &offer, bookings: booked, budget: &budget) }
+        return chooseNode(for: record, &offer, bookings: booked, budget: &budget)
+    }
+
+    mutating func chooseNode(
+        for record: JobRecord,
+        _ offer: inout SchedulingPass.Offer,
+        bookings booked: [SchedulingPass.BackfillBooking],
+        budget: inout Int
+    ) -> PlannedAssignment? {
         var job = PlacementCandidate(record, in: state, now: now)
         job.siteRanking = SiteRanking(for: record, in: state, now: now)
         if offer.isSample {
@@ -239,8 +260,13 @@ extension Scheduler {
     }
 
     mutating func waitReason(for record: JobRecord, _ booked: [SchedulingPass.BackfillBooking]) -> WaitReason {
+        if let withoutGPUs = blockedWithoutGPUs(record) { return waitReason(for: withoutGPUs, booked) }
         let full = fullSites(for: record)
-        let wait = waitReason(for: record, booked, outside: full.map(\.site))
+        var wait = waitReason(for: record, booked, outside: full.map(\.site))
+        // The nodes that the job may run on say nothing about those that could serve it.
+        if record.awaitsAnyGPU, record.specification.resources.gpus > 0, wait.concernsNodes, !wait.expectsMachine {
+            wait = .anyGPU
+        }
         return full.isEmpty || !wait.concernsNodes ? wait : adding(full, to: wait, of: record)
     }
 

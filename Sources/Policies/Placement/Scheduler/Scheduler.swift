@@ -50,6 +50,8 @@ package struct Scheduler: Sendable {
     var unreportedJobs: Set<JobID> = []
     /// The jobs that await late admission, and whose deadlines no existing node meets.
     var atRiskJobs: Set<JobID> = []
+    /// The waiting jobs that need a local or a remote GPU, each with its entry for a local one.
+    private(set) var localGPUEntries: [JobID: QueueEntry] = [:]
     /// Computed on demand for wait reasons, once per sync.
     var inactiveMachines: InactiveMachines?
     var recentWaits = RecentWaits()
@@ -150,6 +152,7 @@ package struct Scheduler: Sendable {
         admittedArrays.remove(id)
         reloadTimers[id] = nil
         waitingGangs[id] = nil
+        localGPUEntries[id] = nil
         guard let record, !record.state.isFinal else {
             arrayRunTimes.removeValue(forKey: id)
             return
@@ -168,7 +171,8 @@ package struct Scheduler: Sendable {
             unreportedJobs.insert(id)
         }
         if let moment = earliestStart(of: record) { return setTimer(id, at: moment) }
-        var entry = makeEntry(for: record)
+        if record.awaitsAnyGPU { localGPUEntries[id] = makeEntry(for: record.unassigned(withLocalGPUs: true)) }
+        var entry = makeEntry(for: record.hasGPUChoice ? record.unassigned(withLocalGPUs: false) : record)
         // Like a single job with a deadline, a guaranteed task takes its vCPUs from best-effort jobs. It must still
         // respect the booking of an admitted gang.
         if record.isGuaranteed, !record.needsFreeCPUs, !waitingGangs.values.contains(true) { entry.holdsCPU = false }
@@ -226,8 +230,8 @@ package struct Scheduler: Sendable {
     ///
     /// A job that is assigned to a node on which it can no longer start holds none, and so is placed again.
     func occupiedNodes(_ job: JobRecord) -> [NodeID] {
-        // A gang member is never reassigned on its own.
-        if !job.role.hasOwnLifecycle { return job.occupiedNodes }
+        // A gang member or a GPU server is never reassigned on its own.
+        if !job.role.hasOwnLifecycle || job.isGPUServer { return job.occupiedNodes }
         guard job.state == .queued else { return job.state.mayHaveContainer ? job.occupiedNodes : [] }
         guard let node = job.assignedNode, !nodeCache.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),
