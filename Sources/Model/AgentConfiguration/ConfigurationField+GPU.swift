@@ -18,6 +18,8 @@ package struct GPUConfiguration: Sendable, Equatable {
     package var recoveryTime: Duration = .seconds(300)
     /// How long a checkpoint waits for a job's submitted GPU work, and for each driver call.
     package var checkpointTimeout: Duration = .seconds(30)
+    /// The files that describe how jobs use the GPUs of other nodes; the leader's setting applies.
+    package var remoteProfiles: [String] = []
 }
 
 extension ConfigurationField {
@@ -71,5 +73,12 @@ extension ConfigurationField {
             .seconds(1) ... .seconds(600),
             "How long a GPU checkpoint waits for a job's submitted work, and for each driver call."
         ),
+        .texts(
+            .gpus,
+            "remoteProfiles",
+            \.gpus.remoteProfiles,
+            like: "/etc/godwit/pocl.yaml",
+            "Profiles with which jobs use the GPUs of other nodes; the first is the default. Set it on all voters."
+        ) { $0.hasPrefix("/") ? $0 : nil },
     ]
 }

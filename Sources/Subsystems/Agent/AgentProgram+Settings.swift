@@ -53,7 +53,8 @@ extension AgentProgram {
         settings.platform = platform
         settings.resourceRules = ResourceRules(
             defaultMemory: configuration.limits.defaultMemory,
-            processLimit: configuration.limits.processes
+            processLimit: configuration.limits.processes,
+            remoteGPUProfiles: configuration.gpus.remoteProfiles
         )
         settings.controller.missingFeatures = NodeFeature.missing(in: facts.capabilities)
         settings.controller.hostAccess.allowsBuilds =

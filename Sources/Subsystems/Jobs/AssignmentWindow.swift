@@ -23,5 +23,6 @@ struct AssignmentWindow {
 
     mutating func record(_ commands: [Command]) {
         for case .job(.assign(let job, _, _, let time, _)) in commands { open[job] = time }
+        for case .job(.assignGPUs(let order)) in commands { open[order.job] = order.time }
     }
 }

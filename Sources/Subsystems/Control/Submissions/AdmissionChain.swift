@@ -14,6 +14,8 @@ package struct AdmissionChain: Sendable {
         /// Checks the account, queue, priority, time limit, reservation and resources, and fills in their defaults.
         case shares
         case attachments, secrets, capabilities, notifications, image
+        /// Fills in the profile of a remote GPU; it names a folder to mount, so no job may bring its own.
+        case remoteGPU
         /// Checks the host paths that the job uses, and chooses its Unix user.
         case access
         /// Decides whether the job is isolated from its node and other accounts, and whether it gets an address.
@@ -46,7 +48,9 @@ package struct AdmissionChain: Sendable {
         static let preview = Entry(checks: [.shares], isPlan: true)
 
         /// An imported checkpoint, which brings no attachments or `notify`.
-        static let checkpoint = Entry(checks: [.shares, .secrets, .capabilities, .image, .access, .datasets, .volumes])
+        static let checkpoint = Entry(checks: [
+            .shares, .secrets, .capabilities, .image, .remoteGPU, .access, .datasets, .volumes,
+        ])
 
         /// A restart.
         ///
@@ -152,6 +156,9 @@ package struct AdmissionChain: Sendable {
                 do { try await replica.state.access.checkImages(of: job) } catch {
                     throw RPCFailure(.forbidden, "\(error)", reason: Reason(.imageNotTrusted))
                 }
+            case .remoteGPU:
+                guard job.resources.gpuOptions != GPUOptions() else { continue }
+                job = try resourceRules.remoteGPUs.admit(job, in: await replica.state)
             case .access:
                 // Administrators are exempt, unless the job runs on the host's files, where root can read the agent's
                 // keys.

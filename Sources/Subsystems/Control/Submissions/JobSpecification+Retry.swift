@@ -14,6 +14,7 @@ extension JobSpecification {
         job.copyDeadlineAndWork(from: stored)
         job.array?.atOnce = stored.array?.atOnce
         job.resources.memory = resources.memory ?? stored.resources.memory
+        job.resources.copyGPUChoice(from: stored.resources)
         job.container.isIsolated = stored.container.isIsolated
         if job.hasOnlyLoopback, stored.network == Network() { job.network = stored.network }
         // A client names the data set and the build job while the image is built, and the version afterwards.

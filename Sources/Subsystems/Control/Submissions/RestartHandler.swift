@@ -30,6 +30,7 @@ struct RestartHandler: Sendable {
         let (record, index) = try await lookup.arrayOrItself(namedJob)
         try record.requireNotService("restarted as a job")
         try record.requireNotGangMember("restarted")
+        try record.requireNotGPUServer("restarted")
         guard record.specification.function == nil else {
             let remedy = record.call == nil ? "apply its file again" : "use `godwit function retry` or `call`"
             throw RPCFailure(.conflict, "'\(record.specification.name)' is a function or a call of one; \(remedy)")

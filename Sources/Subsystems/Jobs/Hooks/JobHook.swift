@@ -86,6 +86,7 @@ extension NodeController {
             HealthHook(host: host as? any InstanceHost),
             ProgressHook(host: host as? any ProgressHost),
             MountedFilesHook(host: host, checkpointStore: checkpointStore),
+            RemoteGPUHook(host: host),
             GangHook(gangSecret: gangSecret),
         ]
     }
