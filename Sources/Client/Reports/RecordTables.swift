@@ -27,26 +27,31 @@ extension WireUsageReply {
             cells += [row.jobs, row.failedJobs, row.deadlinesMet, row.deadlinesMissed].map(String.init)
             return cells
         }
-        return ([header] + lines).map(line).joined()
+        return ([header] + lines).map(csvRecord).joined()
     }
 }
 
 extension WireClusterEvent {
     /// The first line of a file of ``csvLine``s.
-    package static let csvHeader = line([
-        "number", "time", "user", "kind", "job", "job_id", "node", "agent", "address", "verified", "message",
+    package static let csvHeader = csvRecord([
+        "number", "time", "user", "kind", "job", "job_id", "node", "agent", "address", "verified", "message", "action",
+        "object", "account",
     ])
 
     /// The entry as one line.
     package var csvLine: String {
-        let time = abs(timeUnixSeconds) < 9e9 ? Timestamp(seconds: timeUnixSeconds).description : ""
+        let time = csvTime(timeUnixSeconds)
         let verified = agent.isEmpty ? "" : String(!onWordOfAgent)
         let node = node.isEmpty ? reason.node : node
-        return line([String(index), time, by, kind, job, jobID, node, agent, address, verified, sentence])
+        let cells = [String(index), time, by, kind, job, jobID, node, agent, address, verified, sentence]
+        return csvRecord(cells + [action, object, account])
     }
 }
 
-private func line(_ cells: [String]) -> String { cells.map(cell).joined(separator: ",") + "\r\n" }
+func csvRecord(_ cells: [String]) -> String { cells.map(cell).joined(separator: ",") + "\r\n" }
+
+/// A Unix time in UTC; empty if it is out of range.
+func csvTime(_ seconds: Double) -> String { abs(seconds) < 9e9 ? Timestamp(seconds: seconds).description : "" }
 
 /// Escapes a CSV cell.
 ///

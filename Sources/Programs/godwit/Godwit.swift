@@ -69,6 +69,7 @@ struct Godwit: ParsableCommand {
             "top": TopCommand.self,
             "web": WebCommand.self,
             "account": AccountGroup.self,
+            "course": CourseGroup.self,
             "usage": UsageCommand.self,
             "audit": AuditGroup.self,
             "queue": QueueGroup.self,

@@ -15,7 +15,7 @@ extension Endpoint {
         general, sessions, logins, functions, datasets, images, jobs, jobFiles, checkpointsAndOutput, transfers,
         commands, ssh,
         services, routes,
-        nodes, sites, shares, machines, workspaces,
+        nodes, sites, shares, courses, machines, workspaces,
         trust, access, volumes,
     ].flatMap(\.self)
 
@@ -114,7 +114,7 @@ extension Endpoint {
                 "/accounts/{name}",
                 .accountSet,
                 "Create or change an account",
-                fields: ["account", "removeMembers"]
+                fields: ["account", "removeMembers", "removeTeachers"]
             ),
             Endpoint(.DELETE, "/accounts/{name}", .accountSet, "Remove an account", fields: []) { $0.remove = true },
             Endpoint(.PUT, "/queues/{name}", .queueSet, "Create or change a queue"),
@@ -125,6 +125,17 @@ extension Endpoint {
             Endpoint(.DELETE, "/reservations/{name}", .queueReserve, "End a reservation", fields: []) {
                 $0.remove = true
             },
+        ]
+    }
+
+    private static var courses: [Endpoint] {
+        [
+            Endpoint(.GET, "/courses", .courseList, "List courses"),
+            Endpoint(.POST, "/courses", .courseSet, "Store the exercises and lessons of a course", fields: ["text"]),
+            Endpoint(.DELETE, "/courses/{course=remove}", .courseSet, "Remove exercises and lessons", fields: []),
+            Endpoint(.GET, "/courses/{course}/progress", .courseProgress, "Report the progress of students"),
+            Endpoint(.GET, "/courses/{course}/seats", .courseSeats, "List present and past seats"),
+            Endpoint(.POST, "/courses/{course}/stop", .courseStop, "Stop work in a course"),
         ]
     }
 

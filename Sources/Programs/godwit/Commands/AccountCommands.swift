@@ -100,6 +100,12 @@ struct AccountSet: GodwitCommand {
     @Option(help: ArgumentHelp("Remove a user from the account; may be repeated.", valueName: "user"))
     var removeMember: [String] = []
 
+    @Option(help: ArgumentHelp("Add a teacher, which makes the account a course; may be repeated.", valueName: "user"))
+    var addTeacher: [String] = []
+
+    @Option(help: ArgumentHelp("Remove a teacher; may be repeated.", valueName: "user"))
+    var removeTeacher: [String] = []
+
     @Flag(inversion: .prefixedNo, help: "Whether members see each other's jobs in this account. Initially no.")
     var shareWork: Bool?
 
@@ -127,6 +133,8 @@ struct AccountSet: GodwitCommand {
         request.account.name = name
         request.account.members = addMember
         request.removeMembers = removeMember
+        request.account.teachers = addTeacher
+        request.removeTeachers = removeTeacher
         request.account.sites = site
         request.allSites = allSites
         if let shareWork { request.account.sharesWork = shareWork }
@@ -138,7 +146,9 @@ struct AccountSet: GodwitCommand {
         if let timeLimit { request.account.longestRunSeconds = timeLimit }
         if let highestPriority { request.account.highestPriority = highestPriority }
         func ignored(by reply: WireSharesReply) -> String? {
-            site.isEmpty || reply.accounts.contains { $0.name == name && !$0.sites.isEmpty } ? nil : "--site"
+            let account = reply.accounts.first { $0.name == name }
+            if !site.isEmpty, account?.sites.isEmpty != false { return "--site" }
+            return addTeacher.isEmpty || account?.teachers.isEmpty == false ? nil : "--add-teacher"
         }
         return try await options.callAndPrint(.accountSet, request, in: context, warnings: \.warnings, ignored: ignored)
         {

@@ -23,7 +23,7 @@ struct AuditFilter: ParsableArguments {
     @Option(help: ArgumentHelp("Only entries that name this job, node, account, secret or word.", valueName: "name"))
     var object: String?
 
-    @Option(help: ArgumentHelp("Only entries of this kind, such as jobSubmitted; may be repeated.", valueName: "kind"))
+    @Option(help: ArgumentHelp("Only this kind or action, such as job.pause; may be repeated.", valueName: "kind"))
     var kind: [String] = []
 
     @Option(

@@ -33,6 +33,7 @@ extension Presentation {
         let used = account.used
         var fields = FieldList()
         fields.add("members", account.members.joined(separator: ", "))
+        fields.add("teachers", account.teachers.joined(separator: ", "))
         fields.add("work", account.sharesWork ? "shared among the members" : "")
         fields.add("weight", "\(account.weight.documentText), which is \(percent(account.share)) of all")
         fields.add("usage", "\(percent(account.usage)) of all; its half-life is \(durationText(reply.halfLifeSeconds))")

@@ -16,6 +16,8 @@ struct CourseHandler: Sendable {
     let now: @Sendable () -> Timestamp
 
     private static let refusalLimit = 20
+    /// The most commands that are proposed together.
+    private static let batchSize = 100
 
     var routes: [Route] { [Route(.courseSet, set), Route(.courseStop, stop)] }
 
@@ -115,22 +117,32 @@ struct CourseHandler: Sendable {
             }
         }
         // Waiting jobs go first, or they would start on the capacity that the others free.
-        let ordered = work.filter { $0.state == .queued } + work.filter { $0.state != .queued }
+        return try await stopAll(work.filter { $0.state == .queued } + work.filter { $0.state != .queued }, state, call)
+    }
+
+    private func stopAll(_ work: [JobRecord], _ state: ClusterState, _ call: RPCCall) async throws -> WireCourseStopReply {
         var reply = WireCourseStopReply()
-        for record in ordered {
-            do {
-                _ = try await replica.commit(command(toStop: record, in: state, by: call.user))
-                reply.stoppedCount += 1
-            } catch let refusal as Refusal {
-                let hasEnded = await replica.state.job(record.id)?.state.isFinal ?? true
-                guard !hasEnded, reply.refusals.count < Self.refusalLimit else { continue }
-                reply.refusals.append("\(record.submitter)/\(record.activityName): \(refusal.message)")
+        var refused: [(record: JobRecord, refusal: Refusal)] = []
+        for first in stride(from: 0, to: work.count, by: Self.batchSize) {
+            var batch: [(record: JobRecord, command: Command)] = []
+            for record in work[first...].prefix(Self.batchSize) {
+                do { batch.append((record, try command(toStop: record, in: state, by: call.user))) } catch {
+                    refused.append((record, error))
+                }
+            }
+            for (item, outcome) in zip(batch, try await replica.propose(batch.map(\.command))) {
+                if let refusal = outcome.refusal { refused.append((item.record, refusal)) }
+                if outcome.acceptance != nil { reply.stoppedCount += 1 }
             }
         }
+        // Work that has ended by itself meanwhile is no failure.
+        let after = await replica.state
+        reply.refusals = refused.filter { after.job($0.record.id)?.state.isFinal == false }.prefix(Self.refusalLimit)
+            .map { "\($0.record.submitter)/\($0.record.activityName): \($0.refusal.message)" }
         return reply
     }
 
-    private func command(toStop record: JobRecord, in state: ClusterState, by user: UserID) throws -> Command {
+    private func command(toStop record: JobRecord, in state: ClusterState, by user: UserID) throws(Refusal) -> Command {
         // A work space only goes to sleep, so that its student loses nothing.
         if record.specification.isWorkspace {
             return .service(.setWorkspaceAwake(service: record.id, isAwake: false, by: user, time: now()))
