@@ -1,5 +1,5 @@
 package import JobModel
-import StateCore
+package import StateCore
 
 /// The tie between a job that uses a remote GPU (the client) and the job that holds the device (the server).
 ///
