@@ -74,6 +74,8 @@ struct JobKeyTests {
             "output": ["dataset": "model"],
         ],
         ["name": "a", "image": "/i", "resources": ["gpus": ["memory": "8GiB", "shared": true, "checkpoint": true]]],
+        ["name": "a", "image": "/i", "resources": ["gpus": ["count": 2, "optional": true]]],
+        ["name": "a", "image": "/i", "resources": ["gpus": ["remote": "allowed"]]],
         ["name": "a", "image": "/i", "resources": ["gpus": 1], "objective": ["runTime": "1h", "deadline": "2h"]],
         ["name": "a", "image": "/i", "volumes": [["name": "home", "to": "/home/a", "readOnly": true]]],
         ["name": "a", "image": "/i", "volumes": [["name": "data", "to": "/data", "shared": true]]],

@@ -279,6 +279,9 @@ gpus:
   # How long a GPU checkpoint waits for a job's submitted work, and for each driver call. (duration;
   # 1s...10m; default 30s)
   checkpointTimeout: 30s
+  # Profiles with which jobs use the GPUs of other nodes; the first is the default. Set it on all
+  # voters. (list such as [/etc/godwit/pocl.yaml]; default [])
+  remoteProfiles: []
 
 # The agent's own log, on standard error.
 log:
