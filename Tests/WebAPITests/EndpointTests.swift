@@ -27,6 +27,7 @@ struct EndpointTests {
         .datasetFind: "is for agents", .datasetFetch: "is for agents", .datasetLogin: "is for agents",
         .datasetOrder: "is for agents", .datasetScanOrder: "is for agents", .imagePushOrder: "is for agents",
         .gitCommit: isStep, .routeLoginCheck: "is for agents", .ingressStatus: "is for agents",
+        .queueExchange: "is for agents",
         .volumeOrder: "is for agents", .volumeFetch: "is for agents",
         .datasetScan: isStep, .datasetSearch: isStep, .datasetWithdrawFiles: isStep,
     ]

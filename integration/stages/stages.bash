@@ -383,6 +383,7 @@ install_for() {
         --all | ServerImages | ServiceState | DatabaseFaults | StableAddresses) agents/packaging/prerequisites servers ;;&
         --all | ConvertedStacks | ImagePulls | ImagesAcrossUpgrade) agents/packaging/prerequisites registry ;;&
         --all | ProjectRuns | PythonLibrary) agents/packaging/prerequisites registry && integration/harness/python/with-harness python3 -B "$python/projects/digits.py" ;;&
+        --all | MessageQueues | QueueAutoscaling | QueueBurst) agents/packaging/prerequisites queues && integration/stages/providers/with-clouds --python >/dev/null ;;&
         --all | ACMECertificates) agents/packaging/prerequisites acme ;;&
         --all | RouteOptions) agents/packaging/prerequisites grpc ;;&
         --all | ComposeApplication) agents/packaging/prerequisites servers registry && integration/harness/python/with-harness python3 -B "$python/applications/wheels.py" ;;&

@@ -20,6 +20,7 @@ let scenarios: [any Scenario.Type] = [
     LeaseLoss.self, NodeFaults.self, SharedFolders.self, MembershipIncidents.self,
     WorkerViews.self, ViewsAcrossUpgrade.self, HollowWorkers.self, ScaleBenchmark.self,
     AuditAndUsage.self, Leavers.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
+    MessageQueues.self, QueueAutoscaling.self, QueueBurst.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,
     GangIsOneJob.self, GangCombinations.self, GangSites.self, GangAutoscaling.self,

@@ -27,3 +27,37 @@ struct FunctionsOfOSCAR: PythonScenario {
     static let nodes = TriggerFolders.nodes
     static let isLong = true
 }
+
+/// Real RabbitMQ and moto's SQS, which only one node can reach.
+struct MessageQueues: PythonScenario {
+    static let name = "MessageQueues"
+    static let promise = "each message gets one call, and an oversized or failing one is kept and blocks no others"
+    static let folder = "triggers"
+    static let module = "queues"
+    static let nodes = FunctionFolders.nodes
+    static let settings = FunctionFolders.settings
+    static let ownSettings = FunctionFolders.ownSettings
+    static let isLong = true
+}
+
+/// Messages pile up in RabbitMQ while no call ends.
+struct QueueAutoscaling: PythonScenario {
+    static let name = "QueueAutoscaling"
+    static let promise = "a queue's backlog starts a machine"
+    static let folder = "triggers"
+    static let module = "queue_machines"
+    static let nodes = FunctionAutoscaling.nodes
+    static let isLong = true
+}
+
+/// The figures of queues, with real RabbitMQ.
+struct QueueBurst: PythonScenario {
+    static let name = "QueueBurst"
+    static let promise = "none; it compares a message with a file, and runs 10,000 with kills, when it is named"
+    static let folder = "triggers"
+    static let module = "queue_bursts"
+    static let nodes = FunctionFolders.nodes
+    static let settings = FunctionFolders.settings
+    static let ownSettings = FunctionFolders.ownSettings
+    static let isBenchmark = true
+}
