@@ -45,6 +45,22 @@ struct WorkspaceTests {
         #expect(states == [.suspended])
     }
 
+    @Test mutating func `In a course, each session is recorded once, and a sleeping one is not left running`() throws {
+        let record = try #require(world.service?.record)
+        var account = ShareAccount(name: record.shareAccount, members: [record.submitter])
+        account.teachers = [UserID(rawValue: "tina")]
+        world.must(.share(.setAccountShare(account, by: record.submitter, time: world.now)))
+        #expect(world.state.runningWork(in: account.name, of: [record.submitter]).map(\.id) == [record.id])
+        set(awake: false, for: 3)
+        set(awake: true, for: 3)
+        set(awake: false, for: 3)
+        #expect(world.state.runningWork(in: account.name, of: [record.submitter]).isEmpty)
+        let sessions = world.state.audit.filter { $0.activity?.action == .workspaceSession }
+        try #require(sessions.count == 2)
+        #expect(sessions.map(\.activity?.object) == ["shop", "shop"])
+        #expect(try sessions[0].time <= #require(sessions[1].activity?.since))
+    }
+
     @Test mutating func `It keeps running when its checkpoint fails, and tries again after its idle time`() {
         world.failsCheckpoints = true
         set(awake: false, for: 8)

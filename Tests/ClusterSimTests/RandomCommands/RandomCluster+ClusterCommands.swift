@@ -47,12 +47,13 @@ extension RandomCluster {
             jobs: dice.value(nil, or: 0, 2, .max),
             timeLimit: dice.value(nil, or: dice.duration)
         )
-        let account = ShareAccount(
+        var account = ShareAccount(
             name: AccountID(rawValue: name),
             weight: dice.value(1, or: 0.01, 10000),
             quota: quota,
             members: [dice.user]
         )
+        if state.has(.activities), dice.oneIn(2) { account.teachers = [dice.user] }
         var queue = JobQueue(name: QueueID(rawValue: name), priority: dice.priority)
         queue.isDefault = dice.oneIn(3)
         queue.isStopped = dice.oneIn(6)
