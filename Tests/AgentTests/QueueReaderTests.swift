@@ -17,7 +17,7 @@ import Transport
 @testable import Functions
 @testable import Triggers
 
-/// The leader's reader against a queue in memory. No call can start, so the window of calls stays full.
+/// The leader's reader against a queue in memory; no call can start, so the window of calls stays full.
 @Suite(.timeLimit(.minutes(5)))
 struct QueueReaderTests {
     private final class InMemoryQueue: TriggerSource, QueueConnection {
@@ -79,7 +79,12 @@ struct QueueReaderTests {
             job.files.trigger = FunctionTrigger(.queue(try #require(QueueLocation(text: "amqp://broker.invalid/q"))))
             job.files.trigger?.login = "missing"
             let id = JobID(rawValue: "function0001")
-            let file = Submission(id: id, specification: job, submitter: UserID(rawValue: "ada"), time: agent.base.now())
+            let file = Submission(
+                id: id,
+                specification: job,
+                submitter: UserID(rawValue: "ada"),
+                time: agent.base.now()
+            )
             try await ClusterBench.until {
                 guard await replica.state.encryptsSensitiveFields else { return false }
                 return try await replica.propose(.function(.applyFunction(file, skipped: nil))).refusal == nil

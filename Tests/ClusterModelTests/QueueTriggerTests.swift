@@ -10,7 +10,8 @@ struct QueueTriggerTests {
     }
 
     @Test(arguments: [
-        ("amqp://broker/q", "http://broker:5672", ["q"]), ("amqps://[::1]/%2F/a%20b", "https://[::1]:5671", ["/", "a b"]),
+        ("amqp://broker/q", "http://broker:5672", ["q"]),
+        ("amqps://[::1]/%2F/a%20b", "https://[::1]:5671", ["/", "a b"]),
         ("amqps://broker:1/lab/q", "https://broker:1", ["lab", "q"]),
         ("https://sqs.invalid/12/q.fifo", "https://sqs.invalid", ["12", "q.fifo"]),
     ])

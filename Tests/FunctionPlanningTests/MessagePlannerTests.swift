@@ -96,9 +96,9 @@ struct MessagePlannerTests {
         #expect(planner.capacity(of: world.function, in: world.state) == 1)
     }
 
-    @Test mutating func `A batch of large messages is split, so that each call fits into a log entry`() {
+    @Test mutating func `A batch of large messages is split, so that no call is larger than the largest message`() {
         world = FunctionWorld { $0.batchFiles = 10 }
-        receive((0..<10).map { Self.message("m\($0)", String(repeating: "eHh4", count: QueueLocation.bodyLimit / 3)) })
+        receive((0..<10).map { Self.message("m\($0)", String(repeating: "eHh4", count: QueueLocation.bodyLimit / 12)) })
         #expect(calls.map(\.inputs.count) == [4, 4, 2])
     }
 

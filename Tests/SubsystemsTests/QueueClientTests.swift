@@ -96,13 +96,13 @@ struct QueueClientTests {
 
     @Test func `A refusal names the remedy, and does not quote the broker`() throws {
         let broker = Broker()
-        broker.answers[.get] = [AMQPFrame(.closeChannel, [.number(404 as UInt16), .short("Doe".utf8)]).bytes]
+        broker.answers[.get] = [AMQPFrame(.closeChannel, [.number(404 as UInt16), .short("Jane".utf8)]).bytes]
         let client = try broker.connect()
         let error = #expect(throws: ListingError.self) {
             try client.exchange(acknowledging: [], taking: 1, waiting: .zero)
         }
         #expect(error?.description.contains("no such queue") == true)
-        #expect(error?.description.contains("Doe") == false)
+        #expect(error?.description.contains("Jane") == false)
     }
 
     @Test(arguments: UInt64(1)...4)
@@ -139,7 +139,10 @@ struct QueueClientTests {
 
         func send(_ request: HTTPRequest) -> HTTPResponse {
             requests.withLock { $0.append(request) }
-            return HTTPResponse(status: status, body: Array(answers.withLock { $0.isEmpty ? "" : $0.removeFirst() }.utf8))
+            return HTTPResponse(
+                status: status,
+                body: Array(answers.withLock { $0.isEmpty ? "" : $0.removeFirst() }.utf8)
+            )
         }
 
         func queue(_ host: String = "sqs.invalid") throws -> SQSQueue {
@@ -172,18 +175,21 @@ struct QueueClientTests {
         ("sqs.eu-west-1.amazonaws.com", "eu-west-1"), ("vpce-1.sqs.us-east-2.vpce.amazonaws.com", "us-east-2"),
         ("sqs.example.org", "own-1"),
     ])
-    func `The region is that of an AWS host, and otherwise that of the secret`(host: String, region: String) async throws {
+    func `The region is that of an AWS host, and otherwise that of the secret`(
+        host: String,
+        region: String
+    ) async throws {
         let server = Server("{}")
         _ = try await server.queue(host).exchange(acknowledging: [], taking: 1)
         #expect(server.requests.withLock { $0.map(\.signature?.scope) } == ["\(region):sqs"])
     }
 
     @Test func `An error of SQS is named without its message`() async throws {
-        let server = Server(status: 400, #"{"__type": "com.amazonaws.sqs#QueueDoesNotExist", "message": "Doe"}"#)
+        let server = Server(status: 400, #"{"__type": "com.amazonaws.sqs#QueueDoesNotExist", "message": "Jane"}"#)
         let error = await #expect(throws: ListingError.self) {
             try await server.queue().exchange(acknowledging: [], taking: 1)
         }
         #expect(error?.description.contains("400 (QueueDoesNotExist)") == true)
-        #expect(error?.description.contains("Doe") == false)
+        #expect(error?.description.contains("Jane") == false)
     }
 }

@@ -16,8 +16,8 @@ package struct MessagePlanner: Sendable {
 
     /// The most calls for which messages are taken at once.
     private static let callLimit = 64
-    /// The most bytes of Base64 in one call, which leaves half of a log entry to the function's own values.
-    private static let contentLimit = 360 << 10
+    /// The most bytes of Base64 in one call: those of the largest message, since calls stay in the state.
+    private static let contentLimit = (QueueLocation.bodyLimit + 2) / 3 * 4
 
     private var held: [(message: QueueMessage, version: String)] = []
 

@@ -59,10 +59,12 @@ final class CurlTransfer {
         unsafe godwit_curl_close(handle)
         guard isSet else { throw Self.tooOld }
         if code == CURLE_COULDNT_CONNECT, let denialReason { throw HTTPError(.refused, denialReason) }
-        throw HTTPError(
-            code == CURLE_PEER_FAILED_VERIFICATION ? .refused : .uncertain,
-            "\(Self.hostAndPort(of: request)): \(unsafe String(cString: godwit_curl_reason(code)))"
-        )
+        let server = Self.hostAndPort(of: request)
+        guard code != CURLE_PEER_FAILED_VERIFICATION else {
+            let remedy = "check its name, or add its CA to the secret, below the login"
+            throw HTTPError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
+        }
+        throw HTTPError(.uncertain, "\(server): \(unsafe String(cString: godwit_curl_reason(code)))")
     }
 
     static func hostAndPort(of request: HTTPRequest) -> String {

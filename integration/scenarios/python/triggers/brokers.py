@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from urllib.parse import quote
 
-from cluster import Cluster, Node
+from cluster import Cluster
 from expectations import eventually, expect
 from triggers.peers import KEY, SECRET, Server
 
@@ -20,7 +20,7 @@ class RabbitMQ(Server):
     url = "amqp://127.0.0.1:5672"
     tls_url = "amqps://127.0.0.1:5671"
 
-    def __init__(self, node: Node | None, folder: Path) -> None:
+    def __init__(self, node: str | None, folder: Path) -> None:
         super().__init__(node, folder)
         self.certificate = folder / "broker.pem"
         key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-keyout", folder / "broker.key"]

@@ -41,7 +41,8 @@ class Consumer(Function):
 
 
 def start(cluster: Cluster, kind: type[Broker], name: str) -> Any:
-    broker = kind(cluster.nodes[WORKER], cluster.folder / f"{name}-broker")
+    # By the machine's name, since its agent may be killed.
+    broker = kind(WORKER, cluster.folder / f"{name}-broker")
     broker.allow(cluster)
     return broker
 
@@ -69,7 +70,7 @@ def obstacles(cluster: Cluster, broker: Broker, name: str, url: str) -> None:
         function.await_count("completed", 4)
         expect_equal("the results", function.copies(), dict(zip(ids[2:], bodies[2:], strict=True)))
         expect_equal("the number of failed calls", function.count("failed"), 1)
-        shown = function.command("show")
+        shown = " ".join(function.command("show").split())
         expect(ids[0] in shown and "64 KiB" in shown, f"the oversized message is not named: {shown}")
         expect("only copies" in function.command("remove", status=1), "a failed message was deleted without a word")
 
@@ -168,7 +169,6 @@ def kills(cluster: Cluster, count: int = 200, rounds: int = 1) -> None:
     """The leader and the broker are killed during a burst, and each message has one call and one result."""
     broker = start(cluster, RabbitMQ, "kills")
     messages = {f"id-{number}": f"body {number}".encode() for number in range(count)}
-    began = time.monotonic()
 
     def await_results(step: int) -> None:
         done = count * step // (2 * rounds + 1)
