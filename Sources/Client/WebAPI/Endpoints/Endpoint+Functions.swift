@@ -114,6 +114,7 @@ extension Endpoint {
     private static func callFunction(_ options: WireCallOptions, _ call: APICall) async throws -> Response {
         var request = WireFunctionCallRequest()
         request.function = options.function
+        request.place = options.place
         request.parameters = try assignments(options.parameter, parameter: "parameter")
         request.idempotencyKey = try call.idempotencyKey ?? ""
         request.waitSeconds = options.returnResult && options.waitSeconds == 0 ? 60 : options.waitSeconds

@@ -40,6 +40,9 @@ struct FunctionCallCommand: GodwitCommand {
     @Option(name: .customLong("set"), help: ArgumentHelp("Set a parameter; may be repeated.", valueName: "name=value"))
     var parameters: [String] = []
 
+    @Option(name: .customLong("on"), help: ArgumentHelp("Run it on cluster, lambda or batch.", valueName: "place"))
+    var place: String?
+
     @Flag(help: "Print the call's ID for 'godwit function result', and do not wait.")
     var noWait = false
 
@@ -59,6 +62,7 @@ struct FunctionCallCommand: GodwitCommand {
         try results.requireEmptyFolder()
         var request = WireFunctionCallRequest()
         request.function = name.function
+        request.place = place ?? ""
         request.inputs = samples.map { sample in .with { $0.sample = sample } }
         for text in parameters {
             let name = text.prefix { $0 != "=" }

@@ -64,6 +64,7 @@ extension Presentation {
         }
         fields.add("output", function.output)
         fields.add("service", function.service)
+        fields.add("runs on", function.runOn.joined(separator: ", "))
         if function.mayManage { fields.add("calls", "\(calls(function.counts)); at most \(function.atOnce) at once") }
         if function.input != "required" { fields.add("input", function.input) }
         for parameter in function.parameters { fields.add("parameter", oneLine(text(of: parameter))) }
@@ -80,6 +81,7 @@ extension Presentation {
         var table = Table(columns: [
             .init(title: "CALL"), .init(title: "STATE"), .init(title: "ARRIVED", dropOrder: 1),
             .init(title: "TOOK", isRightAligned: true), .init(title: "CALLER", isOptional: true),
+            .init(title: "PLACE", isOptional: true),
             .init(title: "INPUT", minimumWidth: 12, isOptional: true),
             .init(title: "MESSAGE", minimumWidth: 12, isOptional: true),
         ])
@@ -88,7 +90,7 @@ extension Presentation {
             let took = call.endedUnixSeconds > 0 ? durationText(call.endedUnixSeconds - call.arrivedUnixSeconds) : ""
             return [
                 .init(call.name, .strong), .init(call.state, call.state == "failed" ? .bad : .plain),
-                .init(timeText(call.arrivedUnixSeconds)), .init(took), .init(call.caller),
+                .init(timeText(call.arrivedUnixSeconds)), .init(took), .init(call.caller), .init(call.place),
                 .init(oneLine(call.inputs.first ?? "") + more),
                 .init(oneLine(["completed", "running"].contains(call.state) ? call.warning : call.message)),
             ]

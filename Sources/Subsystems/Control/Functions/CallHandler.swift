@@ -42,8 +42,10 @@ struct CallHandler: Sendable {
         }
         try Self.check(request, against: function.specification)
         let inputs = try await inputs(request.inputs, of: function, by: call.user)
+        var details = FunctionCall(inputs: inputs, caller: call.user)
+        details.place = CallPlace(rawValue: request.place)
         let specification = try await submitHandler.secrets.decrypted(function)
-            .call(FunctionCall(inputs: inputs, caller: call.user), parameters: request.parameters)
+            .call(details, parameters: request.parameters)
         let submission = Submission(
             id: id,
             specification: specification,
@@ -87,6 +89,10 @@ struct CallHandler: Sendable {
             throw failure(
                 "takes \(fileLimit == 0 ? "no file" : fileLimit == 1 ? "one file" : "at most \(fileLimit) files") in a call"
             )
+        }
+        let places = (settings.runOn ?? [.cluster]).map(\.rawValue)
+        guard request.place.isEmpty || places.contains(request.place) else {
+            throw failure("does not run on \(quoted(request.place)); choose \(places.joined(separator: " or "))")
         }
         let names = settings.parameters.map(\.name)
         if let unknown = request.parameters.keys.filter({ !names.contains($0) }).min() {

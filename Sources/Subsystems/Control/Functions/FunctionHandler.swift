@@ -64,6 +64,7 @@ struct FunctionHandler: Sendable {
             of: call.user,
             allowsInfeasible: request.allowInfeasible
         )
+        reply.warnings += try state.checkPlaces(of: specification, for: call.user, isForced: request.allowInfeasible)
         if specification.awaitsDelivery {
             reply.warnings.append("it takes no calls until its first image is built; see `godwit function show`")
         }
@@ -79,7 +80,7 @@ struct FunctionHandler: Sendable {
         var submission = submitHandler.submitter.submission(of: specification, by: call.user)
         submission.account = account
         submission.admission = AdmissionSummary(verdict: .bestEffort, reason: "A function; each of its calls is a job.")
-        if !request.allowInfeasible, !specification.isWarm,
+        if !request.allowInfeasible, !specification.isWarm, specification.function?.runOn?.contains(.cluster) != false,
             let (cause, message) = await submitHandler.infeasibility(of: [submission], checksPaths: true)
         {
             throw RPCFailure.infeasible(nil, cause: Reason(cause), message)

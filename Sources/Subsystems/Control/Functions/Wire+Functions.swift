@@ -22,6 +22,7 @@ extension JobRecord {
         wire.parameters = settings.parameters.map(\.wire)
         wire.samples = (specification.files.samples ?? []).map(\.target)
         wire.isWarm = specification.isWarm
+        wire.runOn = (settings.runOn ?? []).map(\.rawValue)
         wire.mayCall = call.mayCall(self, in: cluster)
         wire.mayManage = call.manages(self)
         wire.state = state.isFinal || request != nil ? "removing" : isOnHold ? "paused" : "active"
@@ -73,6 +74,7 @@ extension JobRecord {
         wire.startedUnixSeconds = firstStarted?.seconds ?? 0
         wire.endedUnixSeconds = ended?.seconds ?? 0
         wire.deadlineUnixSeconds = deadline?.seconds ?? 0
+        if specification.mayRunRemotely { wire.place = callPlace?.rawValue ?? "" }
         guard call.manages(self) else {
             wire.message = messageForCaller
             return wire

@@ -1,0 +1,35 @@
+import ClusterState
+import JobModel
+import Transport
+
+extension ClusterState {
+    /// Refuses a function whose calls could run nowhere, and returns warnings about the places that they cannot use.
+    func checkPlaces(of function: JobSpecification, for owner: UserID, isForced: Bool) throws -> [String] {
+        guard let places = function.function?.runOn else { return [] }
+        if case .rootFolder = function.image, function.files.imageDigest == nil {
+            throw RPCFailure(.invalid, "`runOn`: a folder of a node cannot be an image in AWS; name an archive instead")
+        }
+        let account = function.scheduling.account ?? AccountID(rawValue: owner.rawValue)
+        let offers = nodes.compactMap(\.awsOffer).filter {
+            $0.accounts.isEmpty || $0.accounts.contains(account.rawValue)
+        }
+        let hasSites = shares.effectiveSettings(of: account).sites != nil
+        let missing = places.filter { place in
+            place != .cluster && (hasSites || !offers.contains { $0.places.contains(place) })
+        }
+        var warnings: [String] = []
+        if !missing.isEmpty {
+            let remedy =
+                hasSites
+                ? "the account may use only its own sites" : "an administrator enables that in the agent's section `aws`"
+            let titles = missing.map(\.title).joined(separator: " or ")
+            let problem = "calls of account '\(account)' cannot go to \(titles); \(remedy)"
+            guard isForced || missing != places else { throw RPCFailure(.conflict, problem) }
+            warnings.append(problem)
+        }
+        if places.contains(.cluster), function.objective == nil {
+            warnings.append("without `objective.deadline` no call is late, so calls wait for the cluster")
+        }
+        return warnings
+    }
+}
