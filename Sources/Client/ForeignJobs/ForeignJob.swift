@@ -11,7 +11,7 @@ package struct ForeignJob: Sendable {
         case chronos = "Chronos job"
         case nomad = "Nomad job"
         case compose = "compose file"
-        case oscar = "function definition file of OSCAR"
+        case oscar = "function definition file of OSCAR or SCAR"
         case tosca = "TOSCA template"
     }
 

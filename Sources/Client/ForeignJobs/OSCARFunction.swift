@@ -1,10 +1,12 @@
 import JobModel
 
 /// Converts one service of OSCAR, a serverless platform, from its Functions Definition Language to a Godwit function.
+///
+/// SCAR's functions for AWS are in the same language, and can be in the same file.
 struct OSCARFunction {
     private static let scriptPath = "/oscar/script.sh"
 
-    private static let unsupportedKeys = [
+    static let unsupportedKeys = [
         UnsupportedKeys("alpine log_level image_prefetch cluster_id annotations", nil, RemarkText.bookkeeping),
         UnsupportedKeys("synchronous", nil, "each call starts a container; a warm function keeps a program loaded"),
         UnsupportedKeys("vo allowed_users visibility", nil, "only you may call it; convert the file and add `callers`"),
@@ -28,14 +30,16 @@ struct OSCARFunction {
         draft.isFunction = true
         guard draft.isService else {
             let remedy = "use 'godwit function apply', or 'godwit job convert --service' to print them"
-            return draft.refuse(.wholeFile, "", "the file describes OSCAR functions; \(remedy)")
+            return draft.refuse(.wholeFile, "", "the file describes functions of OSCAR or SCAR; \(remedy)")
         }
         // Each service is nested under the name of an OSCAR cluster.
         let all = (root["functions"]?["oscar"]?.elements ?? []).flatMap(\.entries)
-        guard let service = draft.chooseService(among: all) else {
-            return draft.refuse(root.position, "functions", "there is no service in its list `oscar`")
+        let inAWS = root["functions"]?["aws"]?.elements ?? []
+        guard let service = draft.chooseService(among: all + inAWS) else {
+            return draft.refuse(root.position, "functions", "there is nothing in its lists `oscar` and `aws`")
         }
-        for other in all where other !== service { other.markHandled() }
+        for other in all + inAWS where other !== service { other.markHandled() }
+        guard !inAWS.contains(where: { $0 === service }) else { return readSCARFunction(service, in: root) }
         draft.name = service["name"]?.text ?? service.key
         service["image"]?.copy(to: "image")
         if let secret = service["image_pull_secrets"]?.elements.first {
@@ -45,14 +49,16 @@ struct OSCARFunction {
         readResources(of: service)
         readVariables(of: service)
         readStorage(of: service)
-        readScript(of: service)
+        if let field = service["script"] {
+            readScript(field)
+        } else {
+            draft.refuse(service.position, "script", "the service has no script; name its file")
+        }
         root.remarkOnUnreadFields(Self.unsupportedKeys)
     }
 
-    private func readScript(of service: Field) {
-        guard let field = service["script"], let path = field.text else {
-            return draft.refuse(service.position, "script", "the service has no script; name its file")
-        }
+    func readScript(_ field: Field) {
+        guard let path = field.text else { return }
         let file = absolute(path, from: draft.submitter.fileFolder)
         draft.addFile(DraftFile(.from(file), at: Self.scriptPath, for: field))
         // OSCAR runs the script with sh, regardless of its `#!` line.
@@ -99,7 +105,7 @@ struct OSCARFunction {
         }
     }
 
-    private func readStorage(of service: Field) {
+    func readStorage(of service: Field) {
         let inputs = service["input"]?.elements ?? []
         let outputs = service["output"]?.elements ?? []
         for other in inputs.dropFirst() { other.remark(.files, "a function has one trigger; this one is left out") }
