@@ -28,7 +28,7 @@ extension ConfigurationField {
             example: "http://127.0.0.1:4566",
             "An emulator that replaces all of AWS's endpoints."
         ) { NotifyRules.isURL($0) ? $0 : nil },
-        awsPath("python", \.aws.python, "/usr/bin/python3", "A Python with boto3, in place of that of `install-sdk`."),
+        awsPath("python", \.aws.python, "/usr/bin/python3", "A Python with botocore, not that of `install-sdk`."),
     ]
 
     private static let awsTerms: [ConfigurationField] = [

@@ -82,7 +82,7 @@ package struct AWSSettings: Sendable, Equatable {
     package var batchQueue: String?
     /// A URL that replaces the endpoints of all services.
     package var endpoint: String?
-    /// The path of a Python that has boto3; nil means that of `install-sdk`.
+    /// The path of a Python that has botocore; nil means that of `install-sdk`.
     package var python: String?
 
     package init() {}

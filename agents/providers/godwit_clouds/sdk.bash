@@ -9,7 +9,10 @@ own_sdks() {
 }
 
 # run_provider FOLDER NAME
-run_provider() {
+run_provider() { run_with_sdk "$1" "$2" godwit_clouds "$2"; }
+
+# run_with_sdk FOLDER NAME MODULE [ARGUMENT ...]
+run_with_sdk() {
     local python=${MACHINE_SETTING_PYTHON:-}
     if [[ -z $python ]]; then
         python=$(own_sdks)/$2/bin/python
@@ -19,5 +22,5 @@ run_provider() {
         echo "there is no $python; run $1/install-sdk $2" >&2
         exit 69
     fi
-    cd "$1" && exec "$python" -B -E -s -m godwit_clouds "$2"
+    cd "$1" && exec "$python" -B -E -s -m "${@:3}"
 }
