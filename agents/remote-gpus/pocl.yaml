@@ -1,0 +1,20 @@
+# Forwards OpenCL calls with PoCL-Remote. It is tested with PoCL's CPU device behind the server, and never with a GPU.
+# On every node:
+#
+#   micromamba create --prefix /opt/pocl --override-channels --channel conda-forge pocl-remote=6
+#
+# Keep version 6: the client of 7.1 drops its connection after the handshake.
+folder: /opt/pocl
+# The server opens 10998 first, and a client needs both ports.
+port: 10999
+image: docker://debian:12-slim
+command: [/opt/pocl/bin/pocld, --address, 0.0.0.0, --port, "10998"]
+env:
+  # The OpenCL driver of the node's GPU.
+  OCL_ICD_VENDORS: libnvidia-opencl.so.1
+resources: {cpus: 1, memory: 2GiB}
+clientEnv:
+  OCL_ICD_VENDORS: /opt/pocl/etc/OpenCL/vendors
+  POCL_CACHE_DIR: /tmp/pocl
+  POCL_DEVICES: remote
+  POCL_REMOTE0_PARAMETERS: ${SERVER}:10998/0
