@@ -379,6 +379,7 @@ install_for() {
     local python=integration/scenarios/python
     case $1 in
         --all | TriggerServers | TESPipelines | FunctionsOfOSCAR | FunctionSites | DatasetContent) "$python/triggers/install" ;;&
+        --all | FunctionsInAWS) "$python/aws/install" ;;&
         --all | WorkspacePrograms) "$python/web/tools" install-workspaces ;;&
         --all | ServerImages | ServiceState | DatabaseFaults | StableAddresses) agents/packaging/prerequisites servers ;;&
         --all | ConvertedStacks | ImagePulls | ImagesAcrossUpgrade) agents/packaging/prerequisites registry ;;&

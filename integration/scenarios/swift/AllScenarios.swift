@@ -32,6 +32,7 @@ let scenarios: [any Scenario.Type] = [
     GPUDriverFiles.self, RemoteGPUs.self, NestedContainers.self,
     StoredFiles.self,
     Volumes.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,
+    FunctionsInAWS.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self, DatasetContent.self, UnknownData.self,
     DatasetUploads.self, DatasetBenchmark.self,
     FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
