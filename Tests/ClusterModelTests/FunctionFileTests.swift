@@ -45,6 +45,24 @@ struct FunctionFileTests {
         }
     }
 
+    @Test func aFunctionForAWSHasNothingThatNeedsANode() throws {
+        let remote = Self.plain.with("runOn", ["lambda", "batch"])
+        let triggered = remote.with("trigger", ["folder": "/in"])
+        let cases: [(Sketch, String)] = [
+            (Self.plain.with("runOn", ["batch", "lambda"]), "runOn"),
+            (Self.plain.with("lambdaTimeLimit", "1m"), "lambdaTimeLimit"),
+            (remote.with("mounts", [["source": "/a", "target": "/a"]]), "runOn"),
+            (remote.with("datasets", [["name": "scans", "to": "/data"]]), "runOn"),
+            (remote.with("resources", ["gpus": 1]), "runOn"), (remote.with("resources", ["memory": "11GiB"]), "runOn"),
+            (triggered.with("output", ["to": "/out", "paths": ["/work/a"]]), "runOn"),
+        ]
+        for (document, path) in cases {
+            let error = #expect(throws: DocumentProblems.self) { try parse(document) }
+            #expect(error?.problems.map(\.path) == [path])
+        }
+        #expect(try parse(Self.plain.with("runOn", "cluster")) == parse(Self.plain))
+    }
+
     @Test func aDirectCallHasNeitherTheTriggerNorTheOutputAndItsFileNamesArePrivate() throws {
         let function = try parse(Self.whole)
         #expect(function.retries.limit == 2 && function.localFiles.contains { $0.path == "/home/oak.png" })

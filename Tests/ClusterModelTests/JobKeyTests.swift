@@ -43,6 +43,7 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "array": ["indices": "1-9", "reuse": true]],
         ServiceFileTests.whole, RouteFileTests.whole, FunctionFileTests.whole,
         ["function": "a", "image": "/i", "trigger": ["s3": "s3://b/in", "login": "key"], "retries": ["limit": 0]],
+        ["function": "a", "image": "/i.tar", "runOn": ["cluster", "lambda"], "lambdaTimeLimit": "1m"],
         ["function": "a", "service": "model", "servicePath": "/predict", "trigger": ["dicom": "http://pacs:8042"]],
         [
             "service": "a", "image": "/i", "objective": ["cpu": 0.5], "health": ["command": ["true"]],
