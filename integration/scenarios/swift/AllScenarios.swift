@@ -37,7 +37,7 @@ let scenarios: [any Scenario.Type] = [
     DatasetUploads.self, DatasetBenchmark.self,
     FunctionRestarts.self, Results.self, FunctionSites.self, FunctionAutoscaling.self,
     SSHCommands.self, SSHSessions.self, ClusterOverSSH.self,
-    Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self,
+    Workspaces.self, WorkspacePrograms.self, WorkspaceBenchmark.self, Courses.self,
     Delivery.self, GitSources.self,
     ServiceUpdates.self, ServiceFailures.self, ServiceFeatures.self, ServiceScaling.self,
     RouteOptions.self, StableAddresses.self, StableAddressCost.self,
