@@ -17,8 +17,8 @@ package indirect enum WaitReason: Sendable {
     /// The node is the one with the most free vCPUs.
     case vcpus(needed: VCPUCount, free: VCPUCount, on: NodeID)
     case guaranteedVCPUs
-    /// The job would start with a local or a remote GPU.
-    case anyGPU
+    /// The job accepts a remote GPU, and finds neither kind.
+    case anyGPU(isAutoscaled: Bool)
     case jobLimit(NodeID)
     case members(MemberShortage)
     /// The job is exclusive, and needs a node without other jobs.
@@ -129,9 +129,9 @@ package indirect enum WaitReason: Sendable {
         case .licence(_, let needed, let total): ": it needs \(needed) of \(total), and too few are free."
         case .vcpus(let needed, let free, let node): ": it needs \(needed); \(node) has the most free, \(free)."
         case .guaranteedVCPUs: ": jobs with admitted deadlines need the vCPUs that it would hold."
-        case .anyGPU:
-            ": none that suits it is free in the sites where it can start, or a GPU server does not fit on that node or "
-                + "in the account's quota."
+        case .anyGPU(let isAutoscaled):
+            ": no site has a free GPU that suits it, with capacity and quota for both the job and its GPU server."
+                + (isAutoscaled ? " Autoscaling starts only machines on which it would have a local GPU." : "")
         case .jobLimit(let node): ": \(node) has reached its limit of jobs."
         case .members(let shortage): ": \(shortage.explanation)"
         case .emptyNode: ": it is exclusive."

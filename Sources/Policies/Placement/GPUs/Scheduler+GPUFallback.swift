@@ -50,12 +50,16 @@ extension Scheduler {
         return copy
     }
 
-    /// The job without GPUs, if it needs a local or remote one and could not start even without.
-    mutating func blockedWithoutGPUs(_ record: JobRecord) -> JobRecord? {
-        guard record.awaitsAnyGPU, record.specification.resources.gpus > 0 else { return nil }
+    /// Why a job that has found no local GPU gets no remote one either.
+    mutating func remoteGPUWaitReason(for record: JobRecord, _ booked: [SchedulingPass.BackfillBooking]) -> WaitReason {
+        let noPair = WaitReason.anyGPU(isAutoscaled: !state.machines.classes.isEmpty)
         let withoutGPUs = record.unassigned(withLocalGPUs: false)
         let entry = makeEntry(for: withoutGPUs)
-        return queue.offer(entry, now: now.seconds) == nil ? withoutGPUs : nil
+        guard queue.offer(entry, now: now.seconds) == nil else { return noPair }
+        let wait = waitReason(for: withoutGPUs, booked)
+        // Autoscaling plans the job with a local GPU, so it starts no machine that lacks one.
+        if case .machine = wait { return noPair }
+        return wait
     }
 
     /// Chooses a node for a server, and one of the same site for its client, without keeping either.

@@ -260,12 +260,10 @@ extension Scheduler {
     }
 
     mutating func waitReason(for record: JobRecord, _ booked: [SchedulingPass.BackfillBooking]) -> WaitReason {
-        if let withoutGPUs = blockedWithoutGPUs(record) { return waitReason(for: withoutGPUs, booked) }
         let full = fullSites(for: record)
-        var wait = waitReason(for: record, booked, outside: full.map(\.site))
-        // The nodes that the job may run on say nothing about those that could serve it.
+        let wait = waitReason(for: record, booked, outside: full.map(\.site))
         if record.awaitsAnyGPU, record.specification.resources.gpus > 0, wait.concernsNodes, !wait.expectsMachine {
-            wait = .anyGPU
+            return remoteGPUWaitReason(for: record, booked)
         }
         return full.isEmpty || !wait.concernsNodes ? wait : adding(full, to: wait, of: record)
     }
