@@ -1,4 +1,4 @@
-// `opencl_job SEED ROUNDS` steps random number generators on the first OpenCL device, and prints the sum of their values.
+// `opencl_job SEED ROUNDS` steps random number generators on the first OpenCL device, and prints their sum.
 // It prints `working` after the first round. With 0 rounds it never ends.
 #define CL_TARGET_OPENCL_VERSION 120
 #include <CL/cl.h>
