@@ -39,6 +39,7 @@ const sections = {
   },
   datasets: {label: "Data sets", group: "Work", all: from("datasets"), one: from("datasets", "dataset")},
   volumes: {label: "Volumes", group: "Work", all: from("volumes"), isOffered: maySubmit},
+  courses: {label: "Courses", group: "Work", all: from("courses"), one: from("courses", "course")},
   nodes: {label: "Nodes", group: "Cluster", all: from("nodes"), one: from("nodes", "node")},
   sites: {label: "Sites", group: "Cluster", all: from("sites"), one: from("sites", "site")},
   machines: {label: "Machines", group: "Cluster", all: from("machines")},

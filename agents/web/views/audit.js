@@ -27,7 +27,7 @@ export function audit({query: {user, object, kind, since, until, page}}) {
   /** @type {Wire.AuditSearchReply} */
   const {knownKinds = kind ? [kind] : [], retentionSeconds, warning} = found.data ?? {};
   /** @type {[string, string][]} */
-  const kinds = knownKinds.map((code) => [code, capitalized(words(code))]);
+  const kinds = knownKinds.map((code) => [code, code.includes(".") ? code : capitalized(words(code))]);
   const search = filters([
     {name: "user", label: "Person"},
     {name: "object", label: "Job, node or other words"},

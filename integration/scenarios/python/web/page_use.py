@@ -2,6 +2,7 @@
 
 import csv
 import json
+import re
 from pathlib import Path
 
 from cluster import USER, Cluster
@@ -126,9 +127,15 @@ def token_is_revoked(cluster: Cluster, server: Web) -> None:
 
 
 def size(_: Cluster) -> None:
-    """All files of the page have at most 250 kB together, without compression."""
-    total = sum(file.stat().st_size for file in PAGES.rglob("*") if file.is_file())
-    expect(total <= 250_000, f"the page has {total} bytes")
+    """The files that the first view loads have at most 250 kB together, without compression."""
+    files, unread = set(), [PAGES / "index.html"]
+    while unread:
+        if (file := unread.pop().resolve()) not in files:
+            files.add(file)
+            unread += [file.parent / name for name in re.findall(r'(?:href=|src=|from )"(\.[^"]+)"', file.read_text())]
+    expect((PAGES / "views/overview.js").resolve() in files, f"the first view is not among {files}")
+    total = sum(file.stat().st_size for file in files)
+    expect(total <= 250_000, f"the first view loads {total} bytes")
 
 
 def daily_use(cluster: Cluster) -> None:

@@ -32,6 +32,7 @@ VIEWS = {
     "workspaces": "No templates",
     "datasets": "No data sets",
     "volumes": "No volumes",
+    "courses": "No courses",
     "nodes": "south3",
     "nodes/north3": "Kernel",
     "nodes/north3?tab=features": "criu",
