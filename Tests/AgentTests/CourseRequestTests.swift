@@ -18,7 +18,8 @@ struct CourseRequestTests {
     private let bo = PlantedWork.user("bo")
 
     private static let file = WireCourseSetRequest.with {
-        $0.text = "{course: cloud, exercises: [{name: a, steps: [{action: job.submit, name: hello}, {action: cleanup}]}]}"
+        $0.text =
+            "{course: cloud, exercises: [{name: a, steps: [{action: job.submit, name: hello}, {action: cleanup}]}]}"
     }
 
     private func withCourse(_ body: (ClusterAgent) async throws -> Void) async throws {
@@ -37,22 +38,34 @@ struct CourseRequestTests {
         }
     }
 
-    private func progress(_ agent: ClusterAgent, of student: String = "", as peer: PeerIdentity) async throws -> [String] {
-        let reply = try await agent.ask(.courseProgress, .with { ($0.course, $0.student) = ("cloud", student) }, as: peer)
+    private func progress(
+        _ agent: ClusterAgent,
+        of student: String = "",
+        as peer: PeerIdentity
+    ) async throws -> [String] {
+        let reply = try await agent.ask(
+            .courseProgress,
+            .with { ($0.course, $0.student) = ("cloud", student) },
+            as: peer
+        )
         return reply.students.map { "\($0.name) \($0.percent)" } + reply.work.map { "\($0.student)/\($0.name)" }
     }
 
     @Test func `Teachers and auditors see all students, students themselves, and strangers nothing`() async throws {
         try await withCourse { agent in
             for peer in [tina, PlantedWork.user("eve", .read)] {
-                #expect(try await progress(agent, as: peer) == ["amy 50", "bo 0", "amy/hello"])
+                let shown = try await progress(agent, as: peer)
+                #expect(shown == ["amy 50", "bo 0", "amy/hello"])
             }
-            #expect(try await progress(agent, as: bo) == ["bo 0"])
-            #expect(try await progress(agent, as: PlantedWork.user("bo", .readOwn)) == ["bo 0"])
+            for peer in [bo, PlantedWork.user("bo", .readOwn)] {
+                let shown = try await progress(agent, as: peer)
+                #expect(shown == ["bo 0"])
+            }
             #expect(await failure { _ = try await progress(agent, of: "amy", as: bo) }?.code == .forbidden)
             let stranger = PlantedWork.user("eve")
             #expect(await failure { _ = try await progress(agent, as: stranger) }?.code == .notFound)
-            #expect(try await agent.ask(.courseList, .init(), as: stranger).courses.isEmpty)
+            let list = try await agent.ask(.courseList, .init(), as: stranger)
+            #expect(list.courses.isEmpty)
         }
     }
 
@@ -66,9 +79,11 @@ struct CourseRequestTests {
             let other = WireCourseStopRequest.with { ($0.course, $0.work) = ("cloud", "private") }
             #expect(await failure { _ = try await agent.ask(.courseStop, other, as: tina) }?.code == .notFound)
 
-            #expect(try await agent.ask(.courseStop, all, as: tina).stoppedCount == 1)
+            let reply = try await agent.ask(.courseStop, all, as: tina)
+            #expect(reply.stoppedCount == 1)
             #expect(await agent.replica.state.liveJobs.map(\.specification.name) == ["private"])
-            #expect(try await progress(agent, as: tina) == ["amy 100", "bo 0"])
+            let shown = try await progress(agent, as: tina)
+            #expect(shown == ["amy 100", "bo 0"])
         }
     }
 }

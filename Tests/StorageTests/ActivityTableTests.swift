@@ -44,7 +44,8 @@ struct ActivityTableTests {
         }.sorted()
     }
 
-    @Test func `Activities are counted by user, action and wanted name, without those of other accounts`() async throws {
+    @Test func `Activities are counted by user, action and wanted name, without those of other accounts`() async throws
+    {
         let own = ["ada job.submit  2", "ada job.submit hello 1", "ada secret.set  1"]
         #expect(try await tallies(query()) == own + ["bo job.submit hello 1"])
         #expect(try await tallies(query(Self.ada)) == own)

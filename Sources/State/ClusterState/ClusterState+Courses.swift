@@ -14,16 +14,16 @@ extension ClusterState {
 
     /// The work of some users in an account that has not ended, by user and then oldest first.
     ///
-    /// The tasks, instances and steps of listed work are left out. So are sleeping work spaces, which hold no
-    /// resources.
+    /// The tasks, instances, steps and GPU servers of listed work are left out. So are sleeping work spaces, which
+    /// hold no resources.
     package func runningWork(in name: AccountID, of users: Set<UserID>) -> [JobRecord] {
         var found: [JobRecord] = []
         var accounts: [JobID: AccountID?] = [:]
         // Other users may have very many waiting jobs, which this does not visit.
         for group in [JobGroup.active] + users.map({ JobGroup.waitingOwned(by: $0) }) {
             visit(group) { record in
-                guard users.contains(record.submitter), !record.role.isTemplate, account(of: record) == name,
-                    !isSleepingWorkspace(record)
+                guard users.contains(record.submitter), !record.role.isTemplate, !record.isGPUServer,
+                    account(of: record) == name, !isSleepingWorkspace(record)
                 else { return true }
                 if let whole = whole(of: record) {
                     // A workflow is looked at once, and not for each of its steps.

@@ -41,7 +41,8 @@ extension ShareTable {
             throw Refusal(.exhausted, "There are \(Self.courseLimit) courses. Remove one with `godwit course remove`.")
         }
         courses = (others + [course]).sorted { $0.account < $1.account }
-        return "Course '\(course.account)' is set: exercises \(course.exercises.count); lessons \(course.lessons.count)."
+        return
+            "Course '\(course.account)' is set: exercises \(course.exercises.count); lessons \(course.lessons.count)."
     }
 
     /// Deletes the exercises and lessons of an account, if it has any.

@@ -5,7 +5,8 @@ extension ClusterState {
     /// An action on a job, service, function or work space; nil until all nodes store activities.
     package func activity(_ action: Activity.Action?, on record: JobRecord) -> Activity? {
         guard let action, has(.activities) else { return nil }
-        return Activity(action, record.activityName, account: account(of: record)?.rawValue)
+        // Without an account, a workflow of several accounts would count in every course.
+        return Activity(action, record.activityName, account: (account(of: record) ?? record.shareAccount).rawValue)
     }
 
     /// The activity of a user's command whose audit entry is about this record.
@@ -20,7 +21,7 @@ extension ClusterState {
         guard !acceptance.activities.isEmpty else { return }
         defer { acceptance.activities = [] }
         for ended in acceptance.activities {
-            guard let record = job(ended.job), let owner = account(of: record),
+            guard let record = job(ended.job), !record.isGPUServer, let owner = account(of: record),
                 shares.account(owner)?.teachers != nil, var activity = activity(ended.action, on: record)
             else { continue }
             activity.since = ended.since

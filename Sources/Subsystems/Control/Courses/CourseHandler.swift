@@ -77,7 +77,9 @@ struct CourseHandler: Sendable {
     private static func warnings(about course: Course, in account: ShareAccount, _ state: ClusterState) -> [String] {
         var warnings: [String] = []
         if !state.access.isEnforced(.privacy) {
-            warnings.append("Students see each other's jobs until an administrator runs `godwit access enforce privacy`.")
+            warnings.append(
+                "Students see each other's jobs until an administrator runs `godwit access enforce privacy`."
+            )
         } else if account.sharesWork == true {
             warnings.append("Students see each other's jobs, because account '\(account.name)' shares its work.")
         }
@@ -92,7 +94,9 @@ struct CourseHandler: Sendable {
         let count = course.lessons.map { account.seatCount(of: $0) }.max() ?? 0
         let total = repeatElement(Amounts(seat.resources), count: count).reduce(Amounts.zero, +)
         if let limit = account.quota.limitExceeded(by: total) {
-            warnings.append("Account '\(account.name)' may have \(limit) at once, which is too little for \(count) seats.")
+            warnings.append(
+                "Account '\(account.name)' may have \(limit) at once, which is too little for \(count) seats."
+            )
         }
         return warnings
     }
@@ -120,7 +124,11 @@ struct CourseHandler: Sendable {
         return try await stopAll(work.filter { $0.state == .queued } + work.filter { $0.state != .queued }, state, call)
     }
 
-    private func stopAll(_ work: [JobRecord], _ state: ClusterState, _ call: RPCCall) async throws -> WireCourseStopReply {
+    private func stopAll(
+        _ work: [JobRecord],
+        _ state: ClusterState,
+        _ call: RPCCall
+    ) async throws -> WireCourseStopReply {
         var reply = WireCourseStopReply()
         var refused: [(record: JobRecord, refusal: Refusal)] = []
         for first in stride(from: 0, to: work.count, by: Self.batchSize) {

@@ -61,7 +61,9 @@ struct CourseReportHandler: Sendable {
         reply.work = work.prefix(Self.workLimit).map { WireCourseWork($0, in: state) }
         reply.warnings = try await warnings(from: period.lowerBound, state)
         if work.count > Self.workLimit {
-            reply.warnings.append("Of the work that is left running, only \(Self.workLimit) of \(work.count) are listed.")
+            reply.warnings.append(
+                "Of the work that is left running, only \(Self.workLimit) of \(work.count) are listed."
+            )
         }
         return reply
     }
@@ -75,7 +77,11 @@ struct CourseReportHandler: Sendable {
             Timestamp(bound: request.untilUnixSeconds, "until")
         )
         let query = ActivityQuery(account: access.account.name, user: user, period: period)
-        let ended = try await replica.recordStore().entries(with: .workspaceSession, of: query, limit: Self.seatLimit + 1)
+        let ended = try await replica.recordStore().entries(
+            with: .workspaceSession,
+            of: query,
+            limit: Self.seatLimit + 1
+        )
         let awake = access.runningWork(of: user, in: state).filter(\.specification.isWorkspace)
 
         var reply = WireCourseSeatsReply()
