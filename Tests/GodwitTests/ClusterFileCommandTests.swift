@@ -44,7 +44,8 @@ struct ClusterFileCommandTests {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         try File.replace(folder + "/lab.yaml", with: Array(yaml.utf8))
         try File.replace(folder + "/godwit_0.6.0_amd64.deb", with: [])
-        try File.replace(folder + "/aws-credentials", with: [], mode: 0o600)
+        let credentials = "[default]\naws_access_key_id = test\naws_secret_access_key = test\n"
+        try File.replace(folder + "/aws-credentials", with: Array(credentials.utf8), mode: 0o600)
         return await execute(["cluster"] + words + [folder + "/lab.yaml"], variables: ["HOME": folder])
     }
 

@@ -1,6 +1,7 @@
 import JobFile
 import AgentConfiguration
 import ArgumentParser
+import ClusterFile
 import JobModel
 import Foundation
 import Testing
@@ -155,9 +156,10 @@ struct RemedyTests {
         "environment.yml", "pyproject.toml", "requirements.txt", "onFailure",
     ]
 
-    /// Whether the agent's configuration or a job document has the key.
+    /// Whether the agent's configuration, a cluster file or a job document has the key.
     private static func isKey(_ path: String) -> Bool {
         if ConfigurationField.all.contains(where: { $0.path == path }) { return true }
+        if ClusterFile.keys.contains(where: { $0.hasSuffix(".\(path)") }) { return true }
         return jobKeys.contains { [$0, JobKey.compatibleName(of: $0)].contains(path) || $0.hasPrefix(path + ".") }
     }
 

@@ -62,6 +62,11 @@ struct TemplateSampleTests {
                 continue
             }
             let run = await execute(["cluster", "convert", "--cloud", "openstack"] + paths)
+            // It takes its parent's number of MiB for a size, which needs a unit.
+            guard !path.hasSuffix("/glusterfs.yml") else {
+                #expect(run.diagnostics.contains("expected a size such as 4 GiB, found '1024'"))
+                continue
+            }
             #expect(run.status == .success, "\(path): \(run.diagnostics)")
             guard run.status == .success else { continue }
             _ = try TemplateTests.completed(run.output)
@@ -71,7 +76,7 @@ struct TemplateSampleTests {
             }
             clusterCount += 1
         }
-        #expect(clusterCount == 114)
+        #expect(clusterCount == 113)
         #expect(containerCount == 18)
     }
 

@@ -48,8 +48,9 @@ extension ClusterState {
     private func obstacle(toGatewayOf settings: ClassSettings) -> String? {
         let names = (0..<settings.maximum).map(settings.machineName)
         guard names.contains(where: { machines[$0]?.manualOverride != .stopped }) else {
-            let remedy = names.isEmpty ? "set \(settings.name) --maximum 1" : "resume \(settings.name)"
-            return "no gateway of site \(settings.site) may run. Run `godwit scale \(remedy)`"
+            let name = settings.name
+            let remedy = names.isEmpty ? "`godwit scale set \(name) --maximum 1`" : "`godwit scale resume \(name)`"
+            return "no gateway of site \(settings.site) may run. Run \(remedy)"
         }
         return blocker(to: settings).map { _ in "its gateway class \(settings.name) starts none either" }
     }
