@@ -19,7 +19,8 @@ def agree(cluster: Cluster, *sites: str) -> None:
 
 def start(cluster: Cluster, name: str) -> str:
     """Starts a job of 0.1 vCPUs, and returns its site."""
-    submit(cluster, name, IDLE, None)
+    # Without a limit, it would be expected to end as soon as the account's earlier jobs did.
+    submit(cluster, name, IDLE, None, timeLimit="1h")
     return await_state(cluster, name, "running")["node"].rstrip("0123456789")
 
 
