@@ -44,6 +44,12 @@ struct GatewayClassTests {
         #expect(cloud.count("Start door-1") == 1)
     }
 
+    @Test mutating func aJobThatNeedsAnAddressStartsASiteWithoutNodes() {
+        cloud.bench.apply(.network(.setNetwork(NetworkSettings(), by: Bench.user, time: cloud.time)))
+        cloud.submit { $0.network = .init() }
+        cloud.run(10, "a-1 booting, door-1 booting")
+    }
+
     @Test mutating func aGatewayThatIsStoppedByHandWaitsForItsWorkers() throws {
         cloud.submit(runs: 300)
         cloud.run(100, "a-1 on, door-1 on")

@@ -58,9 +58,13 @@ package struct NetworkTable: Sendable, Codable, Equatable {
 
     /// The network that a node offers to containers; nil unless the node is ready.
     package func offer(of node: NodeID) -> NodeNetwork? {
-        guard let report = attachment(of: node)?.report, report.isReady, let site = site(report.site) else {
-            return nil
-        }
+        guard let report = attachment(of: node)?.report, report.isReady else { return nil }
+        return offer(at: report.site)
+    }
+
+    /// The network that a site's nodes offer, or that its first node would; nil if it can have no subnet.
+    package func offer(at name: SiteID) -> NodeNetwork? {
+        guard let site = site(name) ?? (try? record(of: name, subnet: nil)) else { return nil }
         var offer = NodeNetwork(subnet: site.subnet, range: site.containerRange)
         offer.isRouted = true
         return offer

@@ -129,11 +129,21 @@ struct MachineInventory {
         return problems.isEmpty && now - joined < Self.networkTimeout
     }
 
+    /// The network that a new machine will offer: that of its site's nodes, or else the one that the site will get.
+    private func expectedNetwork(of settings: ClassSettings) -> NodeNetwork? {
+        let nodes = state.nodes(in: settings.site).filter { $0.state == .active }
+        if let network = nodes.lazy.compactMap(\.network).first { return network }
+        // Pilots and users' own machines may lack root, which the network needs.
+        guard settings.timeLimit == nil, settings.owner == nil else { return nil }
+        let isNew = nodes.allSatisfy { node in
+            state.machines[node.node].map { $0.power != .on || awaitsNetwork(node, since: $0.since) } ?? false
+        }
+        return isNew ? state.network.offer(at: settings.site) : nil
+    }
+
     /// A hypothetical state in which every machine that could be started has joined as a node.
     func stateWithAllMachines() -> ClusterState {
-        let networks = classes.map { settings in
-            state.nodes.first { $0.state == .active && $0.site == settings.site && $0.network != nil }?.network
-        }
+        let networks = classes.map(expectedNetwork)
         let templates = classes.indices.map(lastNode)
         let hypothetical = records.indices.filter(isHypothetical).map { number in
             let classIndex = fleet.machines[number].classIndex
