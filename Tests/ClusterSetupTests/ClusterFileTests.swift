@@ -121,4 +121,14 @@ struct ClusterFileTests {
         #expect(costs.items.map(\.month) == [365...365, 0...0, 0...14_600, 0...730, 1460...1460])
         #expect(costs.hour == 2.5...60.5)
     }
+
+    @Test(arguments: [("spare: 3", 3), ("spareCpus: 9", 3), ("spare: 1, minimum: 2", 2), ("spare: 20", 10)])
+    func `Spare machines count in the cost of an idle cluster`(keys: String, count: Int) throws {
+        let entry = "{name: c, cpus: 4, memory: 1GiB, price: 2, maximum: 10, \(keys)}"
+        let file = try ClusterFile(
+            yaml: "cluster: lab\nsites: [{name: a, \(Self.cloud), nodes: [n], classes: [\(entry)]}]"
+        )
+        #expect(CostEstimate(file).hour == Double(2 * count)...20)
+        #expect(CostEstimate(file).month == Double(1460 * count)...14_600)
+    }
 }

@@ -95,6 +95,8 @@ private struct InMemoryCloud: SiteCloud {
         return CloudMachine(name: name, host: isOn ? host : nil, publicAddress: "192.0.2.7")
     }
 
+    func checkOptions() {}
+
     func inventory() throws(SetupFailure) -> CloudInventory {
         try world.call { state in
             CloudInventory(

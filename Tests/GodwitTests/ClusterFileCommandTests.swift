@@ -49,6 +49,10 @@ struct ClusterFileCommandTests {
         return await execute(["cluster"] + words + [folder + "/lab.yaml"], variables: ["HOME": folder])
     }
 
+    private func example() throws -> String {
+        try String(contentsOfFile: "\(repository)/agents/docs/operating/cluster-example.yaml", encoding: .utf8)
+    }
+
     @Test func `Every planned command is one that godwit accepts`() throws {
         let file = try ClusterFile(YAMLDocument.read(Array(Self.everything.utf8)), folder: "/lab")
         let planner = SetupPlanner(file: file, found: Findings())
@@ -61,11 +65,7 @@ struct ClusterFileCommandTests {
     }
 
     @Test func `The manual's example is planned with its cost`() async throws {
-        let example = try String(
-            contentsOfFile: "\(repository)/agents/docs/operating/cluster-example.yaml",
-            encoding: .utf8
-        )
-        let run = try await run(["plan", "--offline"], on: example)
+        let run = try await run(["plan", "--offline"], on: example())
         #expect(run.diagnostics == "")
         #expect(run.output.contains("Cost: 0.03 to 16.23 EUR per hour, 21.90 to 1521.90 EUR per month"))
         try expectGolden(run.output, "cluster-plan.txt")
@@ -81,6 +81,20 @@ struct ClusterFileCommandTests {
         let run = try await run(["create"], on: "cluster: lab\nsites: [{name: a, nodes: [n1.invalid]}]\nacounts: []\n")
         #expect(run.status == .failure)
         #expect(run.diagnostics.contains("lab.yaml:3:1: acounts: unknown key 'acounts'; did you mean 'accounts'?"))
+    }
+
+    @Test(
+        arguments: [
+            ("type: t3.small", "instance_type: t3.small", "the options of node door: unknown option 'instance_type'"),
+            ("type: c7i.4xlarge", "type: c7i.4xlarge, disk: 50", "the options of class large: the option 'disk' is"),
+            ("allow: [192.0.2.0/24]", "allow:", "allow: needs a network"),
+            ("kind: ec2", "kind: azure", "program: /usr/share/godwit/providers/azure"),
+        ]
+    )
+    func `A mistake about a cloud is found without asking it`(old: String, new: String, message: String) async throws {
+        let run = try await run(["plan", "--offline"], on: example().replacing(old, with: new))
+        #expect(run.status == .failure)
+        #expect(run.diagnostics.contains(message), "\(run.diagnostics)")
     }
 
     @Test func `A missing file is found before any machine is contacted`() async throws {

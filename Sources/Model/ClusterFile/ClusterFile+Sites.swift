@@ -60,6 +60,8 @@ extension ClusterFile {
         package var labels: [String: String] = [:]
         /// The number of machines that always run.
         package var minimum = 0
+        /// The number of machines that run without jobs, for the minimum or as spare capacity.
+        package var idleCount = 0
         /// The most machines at once, which is at least the minimum.
         package var maximum = 0
         /// The price of one machine for an hour.

@@ -1,6 +1,8 @@
 import ClusterModel
 
 extension ClusterFileReader {
+    private static let emptyAllow = "needs a network that includes your own address"
+
     mutating func sites(_ root: DocumentMapping) -> [ClusterFile.Site] {
         let settings = settings(in: root)
         let entries = entries("sites", in: root)
@@ -37,6 +39,12 @@ extension ClusterFileReader {
     ) -> ClusterFile.Site {
         var site = ClusterFile.Site(name: SiteID(rawValue: ownName(of: "site", in: keys) ?? ""))
         site.cloud = mapping("cloud", in: keys).map { cloud($0, index: index) }
+        // Other keys count as missing when they are empty, but the default of this one admits everybody.
+        if case .mapping(let pairs)? = keys["cloud"]?.content,
+            let (key, _) = pairs.first(where: { $0.key.text == "allow" && $0.value.isNull })
+        {
+            values.report(key.position, keys.path("cloud.allow"), Self.emptyAllow)
+        }
         let nodeEntries = entries("nodes", in: keys)
         let nodes = nodeEntries.compactMap { node($0, at: site, settings: settings) }
         site.nodes = nodes.map(\.node)
@@ -73,7 +81,7 @@ extension ClusterFileReader {
         )
         if keys["allow"] != nil {
             let entries = entries("allow", in: keys)
-            if entries.isEmpty { report("allow", in: keys, "needs a network that includes your own address") }
+            if entries.isEmpty { report("allow", in: keys, Self.emptyAllow) }
             cloud.allowed = entries.compactMap { entry in
                 value(entry, "an IPv4 network such as 192.0.2.0/24") {
                     IPPrefix($0).flatMap { $0.address.isIPv6 ? nil : $0.network.description }
@@ -179,11 +187,14 @@ extension ClusterFileReader {
         }
         result.minimum = Int(number("minimum") ?? 0)
         result.maximum = Int(number("maximum") ?? 0)
+        let forSpareCPUs = ((number("spare-cpus") ?? 0) / (number("cpus") ?? 1)).rounded(.up)
+        result.idleCount = min(result.maximum, max(result.minimum, Int(max(number("spare") ?? 0, forSpareCPUs))))
         result.price = number("price")
         result.dayBudget = number("day-budget")
         result.monthBudget = number("month-budget")
-        // What a class costs must follow from the file alone, so these two do not keep an earlier value.
-        result.arguments = arguments + ["minimum", "spare"].filter { number($0) == nil }.map { "--\($0)=0" }
+        // What a class costs must follow from the file alone, so these do not keep an earlier value.
+        let unset = ["minimum", "spare", "spare-cpus"].filter { number($0) == nil }
+        result.arguments = arguments + unset.map { "--\($0)=0" }
         if result.maximum > 1000 { report("maximum", in: keys, "a class has at most 1000 machines") }
         if number("maximum") != nil, result.minimum > result.maximum {
             report("minimum", in: keys, "is above the maximum, \(result.maximum)")

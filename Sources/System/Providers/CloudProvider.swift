@@ -5,6 +5,9 @@ package import ClusterModel
 /// Every resource gets its owner and name in the request that creates it, so it is found again without any record.
 /// Calls are idempotent and do not wait; one that comes too early fails as `uncertain`, and is repeated.
 package protocol CloudProvider: Provider {
+    /// Throws if no machine can have these options; it does not contact the cloud.
+    func check(options: [String: String]) throws(ProviderError)
+
     /// Makes the missing parts of a network, and opens exactly its ports.
     ///
     /// - Returns: the class options that put a machine into the network.
@@ -40,6 +43,11 @@ package protocol CloudProvider: Provider {
     ///
     /// It succeeds without effect if the resource is missing or has another owner.
     func remove(_ resource: CloudResource, of owner: String) async throws(ProviderError)
+}
+
+extension CloudProvider {
+    /// Accepts everything by default, because a program's options are known only to it.
+    package func check(options: [String: String]) throws(ProviderError) {}
 }
 
 /// A private network with its firewall.

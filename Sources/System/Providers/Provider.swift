@@ -81,6 +81,9 @@ package struct MachineIdentity: Sendable, Hashable {
     /// It is empty in the listings of a provider that stores no tokens. Such a machine is never treated as an orphan.
     package var token: String
 
+    /// Stands for any machine in a request that is only checked.
+    static let example = MachineIdentity(clusterID: "cluster", name: "machine", token: "")
+
     package init(clusterID: String, name: String, token: String) {
         self.clusterID = clusterID
         self.name = name
@@ -90,7 +93,7 @@ package struct MachineIdentity: Sendable, Hashable {
 
 /// The parameters for launching a machine.
 package struct LaunchParameters: Sendable, Equatable {
-    /// The name of the machine class.
+    /// The name of the machine class; if it is empty, errors name none.
     package var className: String
     /// The provider-specific options of the machine class.
     package var options: [String: String]

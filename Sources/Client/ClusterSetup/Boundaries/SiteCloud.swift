@@ -6,6 +6,9 @@ package import ClusterModel
 /// Resources are found by their tags, so there is no state file. Every call can be repeated, also after it was cut off,
 /// and returns when its work is done or a time limit has passed.
 package protocol SiteCloud: Sendable {
+    /// Throws if the options of a node or class are wrong, as far as that is known without contacting the cloud.
+    func checkOptions() throws(SetupFailure)
+
     /// Lists what exists, and changes nothing.
     func inventory() async throws(SetupFailure) -> CloudInventory
 

@@ -98,6 +98,18 @@ package final class ManagedSite: SiteCloud {
         owner = "\(file.name.rawValue.prefix(30))-\(Self.digits(of: file.name.rawValue, count: 8))"
     }
 
+    package func checkOptions() throws(SetupFailure) {
+        let all =
+            site.nodes.map { ("node \($0.name)", $0.options) } + site.classes.map { ("class \($0.name)", $0.options) }
+        var failures: [SetupFailure] = []
+        for (subject, options) in all {
+            do { try provider.check(options: options) } catch {
+                failures.append(SetupFailure("the options of \(subject): \(error)"))
+            }
+        }
+        try SetupFailure.throwIfAny(failures)
+    }
+
     package func inventory() async throws(SetupFailure) -> CloudInventory {
         let resources = try await ownResources()
         var inventory = CloudInventory()

@@ -8,6 +8,7 @@ struct ProviderSettings: Sendable {
     private static let fileKeys = ["credentials", "caFile"]
     private static let programKeys = ["program", "start", "stop", "list", "cloud"]
     private static let packagedFolder = "/usr/share/godwit/providers/"
+    private static let packagedPrograms = ["azure", "gcp", "opennebula"]
 
     /// With absolute paths.
     private let document: DocumentNode
@@ -28,6 +29,10 @@ struct ProviderSettings: Sendable {
 
     /// The provider on this computer, with its state in `folder`.
     func provider(folder: String) throws(DocumentProblems) -> any CloudProvider {
+        if let kind = text("kind"), Self.packagedPrograms.contains(kind) {
+            let remedy = "write kind: exec and program: \(Self.packagedFolder)\(kind); see operating/other-clouds.md"
+            throw DocumentProblems([problem("kind", remedy)])
+        }
         let provider: any Provider
         do {
             provider = try ProviderKind.provider(from: document, folder: folder, environment: environment)
@@ -94,7 +99,7 @@ struct ProviderSettings: Sendable {
     var installScript: String? {
         let lines = Set(Self.programKeys.compactMap(text)).sorted().map { program in
             let name = String(program.trimmingPrefix(Self.packagedFolder))
-            if ["azure", "gcp", "opennebula"].contains(name) { return "\(Self.packagedFolder)install-sdk \(name)" }
+            if Self.packagedPrograms.contains(name) { return "\(Self.packagedFolder)install-sdk \(name)" }
             let word = "'" + program.replacing("'", with: #"'\''"#) + "'"
             return "[ -x \(word) ] || { echo \(word) 'is missing; install it on this node too' >&2; exit 1; }"
         }

@@ -36,16 +36,17 @@ package struct CostEstimate: Sendable, Equatable {
         }
         let classes = file.classes.map { entry in
             let one = (entry.price ?? 0) * Self.hoursPerMonth
-            let least = one * Double(entry.minimum)
             let budgets = [entry.monthBudget, entry.dayBudget.map { $0 * Self.hoursPerMonth / 24 }].compactMap(\.self)
             // The minimum runs whatever the budget.
-            let most = max(least, budgets.reduce(one * Double(entry.maximum), min))
+            func cost(of count: Int) -> Double {
+                max(one * Double(entry.minimum), budgets.reduce(one * Double(count), min))
+            }
             return Item(
                 name: entry.name,
                 site: entry.site.rawValue,
-                machines: entry.minimum...entry.maximum,
+                machines: entry.idleCount...entry.maximum,
                 price: entry.price,
-                month: least...most
+                month: cost(of: entry.idleCount)...cost(of: entry.maximum)
             )
         }
         items = nodes + classes

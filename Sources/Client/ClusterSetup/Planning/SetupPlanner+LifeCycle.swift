@@ -123,6 +123,12 @@ extension SetupPlanner {
                 + existing.filter { !late.contains($0) }.map(remove)
         )
         plan.then(existing.filter(late.contains).map(remove))
+        for site in cloudSites where found.inventories[site.name] == CloudInventory() {
+            plan.notes.append(
+                "The cloud of site \(site.name) has nothing of this cluster. If you have changed its region or "
+                    + "account in the file, change that back and repeat the command, or its machines go on costing money."
+            )
+        }
         if !foreign.isEmpty {
             let names = listed(foreign.map(\.name))
             plan.notes.append(

@@ -36,8 +36,8 @@ struct SetupPlanner {
     /// Starts each site's first machine before the others, which are reached through it.
     func starts() -> SetupPlan {
         func start(_ node: ClusterFile.Node) -> SetupStep {
-            let machine = found.machine(of: node)
-            let verb = machine == nil ? "create" : machine?.host == nil ? "wake" : "check"
+            let isOn = found.inventories[node.site]?.running.contains(node.name.rawValue) == true
+            let verb = found.machine(of: node) == nil ? "create" : isOn ? "check" : "wake"
             return SetupStep(.startMachine(node), "\(verb) the machine \(node.name) at \(node.site)")
         }
         var plan = SetupPlan()

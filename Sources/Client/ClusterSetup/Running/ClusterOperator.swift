@@ -54,6 +54,7 @@ package struct ClusterOperator: Sendable {
 
     /// What ``create()`` would do; whatever cannot be asked counts as absent, with a note.
     package mutating func plan(isOffline: Bool) async throws(SetupFailure) -> SetupPlan {
+        try checkOptions()
         var notes: [String] = []
         if !isOffline {
             await look(at: file.nodes)
@@ -67,6 +68,7 @@ package struct ClusterOperator: Sendable {
 
     /// Brings the cluster to what its file says, and lets it run.
     package mutating func create() async throws(SetupFailure) {
+        try checkOptions()
         await look(at: file.nodes.filter { $0.ssh != nil })
         try SetupFailure.throwIfAny(silences)
         // A mistake about an existing machine is found before anything costs money.
@@ -80,6 +82,7 @@ package struct ClusterOperator: Sendable {
 
     /// Installs the file's package, node by node.
     package mutating func upgrade() async throws(SetupFailure) {
+        try checkOptions()
         await look(at: file.nodes)
         try SetupFailure.throwIfAny(silences)
         let asleep = file.nodes.filter { found.machine(of: $0) != nil && found.host(of: $0) == nil }
@@ -169,6 +172,10 @@ package struct ClusterOperator: Sendable {
     }
 
     // MARK: Looking
+
+    private func checkOptions() throws(SetupFailure) {
+        for site in file.sites { try dependencies.clouds[site.name]?.checkOptions() }
+    }
 
     private var silentClouds: [SetupFailure] {
         file.sites.compactMap { site in found.silentClouds[site.name].map { SetupFailure("site \(site.name): \($0)") } }

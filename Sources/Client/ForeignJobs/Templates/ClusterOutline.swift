@@ -99,7 +99,7 @@ struct ClusterOutline {
                 field.remark(nil, "it is left out, because the provider cannot use this name")
                 group.image = nil
             } else {
-                group.image?.remark(nil, "it must be \(Self.imageHint)")
+                group.image?.remark(.software, "replace it, unless it is \(Self.imageHint)")
             }
             let kind = own?.cloud ?? usualCloud
             let place = (own ?? fallback)?.place ?? ""
@@ -191,7 +191,9 @@ struct ClusterOutline {
         let unlimited = Outline.blank(hint: "the most machines at once; the template sets no limit", example: "1000")
         pairs.append(("minimum", .count(group.isElastic ? group.minimum : group.count, at: place)))
         pairs.append(("maximum", maximum.map { .count($0, at: place) } ?? unlimited))
-        if group.isElastic, group.count > group.minimum {
+        if let maximum, maximum < group.count {
+            draft.remark(group.line, group.name, .nodes, "its count is \(group.count), but its maximum is \(maximum)")
+        } else if group.isElastic, group.count > group.minimum {
             draft.remark(group.line, group.name, nil, "machines above the minimum start only when jobs need them")
         }
         if group.spare > 0 { pairs.append(("spare", .count(group.spare, at: place))) }

@@ -195,7 +195,8 @@ struct ClusterDestroy: GodwitCommand {
         try await source.operate(in: context) { file, cluster in
             let name = file.name.rawValue
             let losses = try await cluster.losses()
-            for line in losses { context.diagnostics.write(oneLine(line) + "\n") }
+            if !losses.isEmpty { context.diagnostics.write("Destroying the cluster \(name) would mean:\n") }
+            for line in losses { context.diagnostics.write("  \(oneLine(line))\n") }
             if !yes, !losses.isEmpty {
                 guard let answer = context.prompt("This cannot be undone. Type \(name) to destroy the cluster: ") else {
                     throw CommandFailure(.usage, "there is no terminal to ask on; add --yes to destroy the cluster")
@@ -210,7 +211,9 @@ struct ClusterDestroy: GodwitCommand {
                     context.warn("the context \(name) stays; 'godwit context remove \(name)' deletes it")
                 }
             }
-            try context.output.send("cluster \(name) is destroyed\n")
+            try context.output.send(
+                losses.isEmpty ? "no node or resource of cluster \(name) was found\n" : "cluster \(name) is destroyed\n"
+            )
         }
     }
 }

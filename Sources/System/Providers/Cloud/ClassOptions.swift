@@ -54,6 +54,6 @@ struct ClassOptions {
     }
 
     func configurationError(_ message: String) -> ProviderError {
-        ProviderError(.refused, "class \(launch.className): \(message)")
+        ProviderError(.refused, launch.className.isEmpty ? message : "class \(launch.className): \(message)")
     }
 }

@@ -12,6 +12,10 @@ extension EC2Provider: CloudProvider {
         var source: String
     }
 
+    package func check(options: [String: String]) throws(ProviderError) {
+        _ = try RunInstancesRequest(.example, LaunchParameters(className: "", options: options), noticeAddress: "")
+    }
+
     package func createNetwork(
         _ network: CloudNetwork,
         options: [String: String]

@@ -12,6 +12,10 @@ extension OpenStackProvider: CloudProvider {
         var source: String
     }
 
+    package func check(options: [String: String]) throws(ProviderError) {
+        _ = try CreateServerRequest(.example, LaunchParameters(className: "", options: options))
+    }
+
     package func createNetwork(
         _ network: CloudNetwork,
         options: [String: String]
