@@ -59,6 +59,30 @@ struct AgreementTests {
         #expect(bench.state.job(Bench.id(2))?.waitReason?.names["fullSites"] == "south")
     }
 
+    @Test(arguments: [(60.0, false), (10_000, true)])
+    mutating func `A deadline that is expected to pass in the wait for a limit is refused`(
+        frame: Double,
+        isAdmitted: Bool
+    ) {
+        agree(SiteAgreement(site: Self.south, vcpus: 4))
+        // Its run time is guessed, as an hour.
+        submit(1...1, cpus: 4)
+        bench.plan()
+        let now = Bench.at(2)
+        var due = JobSpecification(name: "due", kind: .batch, image: .rootFolder(path: "/r"))
+        due.resources.cpus = 1
+        due.scheduling.account = Self.account
+        due.objective = .cpuTime(amount: .seconds(1), frame: .seconds(frame))
+        var scheduler = Scheduler()
+        scheduler.sync(to: bench.state, now: now)
+        var forecast = SubmissionForecast(
+            AdmissionSummary(verdict: .feasible, reason: "", deadline: now + .seconds(frame)),
+            scheduler.dryRun(of: due, by: Bench.user, limit: 10)
+        )
+        forecast.reviseVerdict(for: due, by: Bench.user, in: bench.state, suspects: [], now: now)
+        #expect(forecast.admission.verdict.isAdmitted == isAdmitted, "\(forecast.admission.reason)")
+    }
+
     @Test mutating func `An unconstrained job follows its own account, or else the default one`() {
         var fallback = ShareAccount(name: ShareAccount.defaultName)
         fallback.sites = [SiteAgreement(site: Self.south)]

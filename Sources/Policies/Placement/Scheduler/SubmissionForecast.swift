@@ -212,6 +212,14 @@ package struct SubmissionForecast: Sendable {
             reasonSuffix = " Another admitted deadline waits for that node; try again when that job runs."
             return
         }
+        // Nothing shortens the wait for a quota, so even a rough estimate decides.
+        if admission.verdict.isAdmitted, reason.reason.code == .quotaReached, dryRun.end == nil,
+            let deadline = admission.deadline, dryRun.estimate?.start ?? .infinity > deadline.seconds
+        {
+            admission.verdict = .infeasible
+            reasonSuffix = " It is not expected to start before its deadline."
+            return
+        }
         guard !isLate, let deadline = admission.deadline, let end = dryRun.end else { return }
         // Do not predict a late end if preemption could still shorten the wait.
         if end <= deadline || dryRun.isHardBlocked { admission.predictedEnd = end }
