@@ -37,6 +37,8 @@ final class InMemoryWorld: Sendable {
         var jobs: [WireJobSummary] = []
         /// The IDs of the jobs for which a checkpoint fails.
         var unsavable: Set<String> = []
+        /// The jobs that no reservation stops, by ID.
+        var stuck: Set<String> = []
         /// The `checkpoint.recovery` of jobs, by ID.
         var recoveries: [String: String] = [:]
         /// The calls that change something, in order.
@@ -301,7 +303,7 @@ extension InMemoryWorld.State {
         case "job checkpoint": if unsavable.contains(arguments[2]) { throw SetupFailure("CRIU cannot dump it") }
         case "queue reserve":
             answers.shares.reservations = [.with { $0.name = arguments[2] }]
-            jobs.removeAll { [recoveries] in recoveries[$0.id] != "fail" }
+            jobs.removeAll { [stuck] in !stuck.contains($0.id) }
         case "queue unreserve": answers.shares.reservations = []
         case "scale set" where !answers.scaling.classes.contains { $0.name == arguments[2] }:
             answers.scaling.classes.append(.with { $0.name = arguments[2] })

@@ -221,12 +221,19 @@ struct OperationTests {
         addJob("once", recovery: recovery)
         let message = await failure { try await $0.suspend(isForced: false) }
         #expect(message.contains("ada/once: has `checkpoint.recovery: \(recovery)`"))
+        #expect(message.contains("add --force") == (recovery == "restart"))
+        if recovery == "fail" { #expect(await failure { try await $0.suspend(isForced: true) } == message) }
         #expect(world.log == [])
+    }
+
+    @Test func `A cluster that does not exist is not suspended`() async {
+        #expect(await failure { try await $0.suspend(isForced: false) }.contains("does not exist"))
     }
 
     @Test(arguments: [false, true]) func `No machine stops under a job that keeps running`(isGang: Bool) async throws {
         try await create()
-        addJob("stubborn", recovery: "fail") { job in
+        world.state.withLock { $0.stuck = ["stubborn"] }
+        addJob("stubborn") { job in
             guard isGang else { return }
             job.node = ""
             job.memberNodes = ["n2", "n3"]

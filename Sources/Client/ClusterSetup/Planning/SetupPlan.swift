@@ -40,7 +40,7 @@ package struct SetupStep: Sendable, Equatable {
         case setClass(ClusterFile.MachineClass)
         case serveWeb(ClusterFile.Web)
         case sleepWorkspaces(isForced: Bool)
-        case tryCheckpoints
+        case tryCheckpoints(isForced: Bool)
         case vacateNodes
         case stopAutoscaled
         case stopAgent(NodeID)

@@ -3,6 +3,8 @@ import ClusterModel
 import ControlMessages
 
 extension SetupPlanner {
+    private static let absence = SetupFailure("the cluster does not exist; 'godwit cluster create FILE' makes it")
+
     /// Installs the file's package on one node after another, and on the leader last.
     func upgrade() throws(SetupFailure) -> SetupPlan {
         guard file.package != nil else { throw SetupFailure("the file names no package; add package: FILE") }
@@ -40,6 +42,9 @@ extension SetupPlanner {
     /// Frees all nodes of their jobs, and then stops them, the first node last.
     func suspension(isForced: Bool) throws(SetupFailure) -> SetupPlan {
         try requireOurMachines()
+        guard file.nodes.contains(where: { found.identity(of: $0) != nil || found.machine(of: $0) != nil }) else {
+            throw Self.absence
+        }
         let running = file.nodes.filter { found.facts[$0.name]?.isAgentRunning == true }
         let first = file.firstNode
         var plan = SetupPlan()
@@ -52,7 +57,7 @@ extension SetupPlanner {
             }
         } else {
             if !found.cluster.isSuspended {
-                if !isForced { plan.then(.tryCheckpoints, "check that the running jobs can be checkpointed") }
+                plan.then(.tryCheckpoints(isForced: isForced), "check that the running jobs can be stopped")
                 plan.then(.sleepWorkspaces(isForced: isForced), "put the work spaces to sleep")
             }
             plan.then(.vacateNodes, "stop the jobs with checkpoints")
@@ -84,9 +89,7 @@ extension SetupPlanner {
     /// Starts all agents, and waits for them, since each may hold the newest checkpoint of a job.
     func restart() throws(SetupFailure) -> SetupPlan {
         try requireOurMachines()
-        guard found.identity(of: file.firstNode) != nil else {
-            throw SetupFailure("the cluster does not exist; 'godwit cluster create FILE' makes it")
-        }
+        guard found.identity(of: file.firstNode) != nil else { throw Self.absence }
         let members = file.nodes.filter { found.identity(of: $0) != nil }
         var plan = SetupPlan()
         plan.then(members.map { SetupStep(.configure($0), "run the agent of \($0.name)") })
@@ -151,7 +154,7 @@ extension SetupPlanner {
             let mayHaveData = file.nodes.contains { found.identity(of: $0) != nil && !mustStay($0) } || !lines.isEmpty
             let warning =
                 "lost: all jobs, checkpoints, data sets, secrets, and volumes in clouds; the cluster does not "
-            return lines + (mayHaveData ? [warning + "answer, so they cannot be listed"] : [])
+            return lines + (mayHaveData ? [warning + "answer or is suspended, so they cannot be listed"] : [])
         }
         let jobs = status.jobsRunning + status.jobsQueued + status.jobsSuspended
         lines.append("lost: the certificate authority, the secrets, the audit log, and all logs and checkpoints")

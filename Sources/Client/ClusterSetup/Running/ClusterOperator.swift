@@ -60,6 +60,13 @@ package struct ClusterOperator: Sendable {
             await look(at: file.nodes)
             notes = silences.map { "Taken as empty, because it could not be asked: \($0)" }
             if let failure = await askClusterIfItRuns() { notes.append("The cluster does not answer: \(failure)") }
+            if found.identity(of: file.firstNode) != nil || found.machine(of: file.firstNode) != nil,
+                found.facts[file.firstNode.name]?.isAgentRunning != true
+            {
+                notes.append(
+                    "The cluster is suspended or down, so its settings are taken as absent; 'create' resumes it."
+                )
+            }
         }
         var plan = try planner.machines() + planner.nodes() + planner.settings()
         plan.notes = notes + plan.notes
@@ -96,6 +103,10 @@ package struct ClusterOperator: Sendable {
             found.cluster.members = (try? await runner.api().members()) ?? []
         }
         try await run(planner.upgrade())
+        // With its agents stopped, the cluster could not tell that before.
+        if (try? await runner.api().answers())?.isSuspended == true {
+            dependencies.report(.note("The agents run, but no job does until you run 'godwit cluster resume FILE'."))
+        }
     }
 
     /// Stops all jobs with checkpoints, and then all nodes.

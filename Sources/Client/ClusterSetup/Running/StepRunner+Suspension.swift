@@ -6,15 +6,17 @@ extension StepRunner {
     /// Refuses to go on if a job would lose work, which the reservation would accept, or would not be stopped at all.
     ///
     /// An earlier checkpoint is not enough: it may be hours old, and after a failed one the reservation tries no other.
-    func tryCheckpoints() async throws(SetupFailure) {
+    func tryCheckpoints(isForced: Bool) async throws(SetupFailure) {
         let api = try api()
         // Instances of services start afresh anyway, and work spaces are put to sleep.
         let jobs = try await api.jobsOnNodes().filter { $0.kind != "service" && $0.state != "stopping" }
+        let unstoppable = SetupFailure("has `checkpoint.recovery: fail`, so it cannot be stopped, even with --force")
         let results = await concurrently(jobs, limit: 8) { (job) async throws(SetupFailure) in
             let recovery = try await api.recovery(of: job)
+            if recovery == "fail" { throw unstoppable }
+            guard !isForced else { return }
             guard recovery == "restore" else {
-                let effect = recovery == "fail" ? "cannot be stopped, even with --force" : "would start again"
-                throw SetupFailure("has `checkpoint.recovery: \(recovery)`, so it \(effect)")
+                throw SetupFailure("has `checkpoint.recovery: \(recovery)`, so it would start again")
             }
             if ["running", "checkpointing"].contains(job.state) { try await api.run(["job", "checkpoint", job.id]) }
         }
@@ -25,8 +27,10 @@ extension StepRunner {
             remaining.contains(job.id) ? result.failure?.prefixed("\(job.user)/\(job.name)") : nil
         }
         guard !problems.isEmpty else { return }
+        let helpsToForce = !problems.contains { $0.description.hasSuffix(unstoppable.description) }
         let remedy =
-            "nothing was stopped; wait for the end of these jobs, cancel them, or add --force to lose their work"
+            "nothing was stopped; wait for the end of these jobs or cancel them"
+            + (helpsToForce ? ", or add --force to lose their work" : "")
         try SetupFailure.throwIfAny(problems.prefix(10) + [SetupFailure(remedy)])
     }
 

@@ -32,13 +32,13 @@ struct StepRunner: Sendable {
             try await wait(for: [node.name], version: facts.version ?? "")
         case .makeFolder(let path, let node): try await hosts.makeFolder(path, on: host(node))
         case .shareFolder(let path, let server, let clients): try await share(path, of: server, with: clients)
-        case .command(let arguments, let input): try await api().run(arguments, input: input.map(content) ?? [])
+        case .command(let arguments, let input): try await command(arguments, input: input)
         case .setClass(let entry):
             let options = try await cloud(entry.site).options(for: entry)
             try await api().run(SetupPlanner(file: file, found: found).command(for: entry, options: options))
         case .serveWeb(let web): try await serve(web)
         case .sleepWorkspaces(let isForced): try await sleepWorkspaces(isForced: isForced)
-        case .tryCheckpoints: try await tryCheckpoints()
+        case .tryCheckpoints(let isForced): try await tryCheckpoints(isForced: isForced)
         case .vacateNodes: try await vacateNodes()
         case .stopAutoscaled: try await stopAutoscaled()
         case .stopAgent(let node): try await hosts.stopAgent(on: host(node))
@@ -61,6 +61,14 @@ struct StepRunner: Sendable {
     private func cloud(_ site: SiteID) throws(SetupFailure) -> any SiteCloud {
         guard let cloud = dependencies.clouds[site] else { throw SetupFailure("site \(site) has no cloud") }
         return cloud
+    }
+
+    /// A failure names the command, because its remedy is often a further option.
+    private func command(_ arguments: [String], input: String?) async throws(SetupFailure) {
+        let api = try api()
+        do { try await api.run(arguments, input: input.map(content) ?? []) } catch {
+            throw SetupFailure("\(error)\nthe command was: godwit \(arguments.joined(separator: " "))")
+        }
     }
 
     private func content(of path: String) -> [UInt8] { dependencies.inputs[path] ?? [] }
@@ -130,11 +138,16 @@ struct StepRunner: Sendable {
     ) async throws(SetupFailure) {
         let end = dependencies.now() + limit.inSeconds
         var pause = Duration.milliseconds(100)
+        var nextReport = dependencies.now() + 15
         while true {
             var reason: String?
             do { reason = try await obstacle() } catch { reason = error.description }
             guard let reason else { return }
             guard dependencies.now() < end else { throw SetupFailure("\(reason), also after \(limit.text); \(remedy)") }
+            if dependencies.now() >= nextReport {
+                dependencies.report(.note("Waiting for up to \(limit.text): \(reason)"))
+                nextReport = dependencies.now() + 60
+            }
             do { try await dependencies.sleep(pause) } catch { throw SetupFailure("interrupted") }
             pause = min(pause * 1.5, .seconds(2))
         }
