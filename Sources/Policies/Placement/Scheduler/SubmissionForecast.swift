@@ -1,6 +1,7 @@
 package import JobModel
 package import ClusterState
 package import QoS
+import Queueing
 
 /// The admission verdict and the expected placement of a job that is being submitted.
 ///
