@@ -143,7 +143,7 @@ struct TemplateTests {
         #expect([pool.minimum, pool.maximum] == [5, 5])
         #expect(Set(pool.arguments).isSuperset(of: ["--cpus=4", "--memory=8GiB", "--gpus=1"]))
         #expect(result.text.contains("with at least 4 vCPUs, 8GiB, 1 GPU\n"))
-        #expect(result.differences == [.ports, .software])
+        #expect(result.differences == [.software, .ports])
         #expect(result.text.contains("# dir/Lab_0.txt:29: differs (software): controller: "))
     }
 
