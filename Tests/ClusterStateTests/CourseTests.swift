@@ -79,6 +79,21 @@ struct CourseTests {
         #expect(jobs.filter(bench.state.visibility(for: teacher).includes).isEmpty)
     }
 
+    @Test mutating func `Only the student and the teacher are told of a step, and nobody of other work`() {
+        let bo = UserID(rawValue: "bo")
+        var account = ShareAccount(name: Self.cloud, members: [Bench.user, bo].sorted())
+        account.teachers = [Self.tina]
+        bench.apply(.share(.setAccountShare(account, by: Self.tina, time: Bench.at(0))))
+        let viewers = [Bench.user, Self.tina, bo].map { Viewer(user: $0, seesAll: false) }
+        let before = bench.state.lastAudit
+        for (number, expected) in [(1, [false, false, false]), (2, [true, true, false])] {
+            ask(.job(.submit(Self.submission(number, in: number == 1 ? nil : Self.cloud))))
+            let state = bench.state
+            let told = viewers.map { state.changesCourses(of: $0, after: before, jobs: [Bench.id(number)]) }
+            #expect(told == expected)
+        }
+    }
+
     @Test mutating func `A workflow is one piece of work unless its steps are in several accounts`() {
         for (number, other) in [(1, Optional(Self.cloud)), (4, nil)] {
             var workflow = Self.submission(number, in: nil)

@@ -107,6 +107,13 @@ struct OverflowPlanTests {
         #expect(first?.callPlace == .batch)
     }
 
+    @Test mutating func aCallFailsIfNoNodeOffersItsNextPlace() throws {
+        begin(calls: 1, offer: { $0.places = [.lambda] }, { $0.function?.runOn = [.lambda, .batch] })
+        pass(at: 0)
+        try runFirst(from: 1, to: 61, .signalled(number: 9, isOutOfMemory: false))
+        #expect(first?.state == .failed)
+    }
+
     @Test mutating func aCallThatAWSFailsReturnsToTheCluster() throws {
         begin(calls: 1, deadline: 20) { $0.function?.runOn = [.cluster, .lambda] }
         pass(at: 0, 1)

@@ -55,6 +55,9 @@ package struct AWSOffer: Sendable, Equatable {
         accounts = fields[6].split(separator: ",").map(String.init)
     }
 
+    /// Whether the calls of an account may use the offer.
+    package func serves(_ account: some Identifier) -> Bool { accounts.isEmpty || accounts.contains(account.rawValue) }
+
     /// The offer as a label of its node.
     package var label: Label {
         let amounts: [String] = [monthBudget, lambdaPrice, batchPrice, gpuPrice].map(\.description)

@@ -173,9 +173,7 @@ package struct OverflowPlan: Sendable {
     /// Whether a node offers the place to the call's account, and meets the constraints that say who has its files.
     private static func mayRelay(_ node: NodeRecord, _ offer: AWSOffer, _ call: JobRecord, to place: CallPlace) -> Bool
     {
-        guard offer.places.contains(place),
-            offer.accounts.isEmpty || offer.accounts.contains(call.shareAccount.rawValue),
-            !UnschedulableReason.isDiskFull(node)
+        guard offer.places.contains(place), offer.serves(call.shareAccount), !UnschedulableReason.isDiskFull(node)
         else { return false }
         return UnschedulableReason.violatedConstraint(
             of: call.specification.constraints,

@@ -176,7 +176,7 @@ package nonisolated struct WireChangesReply: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// jobs | services | nodes | machines | audit. Every change by a user, such as that of an account, is in `audit`.
+  /// jobs | services | nodes | machines | audit | courses. Every change by a user, as of an account, is in `audit`.
   package var topics: [String] = []
 
   /// the jobs that changed, and their parents; empty with the topic `jobs`: any may have

@@ -3,6 +3,7 @@ package import JobModel
 import ClusterState
 package import LinuxSystem
 package import ResourceSamples
+package import SubsystemCore
 
 /// The node's capacity for containers, and the periods and timeouts of its controller.
 package struct NodeControllerSettings: Sendable {
@@ -44,6 +45,8 @@ package struct NodeControllerSettings: Sendable {
     package var diskProblem: @Sendable () -> String? = { nil }
     /// Tracks hung and missing mounts.
     package var mounts = MountMonitor()
+    /// What the node's packet filter enforces at present.
+    package let firewall = AppliedFirewall()
     /// The crashes of earlier agents.
     package var crashes: CrashLog?
     /// Reads the machine's CPU times, to measure the load of other programs; nil if they are unavailable.

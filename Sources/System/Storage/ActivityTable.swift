@@ -8,6 +8,8 @@ package struct ActivityQuery: Sendable {
     package var user: UserID?
     /// The times at which the activities were recorded.
     package var period: Range<Timestamp>
+    /// Whether tallies include secrets, volumes and data sets, which belong to no account.
+    package var includesPersonalObjects = true
 
     package init(account: AccountID, user: UserID?, period: Range<Timestamp>) {
         self.account = account
@@ -67,7 +69,7 @@ extension RecordStore {
                 """
             let list = Database.Value.text(" " + names.joined(separator: " ") + " ")
             var tallies: [UserID: [ActivityTally]] = [:]
-            for account in [query.account.rawValue, ""] {
+            for account in [query.account.rawValue] + (query.includesPersonalObjects ? [""] : []) {
                 try database.forEachRow(sql, [list, .text(account)] + filter.values) { row in
                     guard let action = Activity.Action(rawValue: row.text(1)) else { return }
                     let tally = ActivityTally(action, row.text(2), count: Int(row.integer(3)))

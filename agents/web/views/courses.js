@@ -9,8 +9,8 @@ import {badge, empty, gauge, link, loaded, notice, tabs} from "../parts.js";
 import {address} from "../route.js";
 import {actionColumn, filters, tableCard} from "../table.js";
 
-// Every step is an audit entry. The states of work change without one.
-const freshness = {topics: ["audit"], seconds: 5};
+// The topic tells of steps and of the end of work, but not of its other states.
+const freshness = {topics: ["courses"], seconds: 15};
 
 /** @type {(percent: number) => Tone} */
 const tone = (percent) => (percent < 40 ? "bad" : percent > 80 ? "good" : "warning");
@@ -222,7 +222,7 @@ export function courses() {
   );
   return {
     title: "Courses",
-    body: loaded(read("courses", {}, {topics: ["audit"]}), (reply) =>
+    body: loaded(read("courses", {}, {topics: ["courses"]}), (reply) =>
       tableCard("Your courses", columns, reply.courses, otherwise),
     ),
   };

@@ -54,11 +54,19 @@ package struct ClusterOperator: Sendable {
 
     /// What ``create()`` would do; whatever cannot be asked counts as absent, with a note.
     package mutating func plan(isOffline: Bool) async throws(SetupFailure) -> SetupPlan {
+        try checkOptions()
         var notes: [String] = []
         if !isOffline {
             await look(at: file.nodes)
             notes = silences.map { "Taken as empty, because it could not be asked: \($0)" }
             if let failure = await askClusterIfItRuns() { notes.append("The cluster does not answer: \(failure)") }
+            if found.identity(of: file.firstNode) != nil || found.machine(of: file.firstNode) != nil,
+                found.facts[file.firstNode.name]?.isAgentRunning != true
+            {
+                notes.append(
+                    "The cluster is suspended or down, so its settings are taken as absent; 'create' resumes it."
+                )
+            }
         }
         var plan = try planner.machines() + planner.nodes() + planner.settings()
         plan.notes = notes + plan.notes
@@ -67,6 +75,7 @@ package struct ClusterOperator: Sendable {
 
     /// Brings the cluster to what its file says, and lets it run.
     package mutating func create() async throws(SetupFailure) {
+        try checkOptions()
         await look(at: file.nodes.filter { $0.ssh != nil })
         try SetupFailure.throwIfAny(silences)
         // A mistake about an existing machine is found before anything costs money.
@@ -80,6 +89,7 @@ package struct ClusterOperator: Sendable {
 
     /// Installs the file's package, node by node.
     package mutating func upgrade() async throws(SetupFailure) {
+        try checkOptions()
         await look(at: file.nodes)
         try SetupFailure.throwIfAny(silences)
         let asleep = file.nodes.filter { found.machine(of: $0) != nil && found.host(of: $0) == nil }
@@ -93,6 +103,10 @@ package struct ClusterOperator: Sendable {
             found.cluster.members = (try? await runner.api().members()) ?? []
         }
         try await run(planner.upgrade())
+        // With its agents stopped, the cluster could not tell that before.
+        if (try? await runner.api().answers())?.isSuspended == true {
+            dependencies.report(.note("The agents run, but no job does until you run 'godwit cluster resume FILE'."))
+        }
     }
 
     /// Stops all jobs with checkpoints, and then all nodes.
@@ -169,6 +183,10 @@ package struct ClusterOperator: Sendable {
     }
 
     // MARK: Looking
+
+    private func checkOptions() throws(SetupFailure) {
+        for site in file.sites { try dependencies.clouds[site.name]?.checkOptions() }
+    }
 
     private var silentClouds: [SetupFailure] {
         file.sites.compactMap { site in found.silentClouds[site.name].map { SetupFailure("site \(site.name): \($0)") } }

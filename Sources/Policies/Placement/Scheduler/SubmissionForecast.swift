@@ -1,6 +1,7 @@
 package import JobModel
 package import ClusterState
 package import QoS
+import Queueing
 
 /// The admission verdict and the expected placement of a job that is being submitted.
 ///
@@ -210,6 +211,14 @@ package struct SubmissionForecast: Sendable {
         if admission.verdict.isAdmitted, reason.reason.code == .nodeExclusive, !dryRun.competingJobs.isEmpty {
             admission.verdict = .infeasible
             reasonSuffix = " Another admitted deadline waits for that node; try again when that job runs."
+            return
+        }
+        // Nothing shortens the wait for a quota, so even a rough estimate decides.
+        if admission.verdict.isAdmitted, reason.reason.code == .quotaReached, dryRun.end == nil,
+            let deadline = admission.deadline, dryRun.estimate?.start ?? .infinity > deadline.seconds
+        {
+            admission.verdict = .infeasible
+            reasonSuffix = " It is not expected to start before its deadline."
             return
         }
         guard !isLate, let deadline = admission.deadline, let end = dryRun.end else { return }

@@ -34,8 +34,12 @@ extension JobChange {
     /// Returns whether that has settled the exit. A relay reports a time limit as SIGKILL.
     mutating func leavePlace(after exit: ContainerExit) -> Bool {
         guard record.specification.function?.runOn != nil, let place = record.callPlace else { return false }
-        let remaining = record.remainingPlaces
-        if case .notStarted(let reason) = exit, place != .cluster, remaining.count > 1 {
+        // A call must not move on to a place for which it would wait for ever.
+        let offered = nodes.all.remotePlaces(for: shares.effectiveSettings(of: record.shareAccount))
+        let remaining = record.remainingPlaces.filter {
+            $0 == .cluster || offered.contains($0) && record.specification.allowedSites == nil
+        }
+        if case .notStarted(let reason) = exit, place != .cluster, remaining.contains(where: { $0 != place }) {
             abandon([place], because: "It got no result from \(place.title): \(Self.clause(reason)).")
             return true
         }
@@ -45,8 +49,7 @@ extension JobChange {
             : exit == .signalled(number: SignalName.kill, isOutOfMemory: false)
         guard isTimeout else { return false }
         let tried = CallPlace.allCases.filter { $0 == place || $0 == .cluster || place == .batch }
-        // A restricted call would wait for AWS for ever.
-        if remaining.contains(where: { !tried.contains($0) }), record.specification.allowedSites == nil {
+        if remaining.contains(where: { !tried.contains($0) }) {
             abandon(tried, because: "It reached its time limit in \(place.title).")
             return true
         }

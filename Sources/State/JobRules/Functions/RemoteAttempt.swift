@@ -1,5 +1,6 @@
 package import JobModel
 package import NodeRules
+package import ShareRules
 import StateCore
 
 /// The price of a call's present attempt in AWS.
@@ -49,6 +50,15 @@ extension NodeRecord {
     /// The terms on which the node sends calls to AWS; a node that a user owns is not trusted with that.
     package var awsOffer: AWSOffer? {
         owner == nil ? label(AWSOffer.labelKey).flatMap { AWSOffer(labelValue: $0) } : nil
+    }
+}
+
+extension [NodeRecord] {
+    /// The places in AWS to which some node sends the calls of an account, also if that node is down now.
+    package func remotePlaces(for account: ShareAccount) -> [CallPlace] {
+        guard account.sites == nil else { return [] }
+        let offers = filter { $0.state == .active || $0.state == .lost }.compactMap(\.awsOffer)
+        return offers.filter { $0.serves(account.name) }.flatMap(\.places)
     }
 }
 

@@ -2,6 +2,7 @@ import AgentConfiguration
 import SubsystemCore
 import Cluster
 import JobModel
+import Jobs
 import NIOCore
 import Network
 import Services
@@ -48,10 +49,17 @@ extension ComponentFactory {
         {
             [uses = dependencies.addressUses] in uses.add($0)
         }
+        let firewall = FirewallReconciler(
+            context,
+            filter: dependencies.filter,
+            names: names,
+            tunnelPort: port,
+            applied: base.settings.controller.firewall
+        )
         let service = NetworkService(
             context,
             hub: base.hub,
-            firewalls: [FirewallReconciler(context, filter: dependencies.filter, names: names, tunnelPort: port)],
+            firewalls: [firewall],
             reconcilers: [
                 stableAddresses, HostFirewallReconciler(dependencies.hostFirewall, tunnelPort: port), paths, vpn, names,
             ]

@@ -41,7 +41,7 @@ struct ChangesHandler: Sendable {
         let subscription = hub.subscribe()
         defer { subscription.end() }
         var last = await snapshot(replica.state)
-        try await replies.send(.with { $0.topics = ["jobs", "services", "nodes", "machines", "audit"] })
+        try await replies.send(.with { $0.topics = ["jobs", "services", "nodes", "machines", "audit", "courses"] })
         while true {
             // Poll, because the replicated state does not change when a node becomes suspect or the leader is lost.
             try await Task.sleep(for: Self.pollInterval)
@@ -50,6 +50,7 @@ struct ChangesHandler: Sendable {
             let current = await snapshot(state)
             var message = changed.isEmpty ? .init() : Self.message(changed, in: state, for: await replica.visibility)
             message.topics += current.topics(since: last)
+            if state.changesCourses(of: .present, after: last.audit, jobs: changed) { message.topics.append("courses") }
             last = current
             if !message.topics.isEmpty { try await replies.send(message) }
         }

@@ -44,7 +44,9 @@ struct CourseReportHandler: Sendable {
             Timestamp(bound: request.sinceUnixSeconds, "since") ?? course.start,
             Timestamp(bound: request.untilUnixSeconds, "until") ?? course.end
         )
-        let query = ActivityQuery(account: course.account, user: user, period: period)
+        var query = ActivityQuery(account: course.account, user: user, period: period)
+        // A teacher must not follow what somebody does after leaving the course.
+        query.includesPersonalObjects = user.map(access.account.members.contains) ?? true
         let tallies = try await replica.recordStore().tallies(of: query, naming: Set(steps.compactMap(\.name)))
         let work = access.runningWork(of: user, in: state)
         let workByUser = Dictionary(grouping: work, by: \.submitter)

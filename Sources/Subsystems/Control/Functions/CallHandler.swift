@@ -41,9 +41,13 @@ struct CallHandler: Sendable {
             return try await reply(about: known, after: request.waitSeconds, to: call)
         }
         try Self.check(request, against: function.specification)
+        let place = CallPlace(rawValue: request.place)
+        if let place, await !replica.state.offers(place, to: function.shareAccount) {
+            throw RPCFailure(.conflict, "the cluster does not send this function's calls to \(place.title); choose no place")
+        }
         let inputs = try await inputs(request.inputs, of: function, by: call.user)
         var details = FunctionCall(inputs: inputs, caller: call.user)
-        details.place = CallPlace(rawValue: request.place)
+        details.place = place
         let specification = try await submitHandler.secrets.decrypted(function)
             .call(details, parameters: request.parameters)
         let submission = Submission(

@@ -3,6 +3,10 @@ import JobModel
 import Transport
 
 extension ClusterState {
+    func offers(_ place: CallPlace, to account: AccountID) -> Bool {
+        place == .cluster || nodes.remotePlaces(for: shares.effectiveSettings(of: account)).contains(place)
+    }
+
     /// Refuses a function whose calls could run nowhere, and returns warnings about the places that they cannot use.
     func checkPlaces(of function: JobSpecification, for owner: UserID, isForced: Bool) throws -> [String] {
         guard let places = function.function?.runOn else { return [] }
@@ -10,13 +14,8 @@ extension ClusterState {
             throw RPCFailure(.invalid, "`runOn`: a folder of a node cannot be an image in AWS; name an archive instead")
         }
         let account = function.scheduling.account ?? AccountID(rawValue: owner.rawValue)
-        let offers = nodes.compactMap(\.awsOffer).filter {
-            $0.accounts.isEmpty || $0.accounts.contains(account.rawValue)
-        }
         let hasSites = shares.effectiveSettings(of: account).sites != nil
-        let missing = places.filter { place in
-            place != .cluster && (hasSites || !offers.contains { $0.places.contains(place) })
-        }
+        let missing = places.filter { !offers($0, to: account) }
         var warnings: [String] = []
         if !missing.isEmpty {
             let remedy =

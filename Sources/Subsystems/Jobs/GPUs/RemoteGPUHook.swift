@@ -1,13 +1,18 @@
 import ClusterState
 import Containers
 import JobModel
+import SubsystemCore
 import Transport
 
 /// Tells a job which kind of GPU it got, and connects the client of a remote GPU with its server.
 ///
-/// The client's container starts only when the server listens, because its program may not try twice.
+/// The server's container starts only when the firewall protects it, because a connection that is opened earlier would
+/// stay open. The client's starts only when the server listens, because its program may not try twice.
 struct RemoteGPUHook: JobHook {
+    private static let firewallTimeout = Duration.seconds(60)
+
     let host: any ContainerHost
+    let firewall: AppliedFirewall
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         let resources = record.specification.resources
@@ -26,7 +31,10 @@ struct RemoteGPUHook: JobHook {
             }
             plan.files.append(ContainerFile(.mounted(folder), at: folder))
         }
-        guard !link.isServer else { return plan.specification.environment += profile.environment }
+        if link.isServer {
+            plan.specification.environment += profile.environment
+            return try await awaitFirewall(for: record.id, on: context.node)
+        }
         let server = try await awaitServer(of: record, port: profile.port, in: context)
         plan.specification.environment = profile.environment(
             ofClient: plan.specification.environment,
@@ -42,6 +50,25 @@ struct RemoteGPUHook: JobHook {
         Task(name: "gpu.server.check") { await reportReadiness(of: key, port: port, in: context) }
     }
 
+    /// Waits until this node's firewall drops connections to a server.
+    private func awaitFirewall(for server: JobID, on node: NodeID) async throws {
+        let began = ContinuousClock.now
+        while firewall.closedAddress(of: server) == nil {
+            let age: Duration = ContinuousClock.now - began
+            guard age < Self.firewallTimeout else {
+                throw RPCFailure(
+                    .conflict,
+                    "the firewall of node \(node) had no rule for it after \(Self.firewallTimeout.text); an "
+                        + "administrator finds the reason with `godwit status`"
+                )
+            }
+            try await Task.sleep(for: Self.pause(after: age))
+        }
+    }
+
+    /// The time until the next check, which grows with the time that has been waited.
+    private static func pause(after age: Duration) -> Duration { min(.seconds(1), max(.milliseconds(10), age / 10)) }
+
     /// Probes a server until it listens; if it never does, its client gives up, which stops the server.
     private func reportReadiness(of key: ContainerKey, port: Int, in context: HookContext) async {
         let began = ContinuousClock.now
@@ -49,7 +76,7 @@ struct RemoteGPUHook: JobHook {
             guard let record = await context.newestState.job(key.job), let link = record.remoteGPU, !link.isReady
             else { return }
             // Until the firewall knows the client's address, it would drop the client's first packet.
-            if link.peerAddress != nil {
+            if let client = link.peerAddress, firewall.closedAddress(of: key.job)?.soleClient == client {
                 let address = record.address?.address
                 let prober = host as? any InstanceHost
                 if await prober?.run(HealthCheck(.tcp), port: port, at: address, in: key, explains: false) == nil {
@@ -61,8 +88,7 @@ struct RemoteGPUHook: JobHook {
                     if await context.report([.job(ready)]).last?.acceptance != nil { return }
                 }
             }
-            let age: Duration = ContinuousClock.now - began
-            try? await Task.sleep(for: min(.seconds(1), max(.milliseconds(10), age / 10)))
+            try? await Task.sleep(for: Self.pause(after: ContinuousClock.now - began))
         }
     }
 

@@ -1,6 +1,7 @@
 import ClusterModel
 package import ClusterState
 import LinuxSystem
+package import SubsystemCore
 package import Tunnels
 
 /// Writes the cluster's firewall rules into this node's packet filter.
@@ -10,9 +11,17 @@ package actor FirewallReconciler: NetworkReconciler {
     private let context: NetworkContext
     private let names: DNSReconciler
     private let tunnelPort: Int
+    private let applied: AppliedFirewall
     private var lastApplied: (firewall: Firewall, table: FilterTable)?
 
-    package init(_ context: NetworkContext, filter: any PacketFilter, names: DNSReconciler, tunnelPort: Int) {
+    package init(
+        _ context: NetworkContext,
+        filter: any PacketFilter,
+        names: DNSReconciler,
+        tunnelPort: Int,
+        applied: AppliedFirewall
+    ) {
+        self.applied = applied
         self.names = names
         self.context = context
         self.filter = filter
@@ -39,12 +48,20 @@ package actor FirewallReconciler: NetworkReconciler {
             nameServers: hasBridge ? await names.scopedPorts(plan, state) : [:],
             on: machine
         )
-        if let lastApplied, lastApplied.firewall == firewall { return try await filter.replace(lastApplied.table) }
-        let (body, elements) = firewall.table
-        let table = FilterTable(Self.name, body, elements: elements)
-        lastApplied = (firewall, table)
+        let table: FilterTable
+        if let lastApplied, lastApplied.firewall == firewall {
+            table = lastApplied.table
+        } else {
+            let (body, elements) = firewall.table
+            table = FilterTable(Self.name, body, elements: elements)
+            lastApplied = (firewall, table)
+        }
         try await filter.replace(table)
+        applied.record(plan.containers)
     }
 
-    package func remove() async { await bestEffort("remove the firewall rules") { try await filter.remove(Self.name) } }
+    package func remove() async {
+        applied.record([])
+        await bestEffort("remove the firewall rules") { try await filter.remove(Self.name) }
+    }
 }
