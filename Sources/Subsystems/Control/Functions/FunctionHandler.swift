@@ -195,19 +195,6 @@ struct FunctionHandler: Sendable {
         return WireFunctionNotifyReply()
     }
 
-    /// Refuses to remove a function with acknowledged messages that have no result yet, unless it is paused.
-    private func requireNoMessages(in function: JobRecord, _ state: ClusterState) throws {
-        let calls = Array(state.jobs(in: .children(of: function.id))) + state.callsForRetry(of: function.id)
-        let count = calls.count(where: \.holdsMessages)
-        guard count > 0, !function.isOnHold, function.request == nil else { return }
-        let name = function.specification.name
-        throw RPCFailure(
-            .conflict,
-            "unfinished or failed calls of '\(name)' (\(count)) have the only copies of their messages. Let them "
-                + "complete, or run `godwit function pause \(name)` and remove it again to delete these messages"
-        )
-    }
-
     func change(_ request: WireFunctionChangeRequest, _ call: RPCCall) async throws -> WireFunctionReply {
         let before = await replica.state
         let function = try before.managedFunction(request.function, for: call)
@@ -224,7 +211,7 @@ struct FunctionHandler: Sendable {
             // After `job pause` the running calls are frozen too, and must be resumed.
             _ = try await replica.commit(each: (function.isPaused ? [control(.resume)] : []) + [control(.release)])
         case "remove":
-            try requireNoMessages(in: function, before)
+            try before.requireNoMessages(in: function)
             _ = try await replica.commit(.job(.requestCancel(job: id, grace: nil, by: call.user, time: time)))
         case "retry", "discard":
             let calls = request.calls.map { name in
@@ -244,5 +231,21 @@ struct FunctionHandler: Sendable {
         let after = await replica.state
         reply.function = await wire(after.job(id) ?? function, for: call, after)
         return reply
+    }
+}
+
+extension ClusterState {
+    /// Refuses to end a function with acknowledged messages that have no result yet, unless it is paused.
+    func requireNoMessages(in record: JobRecord) throws {
+        guard record.function != nil, !record.isOnHold, record.request == nil else { return }
+        let calls = Array(jobs(in: .children(of: record.id))) + callsForRetry(of: record.id)
+        let callCount = calls.count(where: \.holdsMessages)
+        guard callCount > 0 else { return }
+        let name = record.specification.name
+        throw RPCFailure(
+            .conflict,
+            "unfinished or failed calls of '\(name)' (\(callCount)) have the only copies of their messages. Let them "
+                + "complete, or run `godwit function pause \(name)` and remove it again to delete these messages"
+        )
     }
 }

@@ -23,6 +23,7 @@ struct CancelHandler: Sendable {
         }
         let record = try await lookup.authorizedJob(request.job, call)
         let state = await replica.state
+        try state.requireNoMessages(in: record)
         let jobGrace: Duration? = requestedGrace == nil ? state.stopGracePeriod(of: record) : nil
         // Agents before state format 9 need an explicit grace period. While the cluster has such agents, jobs cannot
         // declare their own grace period, so the default is sent.

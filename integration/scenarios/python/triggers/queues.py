@@ -73,6 +73,8 @@ def obstacles(cluster: Cluster, broker: Broker, name: str, url: str) -> None:
         shown = " ".join(function.command("show").split())
         expect(ids[0] in shown and "64 KiB" in shown, f"the oversized message is not named: {shown}")
         expect("only copies" in function.command("remove", status=1), "a failed message was deleted without a word")
+        said = cluster.godwit("job", "cancel", function.show()["id"], status=1)
+        expect("only copies" in said, f"`job cancel` does not protect the failed message: {said}")
 
         stored = b"".join(
             path.read_bytes()
@@ -128,12 +130,13 @@ def mistakes(cluster: Cluster, broker: RabbitMQ) -> None:
         expect_refusal(f"{broker.url}/missing", "no such queue")
         expect_refusal(f"{broker.url}/elsewhere/tls", "virtual host")
         expect_refusal(f"{broker.tls_url}/tls", "certificate")
+        # First, so that an attempt before the node knows of the removed rule does not create the function.
+        function.set_login(broker.login("wrong"))
         cluster.admin("access", "addresses", "remove", "127.0.0.1:5672")
         try:
             eventually("the refusal of the address", lambda: expect_refusal(url, "access addresses") or True)
         finally:
             broker.allow(cluster)
-        function.set_login(broker.login("wrong"))
         eventually("the refusal of the password", lambda: expect_refusal(url, "refuses the login") or True)
         function.set_login(broker.login() + broker.certificate.read_text())
         function.apply(trigger={"queue": f"{broker.tls_url}/tls", "login": "tls"})
