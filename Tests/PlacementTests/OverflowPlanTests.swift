@@ -13,12 +13,14 @@ struct OverflowPlanTests {
     private var places: [CallPlace?] { calls.map { $0.specification.function?.remotePlace } }
     private var first: JobRecord? { bench.state.job(Self.function.child(1)) }
 
-    /// One node that runs one call of 10 s at a time. A call in Lambda sets aside 2 dollars, and costs 1 a minute.
+    /// One node that runs one call of 10 s at a time.
+    ///
+    /// A call in Lambda sets aside 2 dollars, and costs 1 a minute.
     private mutating func begin(
         calls count: Int,
         deadline: Int = 600,
         offer changeOffer: (inout AWSOffer) -> Void = { _ in },
-        _ change: (inout JobSpecification) -> Void = { _ in }
+        _ change: (inout JobSpecification) -> Void
     ) {
         var offer = AWSOffer()
         offer.places = [.lambda, .batch]
@@ -70,7 +72,7 @@ struct OverflowPlanTests {
 
     @Test(arguments: [(600, 0), (50, 5)])
     mutating func onlyTheCallsThatWouldBeLateLeave(deadline: Int, leaving: Int) {
-        begin(calls: 10, deadline: deadline)
+        begin(calls: 10, deadline: deadline) { _ in }
         bench.apply(.job(.assign(job: Self.function.child(1), node: Bench.node(1), reason: "", time: Bench.start)))
         pass(at: 0)
         #expect(places.allSatisfy { $0 == nil }, "the scheduler has not had its turn")
@@ -80,7 +82,7 @@ struct OverflowPlanTests {
     }
 
     @Test mutating func aCallWaitsForAFullClusterWhileAWSCanMakeUpForIt() {
-        begin(calls: 1, deadline: 100)
+        begin(calls: 1, deadline: 100) { _ in }
         pass(at: 0, 59)
         #expect(places == [nil])
         pass(at: 61)
@@ -89,7 +91,7 @@ struct OverflowPlanTests {
 
     @Test mutating func aTimeLimitLeadsToTheNextPlaceAndThenFailsTheCall() throws {
         let killed = ContainerExit.signalled(number: 9, isOutOfMemory: false)
-        begin(calls: 1)
+        begin(calls: 1) { _ in }
         let id = Self.function.child(1)
         bench.apply(.job(.assign(job: id, node: Bench.node(1), reason: "", time: Bench.start)))
         bench.apply(.job(.begin(job: id, node: Bench.node(1), time: Bench.start)))

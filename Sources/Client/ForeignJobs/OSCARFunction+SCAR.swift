@@ -29,7 +29,10 @@ extension OSCARFunction {
         draft.name = name
         let container = lambda["container"]
         if let file = container?["image_file"], let path = file.text {
-            draft.set("image", .text(path.hasPrefix("/") || path.hasPrefix(".") ? path : "./" + path, at: file.position))
+            draft.set(
+                "image",
+                .text(path.hasPrefix("/") || path.hasPrefix(".") ? path : "./" + path, at: file.position)
+            )
             container?["image"]?.markHandled()
         } else {
             container?["image"]?.copy(to: "image")

@@ -42,7 +42,9 @@ package struct OverflowPlan: Sendable {
                 !call.awaitsRemotePlace && now - (waiting[call.id]?.since ?? now) >= Self.schedulerTime
             }
             due += candidates.filter(\.awaitsRemotePlace).map { ($0, Self.whyNotInCluster($0)) }
-            due += Self.lateCalls(unplaced, of: function, calls, now: now).map { ($0, "it would be late in the cluster") }
+            due += Self.lateCalls(unplaced, of: function, calls, now: now).map {
+                ($0, "it would be late in the cluster")
+            }
         }
         guard !due.isEmpty else { return [] }
         var capacity = Self.capacity(state, suspects: suspects, now: now)

@@ -142,7 +142,8 @@ class Exchange:
             descriptor = os.open(path, os.O_RDONLY)
             os.fsync(descriptor)
             os.close(descriptor)
-        return {"warning": f"Links and special files do not return from AWS ({skipped} are left out)."} if skipped else {}
+        warning = f"Links and special files do not return from AWS ({skipped} are left out)."
+        return {"warning": warning} if skipped else {}
 
     def withdraw(self) -> None:
         """The supervisor kills its program when it misses its input."""

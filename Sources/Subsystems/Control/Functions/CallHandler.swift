@@ -43,7 +43,10 @@ struct CallHandler: Sendable {
         try Self.check(request, against: function.specification)
         let place = CallPlace(rawValue: request.place)
         if let place, await !replica.state.offers(place, to: function.shareAccount) {
-            throw RPCFailure(.conflict, "the cluster does not send this function's calls to \(place.title); choose no place")
+            throw RPCFailure(
+                .conflict,
+                "the cluster does not send this function's calls to \(place.title); choose no place"
+            )
         }
         let inputs = try await inputs(request.inputs, of: function, by: call.user)
         var details = FunctionCall(inputs: inputs, caller: call.user)

@@ -20,7 +20,7 @@ extension ClusterState {
         if !missing.isEmpty {
             let remedy =
                 hasSites
-                ? "the account may use only its own sites" : "an administrator enables that in the agent's section `aws`"
+                ? "the account may use only its own sites" : "an administrator enables that with `aws.monthBudget`"
             let titles = missing.map(\.title).joined(separator: " or ")
             let problem = "calls of account '\(account)' cannot go to \(titles); \(remedy)"
             guard isForced || missing != places else { throw RPCFailure(.conflict, problem) }

@@ -63,7 +63,9 @@ import Waiting
             }
             // The agent would read a folder of the node with its own rights, and not with the user's.
             guard let image = plan.image, !image.key.isHostFolder, !image.key.isNodeRoot else {
-                throw Failure(description: "a folder of a node cannot be its image in AWS; use an archive or a registry")
+                throw Failure(
+                    description: "a folder of a node cannot be its image in AWS; use an archive or a registry"
+                )
             }
             // Without a lease the call may already run elsewhere.
             try await waitUntil(every: Self.pollInterval) { fence.mayRun }
@@ -135,7 +137,9 @@ import Waiting
             }
             let time = min(max(status.ended.map { Timestamp(seconds: $0) } ?? now(), record.stateSince), now())
             commands += stored
-            commands.append(.job(.exited(job: job, incarnation: key.incarnation, exit: exit, consumed: nil, time: time)))
+            commands.append(
+                .job(.exited(job: job, incarnation: key.incarnation, exit: exit, consumed: nil, time: time))
+            )
             // No outcome means that the agent is stopping. Keep the folder, which the agent needs after its restart.
             guard await !report(commands).isEmpty else { return }
             // Wait until the local state shows the end. Otherwise the missing folder would cause a new attempt.

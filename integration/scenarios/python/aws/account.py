@@ -41,10 +41,10 @@ class AWS(ObjectStore):
         namespace = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
         python = INSTALLED / "emulators/bin/python"
         with self.serving(*namespace, python, Path(__file__).with_name("emulator.py"), self.folder):
-            eventually("the emulators", lambda: self.keys() == [], seconds=60)
+            eventually("the emulators", lambda: self.objects() == [], seconds=60)
             yield
 
-    def keys(self) -> list[str]:
+    def objects(self) -> list[str]:
         return re.findall("<Key>(.*?)<", self.s3("GET", "?list-type=2"))
 
     def requests(self, action: str) -> int:

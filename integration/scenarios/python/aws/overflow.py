@@ -51,7 +51,7 @@ def with_aws(check: Callable[[Cluster, AWS], None]) -> Callable[[Cluster], None]
         accounts.append(aws)
         with aws.running():
             check(cluster, aws)
-            eventually("an empty bucket", lambda: not aws.keys())
+            eventually("an empty bucket", lambda: not aws.objects())
         return None
 
     return run
@@ -122,7 +122,7 @@ def cancellation(cluster: Cluster, aws: AWS) -> None:
     function = Function(cluster, "endless", "echo running; sleep 776")
     for place in ("lambda", "batch"):
         call = function.begin("--on", place)
-        eventually("the first line", lambda: cluster.godwit("job", "logs", call) and aws.programs("776"))
+        eventually("the first line", lambda call=call: cluster.godwit("job", "logs", call) and aws.programs("776"))
         cluster.godwit("job", "cancel", call)
         eventually("the end of the program", lambda: not aws.programs("776"), 20)
         said = cluster.godwit("function", "result", call, status=1)
@@ -135,9 +135,10 @@ def agent_restart(cluster: Cluster, aws: AWS) -> None:
     function = Function(cluster, "once", 'echo one; sleep 5; echo two; echo done >"$TMP_OUTPUT_DIR/a"')
     for place, action in (("lambda", "invocations"), ("batch", "submitjob")):
         call = function.begin("--on", place)
-        eventually("the first line", lambda: cluster.godwit("job", "logs", call))
+        eventually("the first line", functools.partial(cluster.godwit, "job", "logs", call))
         restart(cluster)
-        expect_equal("the result", eventually("the result", lambda: cluster.godwit("function", "result", call)), "done\n")
+        result = eventually("the result", functools.partial(cluster.godwit, "function", "result", call))
+        expect_equal("the result", result, "done\n")
         expect_equal("the log", cluster.godwit("job", "logs", call), "one\ntwo\n")
         expect_equal(f"the number of {action}", aws.requests(action), 1)
     eventually("the removal of the folders", lambda: not list((cluster.nodes[RELAY].folder / "state/aws").glob("*-*")))

@@ -52,7 +52,7 @@ class Attempt:
 
     def finish(self, process: subprocess.Popen[bytes] | None = None) -> dict[str, Any]:
         expect_equal("the exit code of aws-call", (process or self.start()).wait(150), 0)
-        expect_equal("what is left in the bucket", [key for key in self.aws.keys() if self.folder.name in key], [])
+        expect_equal("what is left in the bucket", [key for key in self.aws.objects() if self.folder.name in key], [])
         return json.loads(self.text("status.json"))
 
     def text(self, name: str) -> str:
@@ -104,7 +104,7 @@ def cancellation(aws: AWS) -> None:
     for place in PLACES:
         attempt = Attempt(aws, place, "echo running; sleep 779")
         process = attempt.start()
-        eventually("the first line", lambda: attempt.text("stdout") == "running\n" and aws.programs("779"))
+        eventually("the first line", lambda it=attempt: it.text("stdout") == "running\n" and aws.programs("779"))
         (attempt.folder / "cancel").touch()
         expect("exitCode" not in attempt.finish(process), "a cancelled call has an exit code")
         eventually("the end of the program", lambda: not aws.programs("779"), 10)
@@ -125,7 +125,7 @@ def once(aws: AWS) -> None:
         if place == "batch":
             (aws.folder / "lose").touch()
         first = attempt.start()
-        eventually("the first line", lambda: attempt.text("stdout"))
+        eventually("the first line", lambda it=attempt: it.text("stdout"))
         first.kill()
         first.wait()
         second, third = attempt.start(), attempt.start()
@@ -164,7 +164,8 @@ def main() -> int:
                     check(aws)
                     print(f"{check.__name__}: passed", flush=True)
                 except Failure as failure:
-                    print(f"{check.__name__}: {failure}", *(aws.folder / "log").read_text().splitlines()[-20:], sep="\n")
+                    log = (aws.folder / "log").read_text().splitlines()
+                    print(f"{check.__name__}: {failure}", *log[-20:], sep="\n")
                     failed = 1
     return failed
 
