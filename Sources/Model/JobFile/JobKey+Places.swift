@@ -51,6 +51,7 @@ extension JobSpecificationParser {
         guard !places.isEmpty, let position = root["runOn"]?.position else { return }
         var conflicts = Self.clusterKeys.filter { root[$0] != nil }.map { "`\($0)`" }
         if job.resources.licences != nil { conflicts.append("`resources.licences`") }
+        if job.resources.gpuFallback != nil { conflicts.append("an optional or remote GPU") }
         if job.container.devices != nil { conflicts.append("devices of a node") }
         if job.runsOnNodeFiles || job.image.nodeProgramNames != nil { conflicts.append("the programs of a node") }
         if job.files.output?.paths.contains(where: { !"\($0)/".hasPrefix(FunctionCall.outputFolder + "/") }) == true {
