@@ -109,7 +109,10 @@ import Telemetry
             let missing: UnsupportedHostFeature = self.host.checkpoints == nil ? .checkpoints : .network
             return (.failed(reason: "\(missing)", skippedCheckpoints: []), nil, nil, .restoreUnsupported)
         }
-        do { try await runner.checkMounts(of: record) } catch {
+        do {
+            try await runner.checkMounts(of: record)
+            try await runner.awaitFirewall(for: record.id)
+        } catch {
             return (
                 .failed(reason: "\(error)", skippedCheckpoints: []), nil, nil,
                 (error as? MountFault)?.code ?? .restoreBlocked

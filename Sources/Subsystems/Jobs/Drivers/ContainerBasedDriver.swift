@@ -52,6 +52,7 @@ extension ContainerBasedDriver {
                 try Task.checkCancellation()
                 try await hook.prestart(&plan, of: record, in: runner.hookContext)
             }
+            try await runner.awaitFirewall(for: record.id)
             if record.sharesMemory { plan.memoryShare = controller.memoryShare }
             try await host.start(plan)
             return plan.image

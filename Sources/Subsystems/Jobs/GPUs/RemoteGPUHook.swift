@@ -6,11 +6,8 @@ import Transport
 
 /// Tells a job which kind of GPU it got, and connects the client of a remote GPU with its server.
 ///
-/// The server's container starts only when the firewall protects it, because a connection that is opened earlier would
-/// stay open. The client's starts only when the server listens, because its program may not try twice.
+/// The client's container starts only when the server listens, because its program may not try twice.
 struct RemoteGPUHook: JobHook {
-    private static let firewallTimeout = Duration.seconds(60)
-
     let host: any ContainerHost
     let firewall: AppliedFirewall
 
@@ -33,7 +30,7 @@ struct RemoteGPUHook: JobHook {
         }
         if link.isServer {
             plan.specification.environment += profile.environment
-            return try await awaitFirewall(for: record.id, on: context.node)
+            return
         }
         let server = try await awaitServer(of: record, port: profile.port, in: context)
         plan.specification.environment = profile.environment(
@@ -48,22 +45,6 @@ struct RemoteGPUHook: JobHook {
             return
         }
         Task(name: "gpu.server.check") { await reportReadiness(of: key, port: port, in: context) }
-    }
-
-    /// Waits until this node's firewall drops connections to a server.
-    private func awaitFirewall(for server: JobID, on node: NodeID) async throws {
-        let began = ContinuousClock.now
-        while firewall.closedAddress(of: server) == nil {
-            let age: Duration = ContinuousClock.now - began
-            guard age < Self.firewallTimeout else {
-                throw RPCFailure(
-                    .conflict,
-                    "the firewall of node \(node) had no rule for it after \(Self.firewallTimeout.text); an "
-                        + "administrator finds the reason with `godwit status`"
-                )
-            }
-            try await Task.sleep(for: Self.pause(after: age))
-        }
     }
 
     /// The time until the next check, which grows with the time that has been waited.
