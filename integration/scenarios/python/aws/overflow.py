@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from aws.account import AWS, INSTALLED, shell_root
-from cluster import Cluster
+from cluster import USER, Cluster
 from expectations import eventually, expect, expect_equal, note
 from triggers.oscar import pack_shell
 
@@ -47,7 +47,7 @@ def with_aws(check: Callable[[Cluster, AWS], None]) -> Callable[[Cluster], None]
             shell_root(cluster.folder / "shell")
             (cluster.folder / "input.txt").write_text("hello")
             restart(cluster, "aws.monthBudget=1", *(f"aws.{key}={value}" for key, value in aws.settings.items()))
-            eventually("the relay's offer", lambda: "godwit-aws" in json.dumps(cluster.ask("node", "show", RELAY)))
+            eventually("the relay's offer", lambda: Function(cluster, "first", "true", runOn=["lambda"]))
         accounts.append(aws)
         with aws.running():
             check(cluster, aws)
@@ -96,13 +96,15 @@ def same_everywhere(cluster: Cluster, aws: AWS) -> None:
 def only_when_late(cluster: Cluster, aws: AWS) -> None:
     """A burst stays in the cluster under a long deadline, and partly goes to Lambda under a short one."""
     script = f'sleep 4; {WHERE} >"$TMP_OUTPUT_DIR/where"'
+    cluster.admin("account", "set", "serial", "--add-member", USER, "--jobs", 1)
     for deadline, count, wanted in (("10m", 3, {"cluster"}), ("20s", 8, {"cluster", "lambda"})):
-        keys = {"exclusive": True, "constraints": {"node": RELAY}, "objective": {"cpuTime": "4s", "deadline": deadline}}
+        keys = {"account": "serial", "objective": {"cpuTime": "4s", "deadline": deadline}}
         function = Function(cluster, f"burst{count}", script, **keys)
         calls = [function.begin() for _ in range(count)]
         places = [cluster.godwit("function", "result", call).strip() for call in calls]
         expect_equal(f"the places with a deadline of {deadline}", set(places), wanted)
         expect_equal("the invocations", aws.requests("invocations"), places.count("lambda"))
+    cluster.admin("account", "set", "serial", "--jobs", "none")
 
 
 @with_aws
