@@ -325,6 +325,41 @@ batch:
   # A program that replaces scancel. (absolute path; or nothing; default "")
   cancel: ""
 
+# With a budget, this node sends calls of functions with `runOn` to AWS Lambda and AWS Batch.
+aws:
+  # A credentials file with the profile `default`. (an absolute path; or nothing; default "")
+  credentials: ""
+  # The region of all resources below. (a name in AWS; or nothing; default "")
+  region: ""
+  # The S3 bucket through which inputs, logs and results pass. (a name in AWS; or nothing; default
+  # "")
+  bucket: ""
+  # The ECR repository for the functions' images. (a name in AWS; or nothing; default "")
+  repository: ""
+  # The role of the Lambda functions. Users' programs can act as it, so give it no permissions. (a
+  # name in AWS; or nothing; default "")
+  lambdaRole: ""
+  # A job queue of AWS Batch with EC2 machines. (a name in AWS; or nothing; default "")
+  batchQueue: ""
+  # An emulator that replaces all of AWS's endpoints. (a URL; or nothing; default "")
+  endpoint: ""
+  # A Python with botocore, not that of `install-sdk`. (an absolute path; or nothing; default "")
+  python: ""
+  # What the cluster's calls may cost in a month; 0 sends none. The lowest of all nodes applies. (US
+  # dollars; 0...1000000; default 0)
+  monthBudget: 0
+  # The accounts whose functions may spend it; if empty, all. (list such as [botany]; default [])
+  accounts: []
+  # The most calls that this node has in AWS. (number; 1...1000; default 16)
+  atOnce: 16
+  # The price of a GiB of memory in Lambda. (US dollars an hour; 0.001...1000; default 0.06)
+  lambdaPrice: 0.06
+  # The price of a vCPU with 4 GiB of memory in Batch. (US dollars an hour; 0.001...1000; default
+  # 0.05)
+  batchPrice: 0.05
+  # The price of a GPU in Batch. (US dollars an hour; 0.001...1000; default 1)
+  gpuPrice: 1
+
 # Allowed destinations of job notifications. The leader sends them, so use the same values on all
 # eligible voters.
 notify:

@@ -245,6 +245,9 @@ def template(cluster: Cluster, memory: str) -> Iterator[None]:
     """Offers the template `lab`, and afterwards removes all work spaces."""
     prepare(cluster)
     cluster.admin("access", "paths", "add", cluster.image()["rootfsArchive"])
+    # Root, whose processes CRIU restores without CAP_SYS_RESOURCE.
+    for user in ("ada", "bo"):
+        cluster.admin("access", "unix-users", "set", user, "0:0", "--allow-root")
     keys = {"workspace": "lab", "image": cluster.image(), "command": ["/web", "serve"], "port": 8080}
     keys |= {"resources": {"cpus": 0.1, "memory": memory}, "stop": {"grace": "1s"}}
     cluster.admin("workspace", "template", "set", "-", text=json.dumps(keys))
