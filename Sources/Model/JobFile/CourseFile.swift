@@ -95,6 +95,9 @@ private struct CourseParser {
                 let remedy = "write one whole name, without spaces, wildcards or an index; or remove it to accept any"
                 reader.report(node.position, entry.path("name"), remedy)
             }
+            if name.contains("~") {
+                reader.report(node.position, entry.path("name"), "leave out `USER~`; each student has their own")
+            }
             step.name = name
         }
         if let node = entry["count"] {

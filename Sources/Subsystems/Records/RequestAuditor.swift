@@ -44,7 +44,8 @@ package final class RequestAuditor: CallAuditing, Service {
                 let what = "Asked for the \(data) of job '\(job.specification.name)' (\(job.id)) of \(job.submitter)."
                 if job.submitter != viewer.user, job.caller != viewer.user {
                     add(.dataRead, what, request)
-                } else if request.method == .jobLogs, let activity = await readingInCourse(of: job) {
+                } else if request.method == .jobLogs, job.role.isRunnable, let activity = await readingInCourse(of: job)
+                {
                     add(.dataRead, what, request, as: activity)
                 }
             } else {

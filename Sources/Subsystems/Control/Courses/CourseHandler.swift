@@ -41,6 +41,7 @@ struct CourseHandler: Sendable {
         reply.course = try await CourseAccess(named: course.account.rawValue, in: replica.state, for: call)
             .wire(at: now(), withExercises: true)
         reply.warnings = Self.warnings(about: course, in: access.account, state)
+        if let warning = course.periodWarning(at: now()) { reply.warnings.append(warning) }
         return reply
     }
 

@@ -40,10 +40,7 @@ struct CourseReportHandler: Sendable {
         guard students.count * (80 + 8 * course.exercises.count + 2 * steps.count) <= Self.progressByteLimit else {
             throw RPCFailure(.invalid, "the report on all \(students.count) students is too large; name one student")
         }
-        let period = try Self.period(
-            Timestamp(bound: request.sinceUnixSeconds, "since") ?? course.start,
-            Timestamp(bound: request.untilUnixSeconds, "until") ?? course.end
-        )
+        let period = try Self.period(of: request, in: course)
         var query = ActivityQuery(account: course.account, user: user, period: period)
         // A teacher must not follow what somebody does after leaving the course.
         query.includesPersonalObjects = user.map(access.account.members.contains) ?? true
@@ -54,14 +51,16 @@ struct CourseReportHandler: Sendable {
         var reply = WireCourseProgressReply()
         reply.course = access.wire(at: now(), withExercises: true)
         reply.students = students.map { student in
-            let left = (workByUser[student] ?? []).map(\.activityName)
-            var wire = CourseProgress(in: course, tallies: tallies[student] ?? [], leftRunning: left).wire(in: course)
+            let left = workByUser[student] ?? []
+            let names = left.flatMap { [$0] + Self.runningParts(of: $0, in: state) }.map(\.activityName)
+            var wire = CourseProgress(in: course, tallies: tallies[student] ?? [], leftRunning: names).wire(in: course)
             wire.name = student.rawValue
             wire.leftRunning = UInt32(clamping: left.count)
             return wire
         }
         reply.work = work.prefix(Self.workLimit).map { WireCourseWork($0, in: state) }
         reply.warnings = try await warnings(from: period.lowerBound, state)
+        if let warning = course.periodWarning(at: now()) { reply.warnings.append(warning) }
         if work.count > Self.workLimit {
             reply.warnings.append(
                 "Of the work that is left running, only \(Self.workLimit) of \(work.count) are listed."
@@ -94,6 +93,24 @@ struct CourseReportHandler: Sendable {
             reply.warnings.append("Only \(Self.seatLimit) seats and sessions are listed. Name a student or a period.")
         }
         return reply
+    }
+
+    /// The jobs of a workflow, or the services of a stack, that have not ended; a cleanup may name one.
+    private static func runningParts(of work: JobRecord, in state: ClusterState) -> [JobRecord] {
+        let parts: [JobID] = work.flow?.steps?.map(\.job) ?? work.stack?.parts.map(\.job) ?? []
+        return parts.compactMap(state.job).filter { !$0.state.isFinal }
+    }
+
+    private static func period(of request: WireCourseProgressRequest, in course: Course) throws -> Range<Timestamp> {
+        let since = try Timestamp(bound: request.sinceUnixSeconds, "since")
+        let until = try Timestamp(bound: request.untilUnixSeconds, "until")
+        if since == nil, let start = course.start, let until, until <= start {
+            throw RPCFailure(.invalid, "the course begins at \(start.secondsText); give an earlier `since` too")
+        }
+        if until == nil, let end = course.end, let since, end <= since {
+            throw RPCFailure(.invalid, "the course ends at \(end.secondsText); give a later `until` too")
+        }
+        return try period(since ?? course.start, until ?? course.end)
     }
 
     private static func period(_ start: Timestamp?, _ end: Timestamp?) throws -> Range<Timestamp> {

@@ -84,3 +84,12 @@ extension WireCourseWork {
         if case .job(_, _, let holder) = entry.subject { node = holder?.rawValue ?? "" }
     }
 }
+
+extension Course {
+    /// Says so if what students do at this time is outside the course's period.
+    func periodWarning(at time: Timestamp) -> String? {
+        if let start, time < start { return "What students do counts only from \(start.secondsText) on." }
+        if let end, end <= time { return "What students do has not counted since \(end.secondsText)." }
+        return nil
+    }
+}

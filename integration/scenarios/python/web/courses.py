@@ -75,6 +75,7 @@ def mistakes(cluster: Cluster) -> None:
     lessons = {"workspace": "absent", "lessons": [{"from": moment(3600), "for": "1h"}]}
     for keys, status, remedy in [
         ({"exercises": [{"name": "a", "steps": [{"action": "job.sumbit"}]}]}, REFUSED, "did you mean 'job.submit'"),
+        ({"exercises": [{"name": "a", "steps": [{"action": "dataset.add", "name": "ada~a"}]}]}, REFUSED, "USER~"),
         ({"course": "thesis"}, NOT_FOUND, "--add-teacher"),
         (lessons, NOT_FOUND, "template"),
     ]:
@@ -133,6 +134,22 @@ def steps(cluster: Cluster) -> None:
     note(f"a step shows in the command after {statistics.median(delays):.3f} s (median), at most {max(delays):.3f} s")
     expect_in_time("showing a step", max(delays), 2)
     ada("job", "wait", "short")
+
+
+def workflow(cluster: Cluster) -> None:
+    """A cleanup waits for a workflow's job, a refused `job logs` is no step, and a later period is pointed out."""
+    set_course(cluster, {"action": "cleanup", "name": "flow.a"})
+    job = script(cluster, "/bin/sleep 600", name="a", resources={"cpus": 0.1})
+    cluster.jobs.append("ada/flow")
+    cluster.godwit("job", "submit", "-", text=json.dumps({"workflow": "flow", "jobs": [job]}), user="ada")
+    expect_equal("the percentages", percents(cluster), {"ada": 0, "bo": 100})
+    set_course(cluster, {"action": "job.logs", "name": "flow"}, {"action": "job.logs", "name": "flow.a"})
+    cluster.godwit("job", "logs", "flow", user="ada", status=REFUSED)
+    eventually("the log", lambda: cluster.godwit("job", "logs", "flow.a", user="ada") == "")
+    eventually("the second step alone", lambda: report(cluster, "ada")["students"][0]["exercises"][0]["done"] == [0, 1])
+    set_course(cluster, **{"from": moment(3600)})
+    expect("counts only from" in " ".join(report(cluster)["warnings"]), "the report does not name the period")
+    cluster.godwit("job", "cancel", "flow", user="ada")
 
 
 def rights(cluster: Cluster) -> None:
@@ -316,4 +333,4 @@ def lesson(cluster: Cluster) -> None:
     eventually("the end of the machine", lambda: not machines(cluster), 120)
 
 
-CHECKS = [mistakes, steps, rights, page, large_course, seats, lesson]
+CHECKS = [mistakes, steps, workflow, rights, page, large_course, seats, lesson]
