@@ -24,7 +24,7 @@ struct QueueTriggerTests {
     @Test(arguments: [
         "amqp://ada:word@broker/q", "amqp://broker", "amqp://broker/", "amqp:///q", "amqp://broker/a/b/c",
         "amqp://broker/q?word", "amqp://broker/%+1", "amqp://broker/a%", "amqp://broker/a b", "kafka://broker/q",
-        "https://sqs.invalid/q", "amqp://broker/" + String(repeating: "q", count: 256),
+        "https://sqs.invalid/q", "amqp://broker:99999/q", "amqp://broker/" + String(repeating: "q", count: 256),
     ])
     func `A wrong URL is refused without being quoted`(url: String) {
         let trigger: Sketch = ["queue": Sketch(stringLiteral: url), "login": "l"]

@@ -82,6 +82,25 @@ struct MessagePlannerTests {
         #expect(receipts().count == 6)
     }
 
+    @Test mutating func `An ID that equals the name of another result gets a name of its own`() throws {
+        receive([Self.message("a"), Self.message("a", "eQ==")])
+        let taken = try #require(calls.last?.inputs.first?.name)
+        receive([Self.message(taken)])
+        #expect(Set(calls.flatMap(\.inputs).map(\.name)).count == 3)
+    }
+
+    @Test mutating func `Messages are remembered when the queue changes`() throws {
+        var job = FunctionWorld.specification()
+        for (url, wanted) in [("amqp://broker:5672/q", 1), ("amqp://broker/q", 0)] {
+            job.files.trigger = FunctionTrigger(.queue(try #require(QueueLocation(text: url))))
+            #expect(world.apply(job) == nil)
+            planner = MessagePlanner()
+            receive([Self.message("a")])
+            #expect(calls.count == wanted)
+            for call in calls { commit(call) }
+        }
+    }
+
     @Test mutating func `No message is taken without a free slot, and none is acknowledged after a refusal`() {
         #expect(planner.capacity(of: world.function, in: world.state) == 4)
         receive(["a", "b", "c"].map { Self.message($0) })

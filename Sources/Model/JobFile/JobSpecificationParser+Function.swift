@@ -117,7 +117,7 @@ extension JobSpecificationParser {
             reader.report(
                 node.position,
                 "trigger.queue",
-                "write amqp://HOST/QUEUE, amqps://HOST/VHOST/QUEUE or https://sqs.REGION.amazonaws.com/ACCOUNT/QUEUE, "
+                "write amqp://HOST/QUEUE, amqps://HOST:PORT/VHOST/QUEUE or https://sqs.REGION.amazonaws.com/ACCOUNT/QUEUE, "
                     + "with special characters percent-encoded, and a user only in `login`"
             )
         default:

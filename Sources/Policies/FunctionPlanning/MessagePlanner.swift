@@ -60,6 +60,8 @@ package struct MessagePlanner: Sendable {
             // A sender may use one ID for different bodies. Each gets a call, and a folder of its own for the result.
             let keyOfID = newKey(message.id, "")
             let name = Self.fileName(of: message.id) + (keyOfID == nil ? "-\(version)" : "")
+            // A later message may have this very name as its ID.
+            let keyOfName = keyOfID ?? newKey(name, "")
             byteCount += message.content.utf8.count
             if calls.last?.inputs.count ?? batchSize >= batchSize || byteCount > Self.contentLimit {
                 calls.append(Call())
@@ -68,7 +70,7 @@ package struct MessagePlanner: Sendable {
             var input = FunctionCall.Input(name: name, size: message.size)
             input.content = message.content
             calls[calls.count - 1].inputs.append(input)
-            calls[calls.count - 1].keys += [key, keyOfID].compactMap(\.self)
+            calls[calls.count - 1].keys += [key, keyOfName].compactMap(\.self)
         }
         return calls
     }

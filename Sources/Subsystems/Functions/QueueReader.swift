@@ -50,6 +50,7 @@ actor QueueReader {
             // A paused function holds no messages, so that its owner can remove them from the queue.
             await disconnect()
             report.summary = ListingSummary()
+            report.listingError = nil
             return nil
         }
         if let connection, connection.end < .now { await disconnect() }

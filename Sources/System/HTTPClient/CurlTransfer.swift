@@ -64,6 +64,9 @@ final class CurlTransfer {
             let remedy = "check its name, or add its CA to the secret, below the login"
             throw HTTPError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
         }
+        guard code != CURLE_SSL_CONNECT_ERROR else {
+            throw HTTPError(.uncertain, "\(server) does not answer with TLS; check the scheme and the port")
+        }
         throw HTTPError(.uncertain, "\(server): \(unsafe String(cString: godwit_curl_reason(code)))")
     }
 

@@ -16,6 +16,9 @@ package struct QueueLocation: Sendable, Codable, Equatable, CustomStringConverti
             (isAMQP ? 1...2 : 2...4).contains(path.count),
             path.allSatisfy({ (1...255).contains($0.count) })
         else { return nil }
+        if parts.authority.last != "]", let colon = parts.authority.lastIndex(of: ":") {
+            guard UInt16(parts.authority[colon...].dropFirst()) != nil else { return nil }
+        }
     }
 
     package var description: String { url }

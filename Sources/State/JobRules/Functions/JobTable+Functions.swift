@@ -74,7 +74,9 @@ extension JobTable {
         change.record.sealedEnvironment = submission.sealedEnvironment
         change.record.sealedEnvironment?.job = submission.id
         change.record.flow?.function?.version = version
-        if new.files.trigger?.source != existing.specification.files.trigger?.source {
+        // A message's ID names its result, so messages are remembered through a change of the queue or of its address.
+        let staysWithQueues = new.files.trigger?.queue != nil && existing.specification.files.trigger?.queue != nil
+        if new.files.trigger?.source != existing.specification.files.trigger?.source, !staysWithQueues {
             handledObjects[existing.id] = skipped
             boundHandledObjects()
             change.record.flow?.function?.triggerSince = time
