@@ -133,7 +133,10 @@ package struct OverflowPlan: Sendable {
         now: Timestamp
     ) throws(Obstacle) -> Command {
         let job = call.specification
-        guard job.allowedSites == nil else { throw Obstacle(text: "its data may not leave its sites") }
+        guard job.allowedSites == nil else {
+            let remedy = call.awaitsRemotePlace ? ", so it will never start; cancel it" : ""
+            throw Obstacle(text: "its data may not leave its sites\(remedy)")
+        }
         guard state.shares.effectiveSettings(of: call.shareAccount).sites == nil else {
             throw Obstacle(text: "account '\(call.shareAccount)' may use only its own sites")
         }

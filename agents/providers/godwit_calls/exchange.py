@@ -130,6 +130,7 @@ class Exchange:
                     raise Failed(f"its result has more than {RESULT_FILES} files, or a path that cannot be stored")
                 if entry.isdir():
                     (output / name).mkdir(parents=True, exist_ok=True)
+                    (output / name).chmod(entry.mode & 0o755 | 0o700)
                 elif entry.isreg() and not entry.issparse() and (content := archive.extractfile(entry)):
                     (output / name).parent.mkdir(parents=True, exist_ok=True)
                     with (output / name).open("wb") as file:

@@ -55,7 +55,8 @@ extension JobChange {
         }
         guard place != .cluster else { return false }
         let limit = record.specification.timeLimit(in: place)
-        let remedy = place == .lambda ? "Add `batch` to `runOn`, or raise the limit." : "Raise `timeLimit`."
+        let hasLongerLimit = record.specification.timeLimit(in: .batch) > limit
+        let remedy = hasLongerLimit ? "Add `batch` to `runOn`, or raise the limit." : "Raise `timeLimit`."
         let sentence = "It reached its time limit of \(limit.text) in \(place.title). \(remedy)"
         finish(JobEvent(.failed, code: "timeLimit", sentence))
         return true

@@ -48,6 +48,15 @@ struct CallHandler: Sendable {
                 "the cluster does not send this function's calls to \(place.title); choose no place"
             )
         }
+        if let first = place ?? function.specification.function?.runOn?.first, first != .cluster,
+            await replica.state.restrictsCalls(
+                of: function.specification,
+                for: function.submitter,
+                at: submitHandler.now()
+            )
+        {
+            throw RPCFailure(.conflict, "this function's image may not leave its sites; run the call in the cluster")
+        }
         let inputs = try await inputs(request.inputs, of: function, by: call.user)
         var details = FunctionCall(inputs: inputs, caller: call.user)
         details.place = place

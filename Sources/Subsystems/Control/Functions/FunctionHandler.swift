@@ -64,7 +64,12 @@ struct FunctionHandler: Sendable {
             of: call.user,
             allowsInfeasible: request.allowInfeasible
         )
-        reply.warnings += try state.checkPlaces(of: specification, for: call.user, isForced: request.allowInfeasible)
+        reply.warnings += try state.checkPlaces(
+            of: specification,
+            for: call.user,
+            isForced: request.allowInfeasible,
+            at: submitHandler.now()
+        )
         if specification.awaitsDelivery {
             reply.warnings.append("it takes no calls until its first image is built; see `godwit function show`")
         }

@@ -10,6 +10,7 @@ from typing import Any
 from aws.account import AWS, INSTALLED, shell_root
 from cluster import USER, Cluster
 from expectations import eventually, expect, expect_equal, note
+from images.layouts import write_layout
 from triggers.oscar import pack_shell
 
 RELAY = "north3"
@@ -156,6 +157,22 @@ def budget(cluster: Cluster, aws: AWS) -> None:
 
 
 @with_aws
+def restricted_image(cluster: Cluster, aws: AWS) -> None:
+    """An image that may not leave its site runs in the cluster, and a call or function for AWS alone is refused."""
+    cluster.godwit("dataset", "create", "private", write_layout(cluster), "--site", "north")
+    image = {"dataset": "private"}
+    function = Function(cluster, "private", 'echo here >"$TMP_OUTPUT_DIR/a"', image=image)
+    expect_equal("the result", function.call(), "here\n")
+    document = {"function": "nowhere", "image": image, "command": ["true"], "runOn": ["lambda"]}
+    for said in (
+        function.call("--on", "lambda", status=1),
+        cluster.godwit("function", "apply", "-", text=json.dumps(document), status=1),
+    ):
+        expect("may not leave its sites" in said, said)
+    expect_equal("the invocations", aws.requests("invocations"), 0)
+
+
+@with_aws
 def scar(cluster: Cluster, aws: AWS) -> None:
     """SCAR's file and script run unchanged: an object in a bucket is processed in Lambda."""
     folder = cluster.folder / "scar"
@@ -182,4 +199,5 @@ def supervisor(_: Cluster) -> None:
     return expect(done.returncode == 0, done.stdout + done.stderr)
 
 
-CHECKS = [same_everywhere, only_when_late, time_limit, cancellation, agent_restart, budget, scar, supervisor]
+CHECKS = [same_everywhere, only_when_late, time_limit, cancellation, agent_restart]
+CHECKS += [budget, restricted_image, scar, supervisor]

@@ -75,6 +75,8 @@ def results(aws: AWS) -> None:
         expect(status.get("exitCode") == 0 and "1 are left out" in status["warning"], f"{status}")
         wanted = {"sub/upper": "HELLO", "odd": "a'b\n$(c)=\"", "files": "hunter2here", "scratch": "kept\n"}
         expect_equal("the result", attempt.results(), wanted | {"tmp": "given\n"})
+        modes = [(attempt.folder / "work/godwit/output" / path).stat().st_mode & 0o777 for path in ("sub", "odd")]
+        expect_equal("the modes of a folder and a file", modes, [0o755, 0o644])
         user = "993\n" if place == "lambda" else "0\n"
         expect_equal("the logs", (attempt.text("stdout"), attempt.text("stderr")), (user, "problem\n"))
         expect_equal("the programs that were left running", aws.programs("777"), [])
