@@ -39,6 +39,16 @@ struct RemoteGPUTests {
         #expect(client.remoteGPU?.peerAddress == server.address?.address)
     }
 
+    @Test mutating func aShareThatNoDeviceCouldHoldIsNotSaidToWaitForAFreeOne() throws {
+        let keys = "resources: {gpus: {memory: 32GiB, shared: true, remote: allowed}}\nconstraints: {node: node1}"
+        try cluster.submit(0, keys)
+        let job = try cluster.job(0)
+        #expect(job.waitReason?.code == .nodesTooSmall)
+        var scheduler = Scheduler()
+        scheduler.sync(to: cluster.state, suspects: [], now: cluster.now)
+        #expect(scheduler.dryRun(of: job.specification, by: Bench.user, limit: 100).eventualNode == nil)
+    }
+
     @Test mutating func aClientThatFindsNoGPUWaitsAndHoldsUpNoOtherJob() throws {
         for number in 0...2 { try cluster.submit(number, RemoteGPUBench.client) }
         try cluster.submit(

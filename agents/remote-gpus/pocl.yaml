@@ -12,6 +12,8 @@ command: [/opt/pocl/bin/pocld, --address, 0.0.0.0, --port, "10998"]
 env:
   # The OpenCL driver of the node's GPU.
   OCL_ICD_VENDORS: libnvidia-opencl.so.1
+  # The server makes a DNS query at its start, which takes 10 s where no name server answers.
+  RES_OPTIONS: "attempts:0"
 resources: {cpus: 1, memory: 2GiB}
 clientEnv:
   OCL_ICD_VENDORS: /opt/pocl/etc/OpenCL/vendors

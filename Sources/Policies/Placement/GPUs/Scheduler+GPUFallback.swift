@@ -52,6 +52,7 @@ extension Scheduler {
 
     /// Why a job that has found no local GPU gets no remote one either.
     mutating func remoteGPUWaitReason(for record: JobRecord, _ booked: [SchedulingPass.BackfillBooking]) -> WaitReason {
+        if let server = unplaceableGPUServer(of: record) { return waitReason(for: server, booked) }
         let noPair = WaitReason.anyGPU(isAutoscaled: !state.machines.classes.isEmpty)
         let withoutGPUs = record.unassigned(withLocalGPUs: false)
         let entry = makeEntry(for: withoutGPUs)
@@ -60,6 +61,19 @@ extension Scheduler {
         // Autoscaling plans the job with a local GPU, so it starts no machine that lacks one.
         if case .machine = wait { return noPair }
         return wait
+    }
+
+    /// The server of a job for which no node would have a local or a remote GPU even if all were free.
+    mutating func unplaceableGPUServer(of record: JobRecord) -> JobRecord? {
+        guard record.awaitsAnyGPU, let server = record.unassigned(withLocalGPUs: false).newGPUServer(at: now) else {
+            return nil
+        }
+        for holder in [server, record.unassigned(withLocalGPUs: true)] {
+            let job = PlacementCandidate(holder, now: now)
+            nodeCache.refresh(nodeCache.activeViewIndices, for: job, state, now: now)
+            if nodeCache.activeViewIndices.contains(where: { mayFitLater(job, nodeCache.views[$0]) }) { return nil }
+        }
+        return server
     }
 
     /// Chooses a node for a server, and one of the same site for its client, without keeping either.

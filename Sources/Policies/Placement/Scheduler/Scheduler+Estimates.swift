@@ -99,7 +99,7 @@ extension Scheduler {
     /// Whether a node may take a job later without intervention.
     ///
     /// Stopped and booting machines do not count, because autoscaling decides whether and when they join.
-    private func mayFitLater(_ job: PlacementCandidate, _ view: NodeView) -> Bool {
+    func mayFitLater(_ job: PlacementCandidate, _ view: NodeView) -> Bool {
         guard let blocker = UnschedulableReason.firstBlocker(for: job, on: view) else { return true }
         if case .absent = blocker, let machine = state.machines[view.record.node] { return machine.power == .on }
         return blocker.isTransient
@@ -169,6 +169,7 @@ extension Scheduler {
             if case .members(_, isPossible: false) = copy.queue.blocker(to: entry, now: now.seconds) {
                 dryRun.eventualNode = nil
             }
+            if copy.unplaceableGPUServer(of: record) != nil { dryRun.eventualNode = nil }
             dryRun.isHardBlocked = copy.queue.blocker(to: entry, now: now.seconds) != .nodes
             dryRun.lacksOnlyNodes = RescuePlan.lacksOnlyCapacity(record, state, now: now)
             if case .siteLimits(_, _, elsewhere: nil) = dryRun.reason {

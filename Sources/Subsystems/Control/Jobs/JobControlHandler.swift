@@ -49,13 +49,20 @@ struct JobControlHandler: Sendable {
             }
         }
         let changed = try await apply(control, for: jobs.map(\.id))
+        if control.verb == .pause || control.verb == .resume {
+            reply.pending = try await waitForPauseChanges(changed.union(jobs.map(\.id)))
+        }
+        if control.verb == .pause {
+            // A job that is starting can run to its end before its node has frozen it.
+            let ended = await jobs.map(\.id).compactMap(replica.state.job).filter(\.state.isFinal)
+            for job in ended { Self.add(Refusal(.conflict, "It ended before it was paused."), of: job, to: &reply) }
+            let endedIDs = Set(ended.map(\.id))
+            jobs.removeAll { endedIDs.contains($0.id) }
+        }
         let names = jobs.filter { changed.contains($0.id) }.map(\.name)
         reply.changedCount = UInt32(names.count)
         reply.unchangedCount = UInt32(jobs.count - names.count)
         reply.changed = Array(names.prefix(Self.listedLimit))
-        if control.verb == .pause || control.verb == .resume {
-            reply.pending = try await waitForPauseChanges(changed.union(jobs.map(\.id)))
-        }
         return reply
     }
 
@@ -171,7 +178,9 @@ struct JobControlHandler: Sendable {
         }
         var jobs =
             request.jobs.isEmpty
-            ? state.liveJobs.filter { $0.role.countsAsJob && $0.role.isListed && !$0.specification.type.isDeclarative }
+            ? state.liveJobs.filter {
+                $0.role.countsAsJob && $0.role.isListed && !$0.specification.type.isDeclarative && !$0.isGPUServer
+            }
             : []
         for name in request.jobs {
             if let range = try await lookup.authorizedRange(name, call) {
