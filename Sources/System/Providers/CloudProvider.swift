@@ -61,6 +61,7 @@ package struct CloudNetwork: Sendable, Equatable {
         package enum Transport: String, Sendable { case tcp, udp }
 
         package var transport: Transport
+        /// From 1 to 65535.
         package var port: Int
         /// The IPv4 network that may connect, as `ADDRESS/LENGTH`.
         package var source: String
@@ -120,6 +121,7 @@ package struct CloudResource: Sendable, Hashable, CustomStringConvertible {
     package enum Kind: String, Sendable, CaseIterable { case address, image, disk, router, subnet, firewall, network }
 
     package var kind: Kind
+    /// The name under which it was created.
     package var name: String
     /// The cloud's identifier; that of an image is a value for the class option `image`.
     package var id: String

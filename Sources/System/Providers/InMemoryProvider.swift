@@ -22,6 +22,7 @@ package actor InMemoryProvider: CloudProvider {
         machines[machine] = condition.map { ($0, machines[machine]?.launch ?? LaunchParameters(className: "")) }
     }
 
+    /// The machine runs at once; one that exists keeps its launch parameters.
     package func start(_ machine: MachineIdentity, _ launch: LaunchParameters) throws(ProviderError) {
         guard machines[machine] != nil || !launch.isResuming else {
             throw ProviderError(.refused, "machine \(machine.name) cannot be resumed because it does not exist")
@@ -29,10 +30,13 @@ package actor InMemoryProvider: CloudProvider {
         machines[machine] = (.running, machines[machine]?.launch ?? launch)
     }
 
+    /// Does nothing to a missing machine.
     package func suspend(_ machine: MachineIdentity) { machines[machine]?.condition = .suspended }
 
+    /// Does nothing to a missing machine.
     package func destroy(_ machine: MachineIdentity) { machines[machine] = nil }
 
+    /// The cluster's machines, in no particular order.
     package func list(of clusterID: String) -> [ProviderMachine] {
         machines.filter { $0.key.clusterID == clusterID }.map { ProviderMachine($0.key, $0.value.condition) }
     }

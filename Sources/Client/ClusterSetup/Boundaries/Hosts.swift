@@ -146,6 +146,7 @@ package struct WebSetup: Sendable, Equatable {
 package struct HostFile: Sendable, Equatable {
     /// An absolute path below `/etc/godwit`; missing folders are created.
     package var path: String
+    /// The bytes, which may be secret.
     package var content: [UInt8]
 
     package init(path: String, content: [UInt8]) {

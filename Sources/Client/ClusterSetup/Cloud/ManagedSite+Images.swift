@@ -25,6 +25,7 @@ extension ManagedSite {
     /// How the names of a site's images begin; an image's builder has the same name.
     static func imagePrefix(of site: SiteID) -> String { "golden-\(digits(of: site.rawValue, count: 6))-" }
 
+    /// Makes the golden images that the classes lack, and removes the machines that built them.
     package func makeImages(install: @Sendable (Host) async throws(SetupFailure) -> Void) async throws(SetupFailure) {
         var wanted: [String: [String: String]] = [:]
         for machineClass in site.classes.reversed() {
@@ -42,6 +43,7 @@ extension ManagedSite {
         try await removeBuilders()
     }
 
+    /// The class's provider options, with the site's network and either its golden image or the package's URL.
     package func options(for machineClass: ClusterFile.MachineClass) async throws(SetupFailure) -> [String: String] {
         var options = try await placing(machineClass.options)
         if let name = try imageName(for: machineClass) {

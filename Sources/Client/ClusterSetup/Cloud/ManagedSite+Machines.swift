@@ -5,6 +5,7 @@ import Providers
 
 // The machines that are set up over ssh: those of permanent nodes, and those that images are made of.
 extension ManagedSite {
+    /// Starts or resumes a node's machine; the site's first gateway also gets the route to the other sites.
     package func start(_ node: ClusterFile.Node) async throws(SetupFailure) -> CloudMachine {
         let jump = isPublic(node) ? nil : try await entrance()
         guard isPublic(node) || jump != nil else {
@@ -20,6 +21,7 @@ extension ManagedSite {
         return machine
     }
 
+    /// Shuts a node's machine down, and keeps its disk.
     package func suspend(_ node: ClusterFile.Node) async throws(SetupFailure) {
         _ = try await ownResources()
         for machine in try await machines(of: owner) where machine.identity.name == node.name.rawValue {

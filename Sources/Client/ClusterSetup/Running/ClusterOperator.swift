@@ -23,6 +23,7 @@ package struct ClusterOperator: Sendable {
         let sleep: @Sendable (Duration) async throws -> Void
         let report: @Sendable (Event) -> Void
 
+        /// Takes the real boundaries, or their in-memory twins.
         package init(
             hosts: any Hosts,
             clouds: [SiteID: any SiteCloud],
