@@ -43,7 +43,7 @@ struct RemoteGPUTests {
         let keys = "resources: {gpus: {memory: 32GiB, shared: true, remote: allowed}}\nconstraints: {node: node1}"
         try cluster.submit(0, keys)
         let job = try cluster.job(0)
-        #expect(job.waitReason?.code == .nodesTooSmall)
+        #expect(job.waitReason?.code == .noEligibleNode)
         var scheduler = Scheduler()
         scheduler.sync(to: cluster.state, suspects: [], now: cluster.now)
         #expect(scheduler.dryRun(of: job.specification, by: Bench.user, limit: 100).eventualNode == nil)

@@ -69,7 +69,7 @@ extension JobKey {
         JobKey(
             "network.address",
             "`automatic`, an IPv4 address, or one with its prefix: `10.42.0.7/16`",
-            default: "the node's network"
+            default: "`automatic` if isolated"
         )
         .help(
             "gives the container its own address, in the overlay network or on its node's bridge; `automatic` "

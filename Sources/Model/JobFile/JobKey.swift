@@ -70,7 +70,9 @@ package struct JobKey: Sendable {
                 "Slurm runs a mirrored job, without a container. The paths in `files[].to` and `output.paths` are "
                     + "relative to its working folder, and #SBATCH lines take the place of `resources`."
             case .scheduling: "`godwit account list` and `godwit queue list` show what administrators have set."
-            case .network: "Without `network`, a container shares its node's network."
+            case .network:
+                "An isolated container, as users have by default, gets an address if the cluster network is on, and "
+                    + "otherwise only a loopback interface. Other containers share their node's network by default."
             case .objective:
                 "Without an `objective`, a job is best effort: it uses the CPU that jobs with deadlines leave free."
             case .place:
