@@ -392,7 +392,7 @@ install_for() {
         --all | ClusterOverSSH) "$python/hosts/install" ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
         --all | NestedContainers) "$python/isolation/install-apptainer" ;;&
-        --all | RemoteGPUs) "$python/gpu/install-pocl" ;;&
+        --all | RemoteGPUs | RemoteGPUBenchmark) "$python/gpu/install-pocl" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&
         --all | RecoveredPrograms | ProgressAndUsage) agents/packaging/prerequisites programs ;;
     esac

@@ -29,7 +29,7 @@ let scenarios: [any Scenario.Type] = [
     SmallTasks.self, SmallTaskFaults.self, SmallTaskAddresses.self, SmallTaskBenchmark.self,
     DatasetAccess.self, DatasetProvenance.self, LineageBenchmark.self,
     GPULimitsAndHealth.self, GPUSharing.self, GPUWorkloads.self, GPUCheckpoints.self, GPUMigrationCrashes.self,
-    GPUDriverFiles.self, RemoteGPUs.self, NestedContainers.self,
+    GPUDriverFiles.self, RemoteGPUs.self, RemoteGPUBenchmark.self, NestedContainers.self,
     StoredFiles.self,
     Volumes.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,
     FunctionsInAWS.self,

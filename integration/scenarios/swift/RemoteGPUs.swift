@@ -10,3 +10,14 @@ struct RemoteGPUs: GPUScenario {
     static let timeLimit = Duration.seconds(900)
     static let isLong = true
 }
+
+struct RemoteGPUBenchmark: GPUScenario {
+    static let name = "RemoteGPUBenchmark"
+    static let promise = "a job on a remote GPU takes at most 1.1 times as long as the same pair started by hand"
+    static let module = "remote_benchmark"
+    static let nodes = RemoteGPUs.nodes
+    static let ownSettings = RemoteGPUs.ownSettings
+    static let gpus = RemoteGPUs.gpus
+    static let needsWholeMachine = true
+    static let isBenchmark = true
+}

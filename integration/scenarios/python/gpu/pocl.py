@@ -58,6 +58,8 @@ def time_by_hand(root: Path, rounds: int, address: str, on_server: Sequence[str]
     cache = root.with_name(f"pocl-cache-{time.time_ns()}")
     common = {"PATH": os.environ["PATH"], "OCL_ICD_VENDORS": VENDORS}
     served = common | {"POCL_DEVICES": "cpu", "POCL_CACHE_DIR": f"{cache}/server"}
+    # As in the profile, or the server would wait 10 s for a name server.
+    served["RES_OPTIONS"] = "attempts:0"
     remote = common | {"POCL_DEVICES": "remote", "POCL_CACHE_DIR": f"{cache}/client"}
     remote["POCL_REMOTE0_PARAMETERS"] = f"{address}:{PORT}/0"
     began = time.monotonic()

@@ -6,15 +6,13 @@ import functools
 import json
 import os
 import signal
-import statistics
 import subprocess
 import sys
-import time
 from pathlib import Path
 from typing import Any
 
 from cluster import USER, Cluster, is_running
-from expectations import eventually, expect, expect_equal, expect_in_time, note
+from expectations import eventually, expect, expect_equal, note
 from gpu import pocl
 from gpu.gpu_job import GPUJob, share
 from gpu.sharing import end, expect_on, expect_waiting
@@ -161,28 +159,8 @@ def restarted_agents(cluster: Cluster) -> None:
     expect_equal("the number of starts", client.summary()["incarnation"], 1)
 
 
-def against_a_pair_by_hand(cluster: Cluster) -> None:
-    """From submission to end, a job takes at most 1.1 times as long as the same pair started by hand."""
-    root, rounds = prepare(cluster), 400
-    gpu_node, other = cluster.nodes["north3"], cluster.nodes["north1"]
-    # This unpacks the images, which the pair by hand does not need.
-    Client(cluster, "warm", rounds=1).expect_result()
-    by_hand, submitted = [], []
-    for run in range(3):
-        machines = in_network_of(gpu_node.process), in_network_of(other.process)
-        by_hand.append(pocl.time_by_hand(root, rounds, gpu_node.address, *machines))
-        began = time.monotonic()
-        client = Client(cluster, f"timed-{run}", rounds=rounds)
-        client.command("wait")
-        submitted.append(time.monotonic() - began)
-        client.expect_result()
-    own, peer = statistics.median(submitted), statistics.median(by_hand)
-    note(f"{rounds} rounds, median of three: {own:.2f} s as a job, {peer:.2f} s by hand, {own / peer:.2f} times")
-    expect_in_time("the job", own, 1.1 * peer)
-
-
 CHECKS = [without_a_profile, optional]
 if (pocl.PREFIX / "bin/pocld").exists():
-    CHECKS += [local_first, two_clients, results_and_usage, killed_server, restarted_agents, against_a_pair_by_hand]
+    CHECKS += [local_first, two_clients, results_and_usage, killed_server, restarted_agents]
 else:
     note("not tried: PoCL-Remote (install micromamba, and run integration/scenarios/python/gpu/install-pocl)")
