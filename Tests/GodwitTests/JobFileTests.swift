@@ -22,7 +22,7 @@ struct JobFileTests {
 
     /// `GODWIT_RECORD=1` writes the tables anew.
     @Test func theArticleHasTheKeys() throws {
-        let path = "\(repository)/Sources/Model/JobFile/JobFile.docc/JobDocuments.md"
+        let path = "\(repository)/agents/docs/reference/job-file.md"
         let article = try String(decoding: File.read(path), as: UTF8.self)
         let expected = withTables(article)
         if environment("GODWIT_RECORD") == "1" { try File.replace(path, with: Array(expected.utf8)) }
