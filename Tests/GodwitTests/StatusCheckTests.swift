@@ -14,19 +14,24 @@ struct StatusCheckTests {
         return (run.status.rawValue, run.output.split(separator: "\n"))
     }
 
-    private func reporting(_ code: Reason.Code, _ message: String) -> WireStatusReply {
-        Scene.status { $0.report([Problem(Reason(code), message: message)], now: Timestamp(seconds: noon)) }
+    private func reporting(_ code: Reason.Code, _ message: String, job: JobID? = nil) -> WireStatusReply {
+        Scene.status { $0.report([Problem(Reason(code, job: job), message: message)], now: Timestamp(seconds: noon)) }
     }
 
-    @Test func problemOfOneUsersWorkIsListedButKeepsHealth() async {
-        let result = await check(reporting(.init(rawValue: "serviceNotReady"), "It is down."))
+    @Test(arguments: [
+        "serviceNotReady", "stackUpdatePaused", "deadlineAtRisk", "restoreStuck", "ingressProblem", "outputKept",
+    ])
+    func problemOfOneUsersWorkIsListedButKeepsHealth(code: String) async {
+        let job = code == "outputKept" ? nil : JobID(rawValue: "k3vq7m2xw5ab")
+        let result = await check(reporting(.init(rawValue: code), "It is down.", job: job))
         #expect(result.status == 0)
         #expect(result.lines.last == "It is down.")
     }
 
     @Test func anyProblemOfTheClusterEndsHealth() {
         let replies = [
-            Scene.status { $0.health.futureVoters = ["n4", "n5"] }, reporting(.outputKept, "Output is kept."),
+            Scene.status { $0.health.futureVoters = ["n4", "n5"] }, reporting(.siteProblem, "A link is down."),
+            reporting(.drainBlocked, "It cannot leave.", job: JobID(rawValue: "k3vq7m2xw5ab")),
             Scene.status { $0.problems = ["Something that a 0.4.0 agent says."] },
         ]
         for reply in replies { #expect(HealthSummary(reply, .reader()).summary == "degraded") }
@@ -57,9 +62,9 @@ struct StatusCheckTests {
         let healthy = await check(Scene.status { _ in })
         #expect(healthy.status == 0 && healthy.lines.count == 1)
         #expect(healthy.lines.first?.hasPrefix("GODWIT OK - cluster lab: healthy | problems=0 nodes=5 ") == true)
-        let degraded = await check(reporting(.outputKept, "a|b\nc"))
+        let degraded = await check(reporting(.siteProblem, "a|b\nc"))
         #expect(degraded.status == 1 && degraded.lines.count == 2 && degraded.lines.last?.contains("|") == false)
-        #expect(degraded.lines.first?.hasPrefix("GODWIT WARNING - cluster lab: degraded (outputKept) | ") == true)
+        #expect(degraded.lines.first?.hasPrefix("GODWIT WARNING - cluster lab: degraded (siteProblem) | ") == true)
         #expect(await check(Scene.withoutQuorum).status == 2)
         let json = await check(Scene.withoutQuorum, "-o", "json")
         #expect(json.status == 2 && json.lines.first?.hasPrefix("{") == true)

@@ -13,6 +13,7 @@ struct LocalEndpointTests {
     private func answer(to request: String, problems: [String] = []) async throws -> String {
         let endpoint = LocalEndpoint(registry: MetricsRegistry()) {
             problems.map { Problem(Reason(.storageFailed), message: $0) }
+                + [Problem(Reason(.outputKept), message: "One user's problem leaves the agent healthy.")]
         }
         let service = HTTPListener(
             host: "127.0.0.1",

@@ -34,14 +34,16 @@ package struct Problem: Sendable, Hashable {
     }
 
     /// Whether the problem concerns only one user's workload, and therefore does not affect the cluster's health.
-    package var isWorkloadProblem: Bool { Self.workloadCodes.contains(reason.code.rawValue) }
+    package var isWorkloadProblem: Bool {
+        // A node reports the output that it keeps for all jobs as one problem.
+        reason.code == .outputKept || (reason.job != nil && !Self.administratorCodes.contains(reason.code.rawValue))
+    }
 
-    /// The codes of workload problems.
+    /// The problems that name a job, but need an administrator.
     ///
     /// They are strings because some are declared in higher-level modules.
-    private static let workloadCodes: Set<String> = [
-        "instanceUnreachable", "serviceNotReady", "serviceUpdatePaused", "functionStalled", "triggerFailing",
-        "mountMissing", "callsFailed", "filesSkipped", "certificateMissing",
+    private static let administratorCodes: Set<String> = [
+        "drainBlocked", "drainDelayed", "agentCrashed", "acmeProblem",
     ]
 
     private static let criticalCodes: Set<Reason.Code> = [

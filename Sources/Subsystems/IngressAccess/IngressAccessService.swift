@@ -49,13 +49,17 @@ package actor IngressAccessService: Service {
         }
     }
 
-    /// One problem for each service whose login does not work on this node.
+    /// One problem for each service whose login does not work on this node, and one for the node if it is at fault.
     func problems() async -> [Problem] {
         let noURL = "Browsers cannot sign in at a route with a login; an administrator sets `ingress.login`."
         guard let text = failure ?? (settings.loginURL == nil ? noURL : nil) else { return [] }
-        return await Set(logins.targets.values.map(\.service)).sorted().prefix(20).map {
+        let isNodeFault = failure != nil
+        let problems = await Set(logins.targets.values.map(\.service)).sorted().prefix(20).map {
             Problem(Reason(.ingressProblem, node: access.node, job: $0), message: "Ingress: \(text)")
         }
+        guard isNodeFault, !problems.isEmpty else { return problems }
+        let message = "The ingress on \(access.node) cannot check logins."
+        return problems + [Problem(Reason(.ingressProblem, node: access.node), message: message)]
     }
 
     private func followRoutes() async {

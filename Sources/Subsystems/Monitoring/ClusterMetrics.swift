@@ -39,12 +39,13 @@ struct ClusterMetrics {
         set("cluster_health", Health(of: problems).nagiosExitCode, [], "0: healthy, 1: degraded, 2: critical.")
         var counts: [[String]: Int] = [:]
         for problem in problems {
+            let scope = problem.isWorkloadProblem ? "workload" : "cluster"
             for node in problem.nodes.isEmpty ? [""] : problem.nodes.map(\.rawValue) {
-                counts[[problem.reason.code.rawValue, problem.severity.rawValue, node], default: 0] += 1
+                counts[[problem.reason.code.rawValue, problem.severity.rawValue, node, scope], default: 0] += 1
             }
         }
         for (key, count) in counts {
-            let labels = Array(zip(["code", "severity", "node"], key))
+            let labels = Array(zip(["code", "severity", "node", "scope"], key))
             set("cluster_problems", count, labels, "Problems that godwit status lists.")
         }
         set("cluster_has_leader", status.leader.isEmpty ? 0 : 1, [], "1 if the agent knows a leader.")

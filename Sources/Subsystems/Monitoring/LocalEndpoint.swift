@@ -27,7 +27,7 @@ package struct LocalEndpoint: Sendable {
         switch request.path {
         case ["metrics"]: return .metrics(registry.render(), for: viewer)
         case ["health"]:
-            let lines = state.problems(await problems(), for: viewer).map(\.message)
+            let lines = state.problems(await problems(), for: viewer).filter { !$0.isWorkloadProblem }.map(\.message)
             return lines.isEmpty ? .init(.ok, "ok\n") : .init(.serviceUnavailable, lines.joined(separator: "\n") + "\n")
         default: return .init(.notFound, "This port serves /metrics and /health.\n")
         }

@@ -9,6 +9,7 @@ tests:
       - {series: 'up{job="godwit",node="old"}', values: 0x60}
       - {series: 'godwit_cluster_term', values: 3x10 4x50}
       - {series: 'godwit_cluster_problems{code="nodesSuspect",severity="warning",node="a"}', values: _x9 1x2 stale}
+      - {series: 'godwit_cluster_problems{code="stackUpdatePaused",severity="warning",scope="workload"}', values: 1x60}
       - {series: 'godwit_cluster_jobs_at_risk', values: 0x60}
       - {series: 'godwit_deadlines_missed_total{node="a"}', values: 2x10 0x50}
       - {series: 'godwit_checkpoints_failed_total{node="a"}', values: 0x20 1x40}
@@ -52,7 +53,7 @@ tests:
       - {series: 'up{job="godwit"}', values: 1x20}
       - {series: 'godwit_cluster_problems{code="storageFailed",severity="critical",node="a"}', values: 1x20}
       - {series: 'godwit_cluster_problems{code="tooFewVoters",severity="warning",node="b"}', values: 1x20}
-      - {series: 'godwit_cluster_problems{code="deadlineAtRisk",severity="warning"}', values: 1x20}
+      - {series: 'godwit_cluster_problems{code="deadlineAtRisk",severity="warning",scope="workload"}', values: 1x20}
       - {series: 'godwit_cluster_term', values: 1+1x20}
       - {series: 'godwit_cluster_jobs_at_risk', values: 1x20}
       - {series: 'godwit_deadlines_missed_total{node="a"}', values: 0x10 1x10}
