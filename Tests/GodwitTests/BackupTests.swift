@@ -30,12 +30,12 @@ struct BackupTests {
         let folder = try TemporaryFolder()
         let file = try folder.write("backup", "last")
         let unforced = await execute("cluster", "backup", file, agent: ScriptedAgent().stream(replies))
-        #expect(unforced.status == .failure && unforced.diagnostics.contains("--force"))
+        #expect(unforced.status == .failure && unforced.diagnostics.contains("--replace"))
         let cut = await execute(
             "cluster",
             "backup",
             file,
-            "--force",
+            "--replace",
             agent: ScriptedAgent().stream(Array(replies.prefix(2)))
         )
         #expect(cut.status == .failure && cut.diagnostics.contains("incomplete"))

@@ -97,7 +97,7 @@ struct CheckpointTests {
         let mode = try FileManager.default.attributesOfItem(atPath: file)[.posixPermissions] as? Int
         #expect(mode == 0o600)
         let again = await execute("checkpoint", "export", "linpack", "-f", file, agent: ScriptedAgent().stream(parts))
-        #expect(again.status == .failure && again.diagnostics.contains("--force"))
+        #expect(again.status == .failure && again.diagnostics.contains("--replace"))
         let piped = await execute("checkpoint", "export", "linpack", "-f", "-", agent: ScriptedAgent().stream(parts))
         #expect(piped.output == "abcde")
     }

@@ -1,5 +1,5 @@
 # Build desktop.Containerfile, push it to your registry and name it below. Then:
-# godwit workspace template set desktop.yaml
+# godwit workspace template apply desktop.yaml
 workspace: desktop
 description: A Linux desktop through noVNC
 image: registry.example.org/godwit-desktop

@@ -1,4 +1,4 @@
-# godwit workspace template set jupyter.yaml
+# godwit workspace template apply jupyter.yaml
 workspace: jupyter
 description: JupyterLab with Python
 image: quay.io/jupyter/base-notebook:latest   # or any other image with jupyter-lab and bash

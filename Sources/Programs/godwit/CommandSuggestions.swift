@@ -21,24 +21,25 @@ enum CommandSuggestions {
         "evacuate": "node drain",
     ]
 
-    /// The suggestions for each command group, because the same verb can mean different things for jobs and nodes.
+    /// Words for the same act, the standard one first; a group suggests the first of them that it has.
+    static let synonyms: [[String]] = [
+        ["list", "ls", "ps"], ["show", "status", "inspect", "describe", "get", "info"],
+        ["remove", "revoke", "cancel", "rm", "delete", "discard"],
+        ["apply", "create", "set", "add", "submit", "open", "invite", "new"], ["fetch", "download"],
+        ["logs", "log", "tail"], ["plan", "validate"],
+    ]
+
+    /// The suggestions that hold for one group only, because a verb can mean different things for jobs and nodes.
     static let verbs: [String: [String: String]] = [
         "job": [
-            "ls": "list", "ps": "list", "status": "show", "inspect": "show", "describe": "show", "get": "show",
-            "stop": "cancel", "kill": "cancel", "rm": "cancel", "delete": "cancel", "remove": "cancel",
-            "run": "submit", "start": "submit", "create": "submit", "apply": "submit", "validate": "plan",
-            "log": "logs", "tail": "logs", "attach": "watch", "history": "explain", "move": "migrate",
-            "scale": "resize", "unpause": "resume", "continue": "restore",
+            "stop": "cancel", "kill": "cancel", "run": "submit", "start": "submit", "attach": "watch",
+            "history": "explain", "move": "migrate", "scale": "resize", "unpause": "resume", "continue": "restore",
             "suspend": "checkpoint", "requeue": "restart", "dispatch": "submit",
         ],
-        "node": [
-            "ls": "list", "inspect": "show", "describe": "show", "get": "show", "status": "show", "rm": "remove",
-            "delete": "remove",
-            "uncordon": "undrain", "evacuate": "drain",
-        ],
-        "checkpoint": ["ls": "list", "inspect": "show", "remove": "rm", "delete": "rm", "check": "verify"],
-        "scale": ["ls": "status", "list": "status", "show": "status", "up": "start", "down": "stop", "rm": "remove"],
-        "cluster": ["ls": "members", "nodes": "members", "info": "status", "log": "events"],
+        "node": ["uncordon": "undrain", "evacuate": "drain"],
+        "checkpoint": ["check": "verify"],
+        "scale": ["ls": "status", "list": "status", "up": "start", "down": "stop"],
+        "cluster": ["ls": "members", "nodes": "members", "log": "events"],
     ]
 
     /// A message that names the first unknown command and suggests the right one; nil if there is nothing to suggest.
@@ -64,10 +65,8 @@ enum CommandSuggestions {
         // In kubectl, the resource type follows the verb, as in `get pods`.
         if path.isEmpty, let kind = next.first, let groupName = resourceTypes[kind] {
             next = next.dropFirst()
-            let isGodwitVerb = Godwit.configuration.subcommands.contains { group in
-                group.configuration.commandName == groupName && subcommand(word, of: group) != nil
-            }
-            command = "\(groupName) \(isGodwitVerb ? word : verbs[groupName]?[word] ?? "list")"
+            let found = subcommand(groupName, of: Godwit.self).flatMap { verb(for: word, in: $0) }
+            command = "\(groupName) \(found ?? "list")"
             if command == "\(groupName) show", next.first?.hasPrefix("-") ?? true { command = "\(groupName) list" }
         }
         return "there is no command '\(typed)'; use 'godwit \(command)\(suggestedArguments(of: command, next, word))'"
@@ -88,7 +87,7 @@ enum CommandSuggestions {
         // Suspending stops the container, and keeps the job and its progress.
         let option = verb == "suspend" ? " --stop" : ""
         guard let word, !word.hasPrefix("-"), word.count <= 64, !command.hasSuffix(" list"),
-            command.hasPrefix("job ") || command.hasPrefix("node ")
+            command.hasPrefix("job ") || command.hasPrefix("node ") || command.hasSuffix(" remove")
         else { return option }
         let second = words.dropFirst().first.flatMap { $0.hasPrefix("-") || $0.count > 64 ? nil : $0 }
         let destination = command == "job migrate" ? second.map { " --to \(oneLine($0))" } : nil
@@ -102,14 +101,22 @@ enum CommandSuggestions {
         group.configuration.subcommands.first { $0.configuration.commandName == word }
     }
 
+    /// The group's own verb for the act that the word names.
+    private static func verb(for word: String, in group: any ParsableCommand.Type) -> String? {
+        if let special = verbs[group.configuration.commandName ?? ""]?[word] { return special }
+        let candidates: [String] = [word] + (synonyms.first { $0.contains(word) } ?? [])
+        return candidates.first { subcommand($0, of: group) != nil }
+    }
+
     private static func command(
         for word: String,
         in group: any ParsableCommand.Type,
         _ path: [String]
     ) -> String? {
         let word = word.lowercased()
-        let known = path.isEmpty ? commands[word] : path.first.flatMap { verbs[$0]?[word] }.map { "\(path[0]) \($0)" }
-        if let known { return known }
+        if let known = path.isEmpty ? commands[word] : verb(for: word, in: group) {
+            return (path + [known]).joined(separator: " ")
+        }
         let names = group.configuration.subcommands.compactMap { $0.configuration.commandName }
         if let closest = closestText(to: word, among: names) { return (path + [closest]).joined(separator: " ") }
         guard path.isEmpty else { return nil }

@@ -68,7 +68,7 @@ extension CheckpointReplicator {
             localRecord.seal != nil, localRecord.seal != entry.seal
         else { return nil }
         return "Node \(node) has an unknown checkpoint with that number. An administrator deletes it with `godwit "
-            + "cluster unknown delete checkpoint/\(key.job)`."
+            + "cluster unknown remove checkpoint/\(key.job)`."
     }
 }
 

@@ -173,7 +173,7 @@ extension FileService {
                 throw RPCFailure(
                     .conflict,
                     "its files are stored in \(place), but storage cannot hold links such as \(links[0].prefix(200)); "
-                        + "get them with `godwit output fetch \(id)`, or run `godwit output discard \(id)`"
+                        + "get them with `godwit output fetch \(id)`, or run `godwit output remove \(id)`"
                 )
             }
             kept.destination = place.description

@@ -159,7 +159,7 @@ function progress({course = {}, students, work, warnings}, query) {
   return [
     notices(warnings),
     !course.exercises
-      ? notice("notice", "This course has no exercises", "A teacher sets them with godwit course set.")
+      ? notice("notice", "This course has no exercises", "A teacher sets them with godwit course apply.")
       : students?.length === 1
         ? studentCards(course, students[0])
         : classCard(course, students, query),

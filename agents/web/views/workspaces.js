@@ -72,7 +72,7 @@ export function workspaces() {
     {title: "Description", kind: "text", cell: (template) => template.summary ?? none},
     actionColumn((template) => startButton(template, readable)),
   ];
-  const noTemplates = empty("No templates", "An administrator adds one with 'godwit workspace template set'.");
+  const noTemplates = empty("No templates", "An administrator adds one with 'godwit workspace template apply'.");
   return {
     title: "Work spaces",
     note: "Only its owner can open a work space. It sleeps when it is idle, and resumes as it was.",

@@ -66,7 +66,7 @@ struct BackupAndRestore: Scenario {
         try expect(refusal.status == 6 && !FileSystem.exists(folder + "/backup"), "a submitter gets: \(refusal.text)")
         try await cluster.admin.done(line, asking: n2)
         try expect(FileSystem.status(folder + "/backup")?.mode == 0o600, "others can read the backup")
-        try await cluster.admin.refused(line, asking: n2, because: "--force")
+        try await cluster.admin.refused(line, asking: n2, because: "--replace")
     }
 
     private func loseAndRestore(_ cluster: AgentCluster) async throws {

@@ -97,7 +97,11 @@ struct AuthorityIssue: GodwitCommand {
     )
     var role: IdentityRole?
 
-    @Option(help: ArgumentHelp("The validity period. Default: 365d.", valueName: "duration"), transform: parseDuration)
+    @Option(
+        name: .customLong("for"),
+        help: ArgumentHelp("The validity period. Default: 365d.", valueName: "duration"),
+        transform: parseDuration
+    )
     var lifetime: Duration?
 
     @Option(
@@ -181,6 +185,7 @@ struct AuthorityRenew: GodwitCommand {
     var file: String
 
     @Option(
+        name: .customLong("for"),
         help: ArgumentHelp("The validity period from now. Default: the same as before.", valueName: "duration"),
         transform: parseDuration
     )

@@ -13,7 +13,7 @@ struct CheckpointExport: GodwitCommand {
         abstract: "Export a checkpoint as a self-contained tar archive, for backup or another cluster.",
         discussion: """
             The archive holds the job's memory, including any secrets, and IS NOT ENCRYPTED, even if the cluster \
-            encrypts its own copies. The file has mode 0600 and appears under its name only when complete. With -f - \
+            encrypts its own copies. The file has mode 0600 and appears under its name only when complete. With --out - \
             it goes to standard output, for example into 'age' or 'gpg'. It contains the job file, the memory regions, \
             their index, and checksums for 'sha256sum -c SHA256SUMS', but not the job's image. Requires permission to \
             control the job. JSON: CheckpointExportReply without data.
@@ -24,14 +24,14 @@ struct CheckpointExport: GodwitCommand {
     @OptionGroup var selection: GenerationOption
 
     @Option(
-        name: [.customShort("f"), .long],
+        name: .customLong("out"),
         help: ArgumentHelp("The output file; - for standard output. Default: JOB-GENERATION.tar.", valueName: "file"),
         completion: .file(extensions: ["tar"])
     )
     var file: String?
 
-    @Flag(help: "Overwrite an existing file.")
-    var force = false
+    @Flag(help: "Replace the file if it exists.")
+    var replace = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -43,7 +43,7 @@ struct CheckpointExport: GodwitCommand {
         if file == "-", context.output.isTerminal {
             throw CommandFailure(
                 .usage,
-                "refusing to write a tar archive to a terminal; name a file with --file, or redirect the output"
+                "refusing to write a tar archive to a terminal; name a file with --out, or redirect the output"
             )
         }
         var request = WireCheckpointExportRequest()
@@ -60,7 +60,7 @@ struct CheckpointExport: GodwitCommand {
                     result.totalBytes = reply.totalBytes
                     if file != "-" {
                         let name = job.job.split(separator: "/").last.map(String.init) ?? job.job
-                        target = try ArchiveFile(file ?? "\(name)-\(reply.generation).tar", replaces: force)
+                        target = try ArchiveFile(file ?? "\(name)-\(reply.generation).tar", replaces: replace)
                     }
                 }
                 received += UInt64(reply.data.count)
@@ -96,7 +96,7 @@ private final class ArchiveFile {
         self.path = path
         temporaryPath = "\(path).\(getpid()).partial"
         if !replaces, unsafe access(path, F_OK) == 0 {
-            throw CommandFailure(.failure, "\(path) already exists; name another file, or overwrite it with --force")
+            throw CommandFailure(.failure, "\(path) already exists; name another file, or replace it with --replace")
         }
         descriptor = unsafe open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0o600)
         guard descriptor >= 0 else {

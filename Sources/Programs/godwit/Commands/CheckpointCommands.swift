@@ -133,10 +133,10 @@ struct CheckpointVerify: GodwitCommand {
     }
 }
 
-/// `godwit checkpoint rm`.
+/// `godwit checkpoint remove`.
 struct CheckpointRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "rm",
+        commandName: "remove",
         abstract: "Delete a checkpoint on every node that holds it.",
         discussion: """
             Deleting the checkpoint that a waiting job will resume from, or the last good one of a suspended job, \

@@ -23,7 +23,7 @@ struct ClusterBackup: GodwitCommand {
             under its name only when complete. Requires the admin role, and is recorded in the audit log. JSON: \
             ClusterBackupReply without state.
 
-              godwit cluster backup /backup/godwit.backup --force --passphrase-file /root/passphrase
+              godwit cluster backup /backup/godwit.backup --replace --passphrase-file /root/passphrase
             """
     )
 
@@ -37,7 +37,7 @@ struct ClusterBackup: GodwitCommand {
     var passphraseFile: String?
 
     @Flag(help: "Replace the file if it exists.")
-    var force = false
+    var replace = false
 
     @Flag(help: "Leave out the usage and provenance records, and all but the newest audit log entries.")
     var withoutRecords = false
@@ -49,8 +49,8 @@ struct ClusterBackup: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        guard force || !File.exists(file) else {
-            throw CommandFailure(.failure, "\(file) exists; name another file, or replace it with --force")
+        guard replace || !File.exists(file) else {
+            throw CommandFailure(.failure, "\(file) exists; name another file, or replace it with --replace")
         }
         let backup: WireClusterBackup
         do {

@@ -12,7 +12,7 @@ struct CourseGroup: ParsableCommand {
         commandName: "course",
         abstract: "Follow students' exercises, and prepare lessons.",
         subcommands: [
-            CourseList.self, CourseProgressCommand.self, CourseSeats.self, CourseStop.self, CourseSet.self,
+            CourseList.self, CourseProgressCommand.self, CourseSeats.self, CourseStop.self, CourseApply.self,
             CourseRemove.self,
         ]
     )
@@ -184,16 +184,16 @@ struct CourseStop: GodwitCommand {
     }
 }
 
-/// `godwit course set`.
-struct CourseSet: GodwitCommand {
+/// `godwit course apply`.
+struct CourseApply: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "set",
+        commandName: "apply",
         abstract: "Store the exercises and lessons of a course; for teachers.",
         discussion: """
             The file replaces the present one, and what students have already done counts for it. See using/courses.md \
             in the manual for its keys. JSON: CourseSetReply.
 
-              godwit course set cloud.yaml
+              godwit course apply cloud.yaml
             """
     )
 

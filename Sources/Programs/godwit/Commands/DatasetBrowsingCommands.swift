@@ -41,7 +41,7 @@ struct DatasetListFiles: GodwitCommand {
     }
 }
 
-extension DatasetGet {
+extension DatasetFetch {
     /// Downloads one file of the version.
     func download(_ path: String, in context: CommandContext) async throws {
         let file = try DownloadedFile(path, to: folder, replaces: replace, options: options, in: context)

@@ -12,7 +12,7 @@ struct DatasetGroup: ParsableCommand {
         commandName: "dataset",
         abstract: "Keep versioned data sets, control who uses them, and trace results.",
         subcommands: [
-            DatasetCreate.self, DatasetUpdate.self, DatasetList.self, DatasetShow.self, DatasetGet.self,
+            DatasetCreate.self, DatasetUpdate.self, DatasetList.self, DatasetShow.self, DatasetFetch.self,
             DatasetListFiles.self, DatasetCopy.self, DatasetGrant.self, DatasetRevoke.self, DatasetRelease.self,
             DatasetWithdraw.self, DatasetLineage.self, DatasetRemove.self,
         ]
@@ -104,6 +104,7 @@ struct DatasetGrant: GodwitCommand {
     var write = false
 
     @Option(
+        name: [.long, .customLong("for")],
         help: ArgumentHelp(
             "End the grant then: 30d (from now), 2030-07-01 (at 00:00), 2030-07-01T18:00.",
             valueName: "time"

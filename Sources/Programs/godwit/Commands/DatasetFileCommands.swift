@@ -156,17 +156,17 @@ struct DatasetUpdate: GodwitCommand {
     }
 }
 
-/// `godwit dataset get`.
-struct DatasetGet: GodwitCommand {
+/// `godwit dataset fetch`.
+struct DatasetFetch: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "get",
+        commandName: "fetch",
         abstract: "Download a version of a data set, or one of its files.",
         discussion: """
             Repeat the command to resume a download. A withdrawal cannot reach this copy. JSON: DatasetTransferReply, \
             or FileEntry with --file.
 
-              godwit dataset get scans@3 ./scans
-              godwit dataset get scans . --file 2027/index.csv
+              godwit dataset fetch scans@3 ./scans
+              godwit dataset fetch scans . --file 2027/index.csv
             """
     )
 

@@ -43,23 +43,25 @@ struct FunctionCallCommand: GodwitCommand {
     @Option(name: .customLong("on"), help: ArgumentHelp("Run it on cluster, lambda or batch.", valueName: "place"))
     var place: String?
 
-    @Flag(help: "Print the call's ID for 'godwit function result', and do not wait.")
-    var noWait = false
+    @Flag(name: .shortAndLong, help: "Print the call's ID for 'godwit function fetch', and do not wait.")
+    var detach = false
 
-    @OptionGroup var results: ResultOptions
+    @Option(help: ArgumentHelp("Save the results in this new folder.", valueName: "folder"), completion: .directory)
+    var to: String?
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
         if !parameters.allSatisfy({ $0.dropFirst().contains("=") }) {
             throw ValidationError("give --set a name and a value, as in --set THRESHOLD=0.8")
         }
-        if noWait, results.to != nil {
-            throw ValidationError("--to cannot be used with --no-wait; pass it to 'godwit function result'")
+        if detach, to != nil {
+            throw ValidationError("--to cannot be used with --detach; give the folder to 'godwit function fetch'")
         }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try results.requireEmptyFolder()
+        let results = try CallResults(to: to)
         var request = WireFunctionCallRequest()
         request.function = name.function
         request.place = place ?? ""
@@ -82,33 +84,38 @@ struct FunctionCallCommand: GodwitCommand {
             do { reply = try await submission.call(request, with: paths) } catch {
                 throw CommandFailure.rendering(error, outcome: "", options: options.outputOptions, in: context)
             }
-            guard noWait else { return try await results.fetch(reply, options: options, in: context) }
+            guard detach else { return try await results.fetch(reply, options: options, in: context) }
             try options.print(reply, in: context) { _ in [printable(reply.call.id)] }
             return .success
         }
     }
 }
 
-/// `godwit function result`.
-struct FunctionResult: GodwitCommand {
+/// `godwit function fetch`.
+struct FunctionFetch: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "result",
+        commandName: "fetch",
         abstract: "Wait for a call, and get its results.",
         discussion: """
             It ends as 'godwit function call' does. Results of direct calls are kept for 24 hours. JSON: FunctionCallReply.
 
-              godwit function result 'classify[17]' --to results
+              godwit function fetch 'classify[17]' results
             """
     )
 
     @Argument(help: "The call's ID, or NAME[N].")
     var call: String
 
-    @OptionGroup var results: ResultOptions
+    @Argument(help: "A new folder for the results.", completion: .directory)
+    var folder: String?
+
+    /// How 0.5.0 named the folder.
+    @Option(help: .private) var to: String?
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try results.requireEmptyFolder()
+        let results = try CallResults(to: folder ?? to)
         return try await context.reusingConnection { context in
             let reply = try await options.withConnection(in: context) {
                 try await $0.call(.functionCallShow, .with { $0.call = call })
@@ -118,19 +125,22 @@ struct FunctionResult: GodwitCommand {
     }
 }
 
-/// The option that chooses where a call's results are saved.
-struct ResultOptions: ParsableArguments {
+/// Prints or saves the results of a call.
+private struct CallResults {
     /// Waiting fails after this many consecutive attempts that reach no agent.
     private static let attemptLimit = 60
 
-    @Option(help: ArgumentHelp("Save the results in this new folder.", valueName: "folder"), completion: .directory)
-    var to: String?
+    private let to: String?
 
-    func requireEmptyFolder() throws { try to.map(Self.requireEmpty) }
+    /// Fails if the folder for the results has files, so that no call is made in vain.
+    init(to folder: String?) throws {
+        if let folder { try Self.requireEmpty(folder) }
+        to = folder
+    }
 
     private static func requireEmpty(_ folder: String) throws {
         guard FileSystem.status(folder) != nil, (try? FileSystem.list(folder))?.isEmpty != true else { return }
-        throw CommandFailure(.failure, "\(folder) exists; remove it, or name another folder with --to")
+        throw CommandFailure(.failure, "\(folder) exists; remove it, or name another folder")
     }
 
     /// Waits for the end of a call, and prints or saves its results.
@@ -139,7 +149,7 @@ struct ResultOptions: ParsableArguments {
         options: ClusterOptions,
         in context: CommandContext
     ) async throws -> ExitStatus {
-        let fetchHint = "get its results with 'godwit function result \(first.call.id)'"
+        let fetchHint = "get its results with 'godwit function fetch \(first.call.id)'"
         context.onInterrupt("godwit: the call continues; \(fetchHint)\n")
         let reply = try await options.withProgress("waiting for \(printable(first.call.name))", in: context) {
             try await waitForEnd(first, fetchHint: fetchHint, options: options, in: context)

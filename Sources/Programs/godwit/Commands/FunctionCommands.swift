@@ -14,7 +14,7 @@ struct FunctionGroup: ParsableCommand {
         discussion:
             "Calls are jobs named NAME[N], so 'godwit job' works on them. See using/functions.md in the manual.",
         subcommands: [
-            FunctionApply.self, FunctionList.self, FunctionShow.self, FunctionCallCommand.self, FunctionResult.self,
+            FunctionApply.self, FunctionList.self, FunctionShow.self, FunctionCallCommand.self, FunctionFetch.self,
             FunctionLogs.self, FunctionExplain.self, FunctionPause.self, FunctionResume.self, FunctionRetry.self,
             FunctionRemove.self,
         ]
@@ -108,13 +108,16 @@ struct FunctionShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
         abstract: "Show a function with its trigger, its parameters and its newest calls.",
-        discussion: "JSON: FunctionReply; with --calls or --failed, FunctionCallListReply."
+        discussion: "JSON: FunctionReply; with --limit or --failed, FunctionCallListReply."
     )
 
     @OptionGroup var name: FunctionArgument
 
-    @Option(help: ArgumentHelp("Only list calls: this many of the newest, at most 1000.", valueName: "count"))
-    var calls: UInt32?
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Only list calls: this many of the newest, at most 1000.", valueName: "count")
+    )
+    var limit: UInt32?
 
     @Flag(help: "Only list the failed calls.")
     var failed = false
@@ -122,18 +125,18 @@ struct FunctionShow: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if let calls, !(1...1000).contains(calls) { throw ValidationError("--calls takes a number from 1 to 1000") }
+        if let limit, !(1...1000).contains(limit) { throw ValidationError("--limit takes a number from 1 to 1000") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireFunctionCallListRequest.with {
             $0.function = name.function
             $0.onlyFailed = failed
-            $0.limit = calls ?? (failed ? 1000 : 10)
+            $0.limit = limit ?? (failed ? 1000 : 10)
         }
         try await options.withConnection(in: context) { agent in
             let list = try await agent.call(.functionCallList, request)
-            guard calls == nil, !failed else { return try options.print(list, in: context) { $0.callTable(list) } }
+            guard limit == nil, !failed else { return try options.print(list, in: context) { $0.callTable(list) } }
             let reply = try await agent.call(.functionShow, .with { $0.function = name.function })
             try options.print(reply, in: context) { $0.functionDetails(reply.function) + [""] + $0.callTable(list) }
         }
@@ -155,7 +158,7 @@ struct FunctionLogs: GodwitCommand {
     @OptionGroup var name: FunctionArgument
 
     @Option(help: ArgumentHelp("How many of the newest calls, at most 1000.", valueName: "count"))
-    var calls: UInt32 = 10
+    var limit: UInt32 = 10
 
     @Flag(help: "Only the failed calls.")
     var failed = false
@@ -166,7 +169,7 @@ struct FunctionLogs: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if !(1...1000).contains(calls) { throw ValidationError("--calls takes a number from 1 to 1000") }
+        if !(1...1000).contains(limit) { throw ValidationError("--limit takes a number from 1 to 1000") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -179,7 +182,7 @@ struct FunctionLogs: GodwitCommand {
             }
             let list = try await agent.call(.functionCallList, request).calls
             let owner = function.user == agent.user ? "" : "\(function.user)/"
-            return list.filter { $0.attempts > 0 }.prefix(Int(calls)).reversed().map { owner + $0.name }
+            return list.filter { $0.attempts > 0 }.prefix(Int(limit)).reversed().map { owner + $0.name }
         }
         var reader = LogReader(request: .init(), options: options, showsTimes: timestamps)
         var status = ExitStatus.success
@@ -203,12 +206,23 @@ struct FunctionExplain: GodwitCommand {
     )
 
     @OptionGroup var name: FunctionArgument
+
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Only the newest decisions, at most this many; 0 for all.", valueName: "count")
+    )
+    var limit: UInt32 = 0
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.withConnection(in: context) { agent in
             let function = try await agent.managedFunction(name.function)
-            let reply = try await agent.call(.jobExplain, .with { $0.job.nameOrID = function.id })
+            let request = WireJobExplainRequest.with {
+                $0.job.nameOrID = function.id
+                $0.limit = limit
+            }
+            let reply = try await agent.call(.jobExplain, request)
             try options.print(reply, in: context) {
                 $0.historyLines(reply, includesAll: true) + [""] + $0.functionDiagnosis(function)
             }

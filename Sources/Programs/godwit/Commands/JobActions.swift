@@ -197,8 +197,8 @@ struct JobMigrate: GodwitCommand {
     )
     var to = ""
 
-    @Flag(help: "Return as soon as the migration has started; follow it with 'job show --watch'.")
-    var noWait = false
+    @Flag(name: .shortAndLong, help: "Return as soon as the migration has started; follow it with 'job show --watch'.")
+    var detach = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -206,7 +206,7 @@ struct JobMigrate: GodwitCommand {
         var request = WireJobMigrateRequest()
         request.job = job.reference
         request.to = to
-        request.noWait = noWait
+        request.noWait = detach
         let finalRequest = request
         try await options.withConnection(in: context) { connection in
             let reply = try await options.withProgress("moving", job, on: connection, in: context) {
@@ -214,7 +214,7 @@ struct JobMigrate: GodwitCommand {
             }
             try options.print(reply, in: context) { style in
                 let direction = "from \(printable(reply.from)) to \(printable(reply.to))"
-                guard !noWait else {
+                guard !detach else {
                     return ["\(job.job) is migrating \(direction); follow with 'godwit job show \(job.job) --watch'"]
                 }
                 let sizes = "\(style.bytes(reply.rawBytes)) sent as \(style.bytes(reply.sentBytes))"

@@ -29,7 +29,7 @@ struct JobFetch: GodwitCommand {
     var folder = "."
 
     @Flag(help: "Also replace files that you have made or edited.")
-    var overwrite = false
+    var replace = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -37,7 +37,7 @@ struct JobFetch: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let results = try await options.results(of: job, in: context)
-        let summary = try await options.fetch(results, into: folder, overwrites: overwrite, in: context)
+        let summary = try await options.fetch(results, into: folder, overwrites: replace, in: context)
         if results.state != JobState.completed.rawValue {
             context.warn("job \(results.name) did not complete, so its results may be incomplete")
         }
@@ -68,7 +68,7 @@ extension ClusterOptions {
             {
                 throw CommandFailure(
                     .failure,
-                    "\(conflict); nothing was fetched. Use 'godwit job fetch \(results.job) NEW-FOLDER', or add --overwrite"
+                    "\(conflict); nothing was fetched. Use 'godwit job fetch \(results.job) NEW-FOLDER', or add --replace"
                 )
             }
         }

@@ -241,7 +241,10 @@ struct JobExplain: GodwitCommand {
     )
     var all = false
 
-    @Option(help: ArgumentHelp("Only the newest decisions, at most this many; 0 for all.", valueName: "count"))
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Only the newest decisions, at most this many; 0 for all.", valueName: "count")
+    )
     var limit: UInt32 = 0
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -13,7 +13,7 @@ struct OutputGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "output",
         abstract: "Recover output that could not be stored.",
-        subcommands: [OutputList.self, OutputFetch.self, OutputRetry.self, OutputDiscard.self]
+        subcommands: [OutputList.self, OutputFetch.self, OutputRetry.self, OutputRemove.self]
     )
 
     static let jobHelp: ArgumentHelp =
@@ -81,7 +81,7 @@ struct OutputFetch: GodwitCommand {
         commandName: "fetch",
         abstract: "Copy kept output to this machine.",
         discussion: """
-            Each kept output becomes a new folder that is named by its ID. The cluster keeps its copy until you discard it. \
+            Each kept output becomes a new folder that is named by its ID. The cluster keeps its copy until you remove it. \
             JSON: KeptOutputReply.
 
               godwit output fetch train results
@@ -191,15 +191,15 @@ struct OutputRetry: GodwitCommand {
     }
 }
 
-/// `godwit output discard`.
-struct OutputDiscard: GodwitCommand {
+/// `godwit output remove`.
+struct OutputRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "discard",
+        commandName: "remove",
         abstract: "Delete kept output.",
         discussion: """
             This cannot be undone; 'godwit output fetch' saves a copy first. JSON: KeptOutputReply.
 
-              godwit output discard train
+              godwit output remove train
             """
     )
 
@@ -213,7 +213,7 @@ struct OutputDiscard: GodwitCommand {
             try await $0.call(.keptDiscard, .with { $0.job = job })
         }
         try OutputGroup.print(reply, with: options, in: context) { _ in
-            reply.outputs.map { printable("the kept output of \($0.name) is discarded") }
+            reply.outputs.map { printable("the kept output of \($0.name) is removed") }
         }
         return .success
     }

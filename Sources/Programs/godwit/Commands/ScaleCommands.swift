@@ -67,19 +67,22 @@ struct ScaleExplain: GodwitCommand {
     @Argument(help: ArgumentHelp("Only those about this class or machine.", valueName: "name"))
     var name = ""
 
-    @Option(help: ArgumentHelp("Show this many recent decisions, 1 to 10000.", valueName: "count"))
-    var last = 50
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Show this many recent decisions, 1 to 10000.", valueName: "count")
+    )
+    var limit = 50
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        guard (1...10_000).contains(last) else { throw ValidationError("--last takes 1 to 10000.") }
+        guard (1...10_000).contains(limit) else { throw ValidationError("--limit takes 1 to 10000.") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireScaleShowRequest.with {
             $0.about = name
-            $0.eventLimit = UInt32(last)
+            $0.eventLimit = UInt32(limit)
         }
         return try await options.callAndPrint(.scaleShow, request, in: context) { $0.scaleHistory($1) }
     }

@@ -88,13 +88,13 @@ struct SecretList: GodwitCommand {
     )
 
     @Flag(help: "List the secrets of all users; requires the admin role.")
-    var all = false
+    var allUsers = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) {
-            try await $0.call(.secretList, .with { $0.allUsers = all })
+            try await $0.call(.secretList, .with { $0.allUsers = allUsers })
         }
         try options.print(reply, in: context) { style in
             guard !reply.secrets.isEmpty else { return ["no secrets; 'godwit secret set' stores one"] }

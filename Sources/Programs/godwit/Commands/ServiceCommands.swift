@@ -206,7 +206,10 @@ struct ServiceExplain: GodwitCommand {
 
     @OptionGroup var name: ServiceArgument
 
-    @Option(help: ArgumentHelp("Show at most this many recent decisions; 0 for all.", valueName: "count"))
+    @Option(
+        name: [.customShort("n"), .long],
+        help: ArgumentHelp("Only the newest decisions, at most this many; 0 for all.", valueName: "count")
+    )
     var limit: UInt32 = 0
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -82,14 +82,14 @@ struct TokenList: GodwitCommand {
     var user: String?
 
     @Flag(help: "List those of all users.")
-    var all = false
+    var allUsers = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireTokenListRequest.with {
             $0.user = user ?? ""
-            $0.all = all
+            $0.all = allUsers
         }
         return try await options.callAndPrint(.tokenList, request, in: context) { style, reply in
             reply.tokens.isEmpty ? ["no tokens; 'godwit token create' makes one"] : style.tokens(reply.tokens)

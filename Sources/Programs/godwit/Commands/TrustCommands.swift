@@ -133,6 +133,7 @@ struct AuthorityIntermediate: GodwitCommand {
     var site: String?
 
     @Option(
+        name: .customLong("for"),
         help: ArgumentHelp("The validity period. Default: 1825d.", valueName: "duration"),
         transform: parseDuration
     )

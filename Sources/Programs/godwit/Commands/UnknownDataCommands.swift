@@ -11,7 +11,7 @@ struct UnknownGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "unknown",
         abstract: "Adopt or delete data that the cluster has no record of.",
-        subcommands: [UnknownList.self, UnknownAdopt.self, UnknownDelete.self]
+        subcommands: [UnknownList.self, UnknownAdopt.self, UnknownRemove.self]
     )
 }
 
@@ -140,10 +140,10 @@ struct UnknownAdopt: GodwitCommand {
     }
 }
 
-/// `godwit cluster unknown delete`.
-struct UnknownDelete: GodwitCommand {
+/// `godwit cluster unknown remove`.
+struct UnknownRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "delete",
+        commandName: "remove",
         abstract: "Delete unknown data.",
         discussion: "This cannot be undone. Requires the admin role. JSON: UnknownReply."
     )

@@ -32,7 +32,10 @@ struct VPNAdd: GodwitCommand {
 
     @Argument(help: "The client's name, such as ada-laptop.")
     var name: String
-    @Option(help: ArgumentHelp("When access expires: 12h, 2027-03-31, 2027-03-31T18:00 or never.", valueName: "when"))
+    @Option(
+        name: [.long, .customLong("for")],
+        help: ArgumentHelp("When access expires: 12h, 2027-03-31, 2027-03-31T18:00 or never.", valueName: "when")
+    )
     var until = "90d"
     @Option(help: ArgumentHelp("The gateway to connect to. Default: one with a public address.", valueName: "node"))
     var gateway: String?

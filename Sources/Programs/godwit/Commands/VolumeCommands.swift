@@ -12,7 +12,7 @@ struct VolumeGroup: ParsableCommand {
         abstract: "Keep writable folders for your jobs.",
         subcommands: [
             VolumeCreate.self, VolumeList.self, VolumeShow.self, VolumeResize.self, VolumeRemove.self,
-            VolumeListFiles.self, VolumeGet.self, VolumePut.self, VolumeSave.self, VolumeRestore.self,
+            VolumeListFiles.self, VolumeFetch.self, VolumePut.self, VolumeSave.self, VolumeRestore.self,
             VolumeRelease.self, VolumeStorageGroup.self,
         ]
     )
@@ -82,14 +82,14 @@ struct VolumeList: GodwitCommand {
     var user: String?
 
     @Flag(help: "List the volumes of all users.")
-    var all = false
+    var allUsers = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireVolumeListRequest.with {
             $0.user = user ?? ""
-            $0.all = all
+            $0.all = allUsers
         }
         return try await options.callAndPrint(.volumeList, request, in: context) { $0.volumes($1) }
     }

@@ -44,15 +44,15 @@ struct VolumeListFiles: GodwitCommand {
     }
 }
 
-/// `godwit volume get`.
-struct VolumeGet: GodwitCommand {
+/// `godwit volume fetch`.
+struct VolumeFetch: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "get",
+        commandName: "fetch",
         abstract: "Download one file of your volume.",
         discussion: """
             The local file appears only when it is complete. Links are not followed. JSON: FileEntry.
 
-              godwit volume get results plots/loss.png
+              godwit volume fetch results plots/loss.png
             """
     )
 

@@ -44,7 +44,7 @@ struct WorkspaceOpen: GodwitCommand {
     @Option(help: ArgumentHelp("The account that it runs in.", valueName: "name"))
     var account: String?
 
-    @Flag(help: "Return when it runs, without a link.")
+    @Flag(name: .shortAndLong, help: "Return when it runs, without a link.")
     var detach = false
 
     @OptionGroup var browser: BrowserOptions
@@ -81,13 +81,13 @@ struct WorkspaceList: GodwitCommand {
     )
 
     @Flag(help: "List those of all users; requires the admin role.")
-    var all = false
+    var allUsers = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) {
-            try await $0.call(.workspaceList, .with { $0.allUsers = all })
+            try await $0.call(.workspaceList, .with { $0.allUsers = allUsers })
         }
         try options.print(reply, in: context) { style in
             guard !reply.workspaces.isEmpty else {

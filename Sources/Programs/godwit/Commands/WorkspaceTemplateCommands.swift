@@ -12,21 +12,21 @@ struct WorkspaceTemplateGroup: ParsableCommand {
         commandName: "template",
         abstract: "Manage the templates of work spaces.",
         subcommands: [
-            WorkspaceTemplateSet.self, WorkspaceTemplateList.self, WorkspaceTemplateShow.self,
+            WorkspaceTemplateApply.self, WorkspaceTemplateList.self, WorkspaceTemplateShow.self,
             WorkspaceTemplateRemove.self,
         ]
     )
 }
 
-/// `godwit workspace template set`.
-struct WorkspaceTemplateSet: GodwitCommand {
+/// `godwit workspace template apply`.
+struct WorkspaceTemplateApply: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
-        commandName: "set",
+        commandName: "apply",
         abstract: "Store a template, or replace it; requires the admin role.",
         discussion: """
             Existing work spaces do not change. All users can read a template. JSON: WorkspaceTemplate.
 
-              godwit workspace template set /usr/share/godwit/workspaces/jupyter.yaml
+              godwit workspace template apply /usr/share/godwit/workspaces/jupyter.yaml
             """
     )
 
@@ -64,7 +64,7 @@ struct WorkspaceTemplateList: GodwitCommand {
         let reply = try await options.withConnection(in: context) { try await $0.call(.workspaceList) }
         try options.print(reply, in: context) { style in
             guard !reply.templates.isEmpty else {
-                return ["no templates; an administrator adds one with 'godwit workspace template set'"]
+                return ["no templates; an administrator adds one with 'godwit workspace template apply'"]
             }
             var table = Table(columns: ["NAME", "DESCRIPTION"].map { .init(title: $0) })
             table.rows = reply.templates.map { [.init($0.name, .strong), .init($0.summary)] }

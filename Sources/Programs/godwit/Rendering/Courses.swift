@@ -30,7 +30,7 @@ extension Presentation {
             if reply.students.isEmpty {
                 ["no students; an administrator adds them with 'godwit account set NAME --add-member USER'"]
             } else if reply.course.exercises.isEmpty {
-                ["no exercises; a teacher sets them with 'godwit course set FILE'"]
+                ["no exercises; a teacher sets them with 'godwit course apply FILE'"]
             } else if reply.students.count == 1 {
                 exercises(of: reply.students[0], in: reply)
             } else {

@@ -73,7 +73,7 @@ extension JobChange {
     }
 
     fileprivate mutating func adopt(_ copies: [CatalogEntry], by user: UserID) throws(Refusal) {
-        let discard = "Delete them with `godwit cluster unknown delete`."
+        let discard = "Delete them with `godwit cluster unknown remove`."
         guard record.canAdoptCheckpoints else {
             throw refuse("checkpoints of gangs, services and jobs with iterations or steps cannot be adopted", discard)
         }

@@ -107,7 +107,9 @@ struct CheckpointHandler: Sendable {
         let name = job.specification.name
         var sentences: [String] = []
         if entry.state == .damaged {
-            sentences.append("Cannot be restored; kept until a good one follows, or `godwit checkpoint rm` removes it.")
+            sentences.append(
+                "Cannot be restored; kept until a good one follows, or `godwit checkpoint remove` removes it."
+            )
         } else if job.resumption?.generation == entry.generation, job.state == .queued || job.state == .restoring {
             sentences.append("'\(name)' resumes from it\(job.state == .queued ? " when capacity is free" : " now").")
         } else if job.newestGoodCheckpoint?.generation == entry.generation {

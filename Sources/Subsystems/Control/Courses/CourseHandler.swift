@@ -10,7 +10,7 @@ import TLS
 import Transport
 import YAML
 
-/// Answers `godwit course set`, `remove` and `stop`.
+/// Answers `godwit course apply`, `remove` and `stop`.
 struct CourseHandler: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp

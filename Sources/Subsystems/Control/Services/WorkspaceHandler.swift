@@ -86,7 +86,7 @@ struct WorkspaceHandler: Sendable {
         if let found = all.first(where: { $0.name == name }) { return found }
         let remedy =
             all.isEmpty
-            ? "an administrator adds a template with `godwit workspace template set`"
+            ? "an administrator adds a template with `godwit workspace template apply`"
             : "the templates are \(all.map(\.name).joined(separator: ", "))"
         throw RPCFailure(.notFound, "there is no work space or template \(quoted(name)); \(remedy)")
     }

@@ -138,7 +138,8 @@ def _parser() -> argparse.ArgumentParser:
     add = command(verbs, "fetch", _run.fetch, "Bring the results of an ended job to this machine.")
     add("job", help="its name, number or id")
     add("folder", nargs="?", default=".", help="the folder to write into, usually the project's")
-    add("--overwrite", action="store_true", help="also replace files that you have made or edited")
+    add("--replace", action="store_true", help="also replace files that you have made or edited")
+    add("--overwrite", dest="replace", action="store_true", help=argparse.SUPPRESS)
 
     ssh = commands.add_parser("ssh", help="Reach your jobs and work spaces with ssh, scp, rsync and editors.")
     verbs = ssh.add_subparsers(required=True, metavar="COMMAND")

@@ -170,7 +170,7 @@ def fetch(options: argparse.Namespace) -> None:
     client = Client(options.url, ca_file=options.ca_file, progress=show_progress)
     # This route also knows jobs that the cluster has forgotten otherwise.
     results = client.request("GET", f"/jobs/{segment(options.job)}/results")
-    _fetch(client, results, Path(options.folder), overwrite=options.overwrite)
+    _fetch(client, results, Path(options.folder), overwrite=options.replace)
     if results.get("state") != "completed":
         say(f"job {results['name']} did not complete, so its results may be incomplete")
 
@@ -180,7 +180,7 @@ def _fetch(client: Client, results: JSON, folder: Path, *, overwrite: bool) -> N
         count = len(client.dataset(results["version"]).fetch(folder, overwrite=overwrite))
     except FetchConflict as error:
         remedy = (
-            f"use `godwit job fetch {results['job']} NEW-FOLDER`, or `godwit job fetch {results['job']} --overwrite`"
+            f"use `godwit job fetch {results['job']} NEW-FOLDER`, or `godwit job fetch {results['job']} --replace`"
         )
         raise Error(f"{error}; {remedy}") from error
     say(f"fetched {count} changed file{'' if count == 1 else 's'} of {results['name']} into {folder}")

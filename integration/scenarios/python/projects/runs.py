@@ -123,8 +123,8 @@ def own_image(cluster: Cluster) -> None:
     errors = folder.run("--fetch", "results", *image, "true")[1]
     expect("wrote nothing" in errors, f"no warning: {errors}")
     errors = folder.run("--name", "edit", "--fetch", "*.csv", *image, "sh", "-c", "echo it > notes.csv", status=1)[1]
-    expect("--overwrite" in errors and folder.read("notes.csv") == "mine", f"the file was not kept: {errors}")
-    folder.godwit("job", "fetch", "edit", "--overwrite")
+    expect("--replace" in errors and folder.read("notes.csv") == "mine", f"the file was not kept: {errors}")
+    folder.godwit("job", "fetch", "edit", "--replace")
     expect_equal("the file", folder.read("notes.csv"), "it\n")
     cluster.godwit("job", "fetch", "edit", cluster.folder / "other", user="ada", status=3)
     expect_equal("the builds", folder.builds(), [])
