@@ -140,7 +140,12 @@ struct ClusterSuspend: GodwitCommand {
 
     @OptionGroup var source: ClusterFileArgument
 
-    @Flag(help: "Go on although some jobs cannot be checkpointed; they start again from the beginning.")
+    @Flag(
+        help: """
+            Go on although some jobs or workspaces cannot be checkpointed; they later continue from an earlier \
+            checkpoint or from the beginning. A job with `checkpoint.recovery: fail` must still end first.
+            """
+    )
     var force = false
 
     func run(in context: CommandContext) async throws -> ExitStatus {

@@ -15,7 +15,7 @@ struct ImageBuildCommand: GodwitCommand {
             It builds from a Dockerfile, or else from environment.yml, requirements.txt or pyproject.toml, with \
             apt.txt. It shows the build's output and prints the image, as 'godwit run' and job files take it. Nothing \
             is built if the files have not changed. Without --name, the image is deleted 30 days after its last use. \
-            Ctrl-C leaves the build running. See using/projects.md in the manual. JSON: ImageBuildJob.
+            Ctrl-C leaves the build running. See using/builds.md in the manual. JSON: ImageBuildJob.
 
               godwit image build . --name classifier
               godwit image build https://example.org/lab/tools.git#v2 --file docker/Dockerfile

@@ -184,7 +184,9 @@ struct JobMigrate: GodwitCommand {
         abstract: "Migrate a running job to another node.",
         discussion: """
             Live migration transfers the job's memory, open files and written data. The job is frozen only for the \
-            downtime that this command reports. If the migration fails, the job keeps running on its current node. See \
+            downtime that this command reports. If the migration fails before the job resumes, the job continues on \
+            its old node. The job usually resumes before its memory has been copied (post-copy); after a failure \
+            during that copy, it is recovered from its last checkpoint, as after a crash. See \
             using/migration.md in the manual. JSON: JobMigrateReply.
             """
     )

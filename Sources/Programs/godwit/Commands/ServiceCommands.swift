@@ -238,7 +238,7 @@ struct ServiceLogs: GodwitCommand {
         abstract: "Print the output of a service's instances.",
         discussion: """
             Each line begins with the name of its instance. For an instance that has ended, use 'godwit job logs'. JSON: \
-            one LogLine on each line, with the field job.
+            one LogLine on each line, with the field job; with --access, one AccessLogEntry.
             """
     )
 
@@ -256,7 +256,7 @@ struct ServiceLogs: GodwitCommand {
     @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
     var timestamps = false
 
-    @Flag(help: "Print the requests to the service's routes (the access log) instead. JSON: one AccessLogEntry a line.")
+    @Flag(help: "Print the requests to the service's routes (the access log) instead.")
     var access = false
 
     @OptionGroup var container: ContainerOption
