@@ -58,6 +58,8 @@ struct RunCommand: AsyncParsableCommand {
             Every configuration key can be set with an environment variable GODWIT_<SECTION>_<KEY>, for example \
             GODWIT_LOG_LEVEL=debug. Exit codes: 0 stopped on request, 1 failed, 64 usage error, 78 invalid \
             configuration.
+
+              godwitd run --config agent.yaml --set log.level=debug
             """
     )
 
@@ -103,7 +105,8 @@ struct ConfigCommand: AsyncParsableCommand {
     struct DefaultCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "default",
-            abstract: "Print the commented default configuration of a role."
+            abstract: "Print the commented default configuration of a role.",
+            discussion: "  godwitd config default --role worker > agent.yaml"
         )
 
         @Option(name: .long, help: "worker or gateway.")
@@ -117,7 +120,11 @@ struct ConfigCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "check",
             abstract: "Check a configuration file and report all its errors.",
-            discussion: "Exit codes: 0 the file is valid, 78 it is not."
+            discussion: """
+                Exit codes: 0 the file is valid, 78 it is not.
+
+                  godwitd config check /etc/godwit/agent.yaml
+                """
         )
 
         @Argument(help: "The configuration file.")
@@ -134,7 +141,12 @@ struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
         abstract: "Check this machine's features, and show the effect and remedy of each missing one.",
-        discussion: "Exit codes: 0 the agent can run containers here, 1 it cannot; optional features do not affect it."
+        discussion: """
+            Exit codes: 0 the agent can run containers here, 1 it cannot; optional features do not affect it.
+
+              godwitd doctor
+              godwitd doctor --bundle report.txt
+            """
     )
 
     @Option(name: .long, help: "The configuration whose program paths are checked. Default: the built-in paths.")
@@ -187,17 +199,20 @@ struct RecoverCommand: AsyncParsableCommand {
         commandName: "recover",
         abstract: "Recover from a permanent loss of quorum: form a single-node cluster from this node's log.",
         discussion: """
-            Writes that are missing from this node's log are lost. Stop every other agent of the old cluster first, \
-            and let them join again afterwards.
+            Writes that are missing from this node's log are lost. First stop the agent of every voter and standby. \
+            Workers may keep running, and join the new cluster by themselves.
 
             Choose the node with the most recent log; the command prints its last entry before it asks for \
-            confirmation. The old log is kept. Agents of the old cluster are refused until you move aside the folder \
-            'state' within their folders.state and start them with --join. Their jobs are requeued once their \
-            containers can no longer be running.
+            confirmation. The old log is kept. The other voters and standbys are refused until you move aside the \
+            folder 'state' within their folders.state and start them with --join. The jobs of other nodes are \
+            requeued once their containers can no longer be running.
 
-            The command is refused while an agent uses this state or an agent of the old cluster answers, if the state \
-            is damaged, or if the node is already a single-node cluster. Exit codes: 0 done, 1 refused or failed, 64 \
-            not confirmed, 78 invalid configuration. See operating/cluster.md in the manual.
+            The command is refused while an agent uses this state, while a voter, a standby or a worker that still \
+            has a leader answers, if the state is damaged, or if the node is already a single-node cluster. Exit \
+            codes: 0 done, 1 refused or failed, 64 not confirmed, 78 invalid configuration. See operating/cluster.md \
+            in the manual.
+
+              godwitd recover
             """
     )
 

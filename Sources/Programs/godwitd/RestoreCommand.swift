@@ -7,12 +7,16 @@ struct RestoreCommand: AsyncParsableCommand {
         commandName: "restore",
         abstract: "Restore a file of `godwit cluster backup` as a new single-node cluster.",
         discussion: """
-            Use it when every voter has lost its disk; if one voter's disk is left, `godwitd recover` loses less. Every change \
-            since the backup is lost. Stop all agents of the old cluster first. This machine needs a configuration and the \
+            Use it when every voter has lost its disk; if one voter's disk is left, `godwitd recover` loses less. \
+            Every change since the backup is lost. First stop the agents of the old cluster, including those that \
+            joined after the backup; only workers may keep running. This machine needs a configuration and the \
             certificate of a node that is in the backup.
 
-            The restore is refused if this node has a state, if an agent of the old cluster answers, or if the file is damaged. \
-            Exit codes: 0 done, 1 refused or failed, 64 not confirmed, 78 invalid configuration.
+            The restore is refused if this node has a state, if a voter, a standby or a worker that still has a \
+            leader answers, or if the file is damaged. Exit codes: 0 done, 1 refused or failed, 64 not confirmed, 78 \
+            invalid configuration. See operating/backup.md in the manual.
+
+              godwitd restore /backup/godwit.backup --passphrase-file /root/passphrase
             """
     )
 

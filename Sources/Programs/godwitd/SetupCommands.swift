@@ -53,6 +53,8 @@ struct InitCommand: AsyncParsableCommand {
             --port, and restarts its agent only if they have changed.
 
             Exit codes: 0 done, 1 refused or failed, 64 usage error, 78 invalid configuration.
+
+              godwitd init --cluster lab
             """
     )
 
@@ -106,6 +108,8 @@ struct JoinCommand: AsyncParsableCommand {
             them.
 
             Exit codes: 0 done, 1 refused or failed, 64 usage error or a damaged token, 78 invalid configuration.
+
+              godwitd join --token-file token.txt
             """
     )
 

@@ -12,6 +12,8 @@ struct TestProviderCommand: AsyncParsableCommand {
             and are removed at the end, also after a failure. No agent or cluster is needed.
 
             Exit codes: 0 passed, 1 failed, 64 usage error, 78 invalid file. See operating/providers.md in the manual.
+
+              godwitd test-provider /etc/godwit/providers/aws.yaml --option image=ami-0123 --option type=t3.micro
             """
     )
 
