@@ -1,4 +1,5 @@
 # Writes the section COMMANDS of godwit(1) from the output of `godwit --experimental-dump-help`.
+# $examples is the output of `godwit help examples`.
 
 def roff: split("\\") | join("\\e") | split("-") | join("\\-") | "\\&" + .;
 
@@ -21,6 +22,12 @@ def paragraphs:
     split("\n\n")[] | split("\n") | select(length > 0)
     | ".Pp", (map(if startswith(" ") then ".nf\n\(roff)\n.fi" else roff end) | join("\n.br\n"));
 
+# The command's examples, except those that its discussion has.
+def examples:
+    "  \(.superCommands + [.commandName] | join(" ")) " as $prefix
+    | ($examples | split("\n") | map(select(. + " " | startswith($prefix)))) - (.discussion // "" | split("\n"))
+    | join("\n");
+
 def item:
     ".It Li \"\(term | roff)\"",
     (.abstract, .discussion | values | roff),
@@ -36,5 +43,5 @@ def synopsis($arguments):
 | [own_arguments] as $arguments
 | ".Ss \(.superCommands[1:] + [.commandName] | join(" "))",
   (synopsis($arguments) | roff),
-  (.abstract, .discussion | values | paragraphs),
+  (.abstract, .discussion, (select(.subcommands | not) | examples) | values | paragraphs),
   (select($arguments != []) | ".Bl -tag -width Ds", ($arguments[] | item), ".El")

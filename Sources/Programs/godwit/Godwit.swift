@@ -22,31 +22,13 @@ struct Godwit: ParsableCommand {
         abstract: "Run containers to their deadlines.",
         discussion: """
             Every command that talks to the cluster takes --agent, --identity, --timeout, --output, --color and --raw, \
-            before or after the command name. For the job file format, see: godwit help job-file. The manual is in \
-            /usr/share/doc/godwit; start with getting-started/first-job.md.
-
-            ENVIRONMENT
-              GODWIT_AGENT     agents to connect to, HOST:PORT, separated by commas; --agent overrides it
-              GODWIT_IDENTITY  file with certificate, key and CA; --identity overrides it
-              GODWIT_CONTEXT   context to use instead of the current one; the two above override it
-              NO_COLOR         no colours unless --color always
-
-            EXIT STATUS
-              0    success
-              1    the request was refused, or the job did not complete
-              2    usage error
-              3    no such job or node
-              4    refused: the deadline cannot be met
-              5    no agent could be reached, or none could serve the request now
-              6    the certificate is not accepted, or lacks the required role
-              7    timed out
-              130  interrupted
+            before or after the command name.
             """,
         version: version,
         subcommands: commands.map(\.value)
     )
 
-    /// The subcommands by name, in help order.
+    /// The subcommands by name, in the order of the manual page; `HelpTasks` has the order of help.
     ///
     /// The names are repeated here because reading a group's name would initialize all its subcommands.
     static var commands: KeyValuePairs<String, any ParsableCommand.Type> {

@@ -86,7 +86,7 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
         help: ArgumentHelp(
             """
             Connect to this agent; may be repeated, and the first that answers is used. Default: GODWIT_AGENT, then \
-            the lines of ~/.config/godwit/agent, then 127.0.0.1:7420.
+            the current context (see 'godwit context'), then 127.0.0.1:7420.
             """,
             valueName: "host:port"
         )
@@ -95,7 +95,7 @@ struct GlobalOptions<Format: OutputChoice>: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Certificate, key and CA in one PEM file. Default: GODWIT_IDENTITY, then ~/.config/godwit/identity.pem.",
+            "Certificate, key and CA in one PEM file. Default: GODWIT_IDENTITY, then that of the current context.",
             valueName: "file"
         ),
         completion: .file()

@@ -59,6 +59,10 @@ enum Program {
                 try context.output.send("\(Godwit.version)\n")
                 return .success
             }
+            if arguments == ["help", "examples"] {
+                try context.output.send(HelpText.allExamples())
+                return .success
+            }
             if arguments == ["help", "job-file"] {
                 let style = try OutputOptions.parse([]).presentation(on: context.output, in: context)
                 try context.output.send(style.jobFileHelp().joined(separator: "\n") + "\n")
@@ -104,8 +108,8 @@ enum Program {
     /// Prints the help or usage error that ArgumentParser threw, and returns the exit status.
     private static func reportParserError(_ error: any Error, in context: CommandContext) -> ExitStatus {
         if Godwit.exitCode(for: error) == .success {
-            let text = Godwit.fullMessage(for: error, columns: context.output.width.map { min($0, 120) } ?? 100)
-            context.output.write(HelpText.reordered(text))
+            let columns = context.output.width.map { min($0, 120) } ?? 100
+            context.output.write(HelpText.arranged(Godwit.fullMessage(for: error, columns: columns), columns: columns))
             return .success
         }
         let message = oneLine(Godwit.message(for: error))
