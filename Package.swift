@@ -272,6 +272,7 @@ let layers: [[Target]] = [
         [
             module("SlurmCLI", ["JobModel"]),
             module("ForeignJobs", ["JobModel", "JobFile", "ClusterFile", "SlurmCLI"]),
+            module("MessageJSON", [protobuf]),
             module("Reports", ["JobModel", "ControlMessages", "Methods"]),
             module(
                 "JobClient",
@@ -304,7 +305,7 @@ let layers: [[Target]] = [
                     "JobModel", "LinuxSystem", "Digests", "DatasetFiles", "HTTPClient", "TLS", "RPCMessages",
                     "Transport",
                     "ControlMessages", "Methods", "Joining", "HTTPServer", "ForeignJobs", "Reports", "JobClient",
-                    "ControlAPI", "LoginClient", "Waiting", http, nio, protobuf,
+                    "ControlAPI", "LoginClient", "MessageJSON", "Waiting", http, nio, protobuf,
                 ]
             ),
         ]
@@ -319,7 +320,8 @@ let layers: [[Target]] = [
                     "ClusterModel", "JobModel", "JobFile", "LinuxSystem", "DatasetFiles", "YAML", "TLS", "Transport",
                     "ControlMessages",
                     "Methods", "Joining", "SlurmCLI", "ForeignJobs", "Reports", "JobClient", "ControlAPI",
-                    "LoginClient", "ClusterFile", "ClusterSetup", "Waiting", argumentParser, nio, protobuf,
+                    "LoginClient", "ClusterFile", "ClusterSetup", "MessageJSON", "Waiting", argumentParser, nio,
+                    protobuf,
                 ]
             ),
             program(

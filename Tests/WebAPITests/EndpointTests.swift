@@ -1,5 +1,6 @@
 import ControlMessages
 import Foundation
+import MessageJSON
 import Methods
 import NIOHTTP1
 import SwiftProtobuf

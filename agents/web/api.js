@@ -68,6 +68,12 @@ export function timeout(seconds) {
   return controller.signal;
 }
 
+/**
+ * Parses a reply without its empty lists. `[]` is truthy, and views test a list like any other field.
+ * @param {string} text
+ */
+const parse = (text) => JSON.parse(text, (_, value) => (Array.isArray(value) && !value.length ? undefined : value));
+
 const noAnswer = () => new Problem(0, {detail: "The web server does not answer."});
 
 /**
@@ -81,7 +87,7 @@ export async function request(resource, options) {
     throw noAnswer();
   });
   if (response.ok) return response;
-  const problem = new Problem(response.status, await response.json().catch(() => ({})));
+  const problem = new Problem(response.status, await reply(response).catch(() => ({})));
   // Another tab may have signed in since the request was sent.
   if (response.status === 401 && session.state === "in" && key === sessionKey()) leave(problem.message);
   throw problem;
@@ -95,7 +101,7 @@ async function reply(response) {
   const text = await response.text().catch(() => {
     throw noAnswer();
   });
-  return text ? JSON.parse(text) : {};
+  return text ? parse(text) : {};
 }
 
 /**
@@ -138,8 +144,8 @@ export async function stream(resource, signal, receive, /** @type {RequestInit} 
     for (const event of events) {
       const [name, data] = [/^event: ?(.*)/m.exec(event)?.[1], /^data: ?([^\n]*)/m.exec(event)?.[1]];
       if (name === "end") return;
-      if (name === "problem") throw new Problem(JSON.parse(data ?? "{}").status, JSON.parse(data ?? "{}"));
-      if (data) receive(JSON.parse(data));
+      if (name === "problem") throw new Problem(parse(data ?? "{}").status, parse(data ?? "{}"));
+      if (data) receive(parse(data));
     }
   }
 }

@@ -3,6 +3,7 @@ import ControlMessages
 import ForeignJobs
 import HTTPServer
 import JobClient
+import MessageJSON
 import NIOCore
 import NIOHTTP1
 import RPCMessages

@@ -1,5 +1,6 @@
 import ControlMessages
 import HTTPServer
+import MessageJSON
 import Methods
 import NIOCore
 import NIOHTTP1

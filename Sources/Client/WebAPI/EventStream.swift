@@ -1,4 +1,5 @@
 import HTTPServer
+import MessageJSON
 import NIOCore
 import NIOHTTP1
 import SwiftProtobuf

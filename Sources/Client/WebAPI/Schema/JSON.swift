@@ -1,5 +1,4 @@
 import ClusterModel
-import SwiftProtobuf
 
 /// A JSON value for building output.
 enum JSON: Sendable, ExpressibleByStringInterpolation, ExpressibleByArrayLiteral, ExpressibleByDictionaryLiteral {
@@ -23,17 +22,6 @@ enum JSON: Sendable, ExpressibleByStringInterpolation, ExpressibleByArrayLiteral
         case .array(let elements): "[" + elements.map(\.text).joined(separator: ",") + "]"
         case .object(let members):
             "{" + members.sorted { $0.key < $1.key }.map { jsonString($0) + ":" + $1.text }.joined(separator: ",") + "}"
-        }
-    }
-}
-
-extension Message {
-    /// The message as one line of JSON, in the format of `godwit -o json`.
-    var json: String {
-        get throws {
-            var options = JSONEncodingOptions()
-            options.useDeterministicOrdering = true
-            return try jsonString(options: options)
         }
     }
 }

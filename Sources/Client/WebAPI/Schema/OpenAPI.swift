@@ -1,5 +1,6 @@
 import ClusterModel
 import ControlMessages
+import MessageJSON
 import Methods
 import NIOHTTP1
 import SwiftProtobuf
@@ -21,8 +22,9 @@ struct OpenAPI {
             "content": ["application/problem+json": ["schema": writer.reference(to: WireProblemDetails.self)]],
         ]
         let description =
-            "Replies are the messages of Godwit's control plane in the proto3 JSON mapping: fields with their default "
-            + "value are left out, and 64-bit numbers are strings. The files in proto/ describe each field."
+            "Replies are the messages of Godwit's control plane in the proto3 JSON mapping: lists are always present, "
+            + "other fields with their default value are left out, and 64-bit numbers are strings. The files in proto/ "
+            + "describe each field."
         return [
             "openapi": "3.1.0",
             "info": ["title": "Godwit", "version": .string(productVersion), "description": .string(description)],

@@ -1,5 +1,6 @@
 import ControlMessages
 import HTTPClient
+import MessageJSON
 import NIOHTTP1
 import SwiftProtobuf
 

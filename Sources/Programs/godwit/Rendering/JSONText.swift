@@ -1,13 +1,9 @@
+import MessageJSON
 import SwiftProtobuf
 
-/// The message in the proto3 JSON mapping, one line, map keys sorted.
-///
-/// As that mapping specifies, default values (0, empty, false) are omitted and 64-bit numbers are strings. `isIndented`
-/// pretty-prints the result.
+/// The message as JSON with a line end; `isIndented` pretty-prints it.
 func jsonText(_ message: some Message, isIndented: Bool) throws -> String {
-    var options = JSONEncodingOptions()
-    options.useDeterministicOrdering = true
-    let line = try message.jsonString(options: options)
+    let line = try message.json
     return (isIndented ? indentedJSON(line) : line) + "\n"
 }
 

@@ -19,6 +19,7 @@ extension JobRecord {
         summary.submittedUnixSeconds = submitted.seconds
         summary.startedUnixSeconds = firstStarted?.seconds ?? 0
         summary.endedUnixSeconds = ended?.seconds ?? 0
+        if state.isFinal, case .exited(let code) = lastExit { summary.exitCode = code }
         summary.message = message
         if specification.isMirrored { summary.stateReason = Reason(.mirrored).wire }
         if let stateReason { summary.stateReason = stateReason.wire }

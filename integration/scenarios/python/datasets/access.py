@@ -32,7 +32,7 @@ def grants(cluster: Cluster) -> None:
         user.refused(f"dataset get scans {target}")
     for line in (f"job logs {job}", "dataset show scans", "dataset lineage scans@1", f"dataset lineage --job {job}"):
         stranger.refused(line)
-    expect(not stranger.ask("dataset list") and not (target / MARKER).exists(), "eve sees the data set")
+    expect(not any(stranger.ask("dataset list").values()) and not (target / MARKER).exists(), "eve sees the data set")
     bob.refused("dataset grant scans --user eve", "Only ada")
     bob.refused_job("scans", "may only read", output={"dataset": "scans"})
     ada.refused("dataset remove scans", "--force")
@@ -42,7 +42,7 @@ def grants(cluster: Cluster) -> None:
     eventually("the deletion of the checkpoint", lambda: not bob.ask(f"job show {job}").get("checkpoints"))
     bob.refused(f"job logs {job}", "may not read")
     bob.refused(f"job restart {job}", "no data set")
-    expect("versions" not in bob.ask("dataset show result")["dataset"], "the stopped job has stored its output")
+    expect(not bob.ask("dataset show result")["dataset"]["versions"], "the stopped job has stored its output")
 
     uses = auditor.ask("audit search --object scans --kind datasetUsed")["events"]
     expect([use["by"] for use in uses] == ["bob", "bob"], f"the job and the download are not both audited: {uses}")

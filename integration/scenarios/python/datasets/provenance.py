@@ -63,7 +63,7 @@ def withdrawal(cluster: Cluster) -> None:
     bob.run("dataset remove clean")
     carl.await_state(carl.submit("train", "features", COPY, output=into("model")), "completed")
     carl.refused("dataset release model@1", "Only ada")
-    expect("sites" not in ada.ask("dataset release model@1")["affected"][0], "the model is still restricted")
+    expect(not ada.ask("dataset release model@1")["affected"][0]["sites"], "the model is still restricted")
     carl.await_log(carl.submit("predict", "model", HOLD))
 
     train = carl.ask("dataset lineage model --up")["jobs"][0]
@@ -71,7 +71,7 @@ def withdrawal(cluster: Cluster) -> None:
     found = train["inputs"], train["imageDigests"], train["command"][-1], train["user"]
     expect(found == (["features@1"], [digest], COPY, "carl") and train["endedUnixSeconds"], str(train))
     expect(list(states(carl.ask("dataset lineage model --up")))[-1] == "scans@1", "the lineage ends early")
-    expect(not any("command" in job for job in ada.ask("dataset lineage scans")["jobs"]), "ada sees private commands")
+    expect(not any(job["command"] for job in ada.ask("dataset lineage scans")["jobs"]), "ada sees private commands")
 
     planned = ada.ask("dataset withdraw scans@1 --dry-run")
     expect((planned["affectedCount"], planned["stoppedJobs"]) == (4, 1), str(planned))
@@ -188,7 +188,7 @@ def arrays_and_schedules(cluster: Cluster) -> None:
         reader.run("job release tasks")
         reader.await_state("tasks", "completed")
     graph = ada.ask("dataset lineage tiles@1")
-    expect(sum("imageDigests" in job for job in graph["jobs"]) == 48 == int(graph["readerCounts"]["tiles@1"]), str(graph))
+    expect(sum(bool(job["imageDigests"]) for job in graph["jobs"]) == 48 == int(graph["readerCounts"]["tiles@1"]), str(graph))
     expect("nextPageToken" in ada.ask("dataset lineage tiles@1 --limit 7"), "the limit is ignored")
     uses = User(cluster, "auditor", "read").ask("audit search --object tiles@1 --kind datasetUsed")["events"]
     expect(len(uses) == 48, "not each task is audited")

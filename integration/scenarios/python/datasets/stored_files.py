@@ -226,7 +226,7 @@ def residency(cluster: Cluster) -> None:
     volume = Volume(cluster, "near")
     volume.command("put", source, "other")
     expect_refused(cluster, "--replace", "volume", "restore", "near", "scans")
-    expect("sites" not in volume.show() and "sites" not in south.show(), "a refused restore has restricted it")
+    expect(not volume.show()["sites"] and not south.show()["sites"], "a refused restore has restricted it")
     volume.command("restore", "scans", "--replace")
     expect(volume.show().get("sites") == ["north"], "the volume is not restricted")
     volume.command("save", "derived")

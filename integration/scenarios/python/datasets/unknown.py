@@ -35,8 +35,8 @@ def unknown(cluster: Cluster) -> list[str]:
 
     def complete_reply() -> dict[str, Any]:
         reply = cluster.ask("cluster", "unknown", "list", user=ADMINISTRATOR)
-        expect("warnings" not in reply, str(reply))
-        return {"items": []} | reply
+        expect(not reply["warnings"], str(reply))
+        return reply
 
     return [item["id"] for item in eventually("an answer of every node", complete_reply, 120)["items"]]
 

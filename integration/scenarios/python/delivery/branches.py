@@ -179,7 +179,7 @@ def private_webhook(cluster: Cluster) -> None:
         hidden.await_page("two")
     for words in (("service", "show", "hidden"), ("job", "logs", hidden.delivery()["job"])):
         cluster.godwit(*words, user="ada", status=3)
-    expect_equal("ada's images", cluster.ask("image", "list", user="ada"), {})
+    expect_equal("ada's images", cluster.ask("image", "list", user="ada"), {"images": []})
     logs = [cluster.godwit("job", "logs", build["id"]) for build in hidden.builds()]
     expect(all("VERSION=" in log for log in logs), "the test has not printed its environment")
     logs += [(node.folder / "agent.log").read_text() for node in cluster.nodes.values()]

@@ -48,7 +48,7 @@ def crash_loop(cluster: Cluster) -> None:
     eventually("its owner's problem", lambda: "broken" in cluster.godwit("status"))
     expect("broken" in cluster.admin("status", "--check"), "the administrator does not see it")
     expect_equal("the health", cluster.ask("status", user=ADMINISTRATOR)["verdict"], "healthy")
-    expect_equal("another user's problems", cluster.ask("status", user="ada").get("problems"), None)
+    expect_equal("another user's problems", cluster.ask("status", user="ada")["problems"], [])
 
 
 def cancel_all(cluster: Cluster) -> None:

@@ -78,7 +78,7 @@ def queue(cluster: Cluster) -> None:
     long = Gang(cluster, "long", "true", nodes=1, timeLimit="1h")
     Gang(cluster, "short", "true", nodes=2, timeLimit="1m").await_state("completed")
     summary = wide.summary()
-    expect(summary["waitReason"]["code"] == "insufficientNodes" and "memberNodes" not in summary, str(summary))
+    expect(summary["waitReason"]["code"] == "insufficientNodes" and not summary["memberNodes"], str(summary))
     expect(summary["estimate"]["position"] == 1, str(summary))
     # A slow start of the first job moves its end.
     if abs(summary["estimate"]["startUnixSeconds"] - first.summary()["startedUnixSeconds"] - 600) >= 10:

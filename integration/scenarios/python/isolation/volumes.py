@@ -285,7 +285,7 @@ def restricted(cluster: Cluster) -> None:
     expect_refused(cluster, "north", "job", "logs", later.id, "--agent", cluster.nodes["south1"].address)
     expect_refused(cluster, "admin", "volume", "release", "derived")
     released = cluster.ask("volume", "release", "derived", "--user", "ada", user=ADMINISTRATOR)
-    expect("sites" not in released["volume"], "it is not released")
+    expect(not released["volume"]["sites"], "it is not released")
 
 
 def restart_and_removal(cluster: Cluster) -> None:

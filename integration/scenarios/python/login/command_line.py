@@ -124,7 +124,7 @@ def leaving(cluster: Cluster) -> None:
     def expect_out() -> None:
         eventually("the hold", lambda: is_held(cluster, "yearly"))
         eventually("the end of the login", cy.expect_refused_everywhere)
-        expect(not cluster.ask("token", "list", "--user", cy.user, user=ADMINISTRATOR), "a token is left")
+        expect(not cluster.ask("token", "list", "--user", cy.user, user=ADMINISTRATOR)["tokens"], "a token is left")
 
     def come_back() -> None:
         cy.log_in("--browser")

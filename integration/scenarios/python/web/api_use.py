@@ -216,6 +216,9 @@ def life_of_a_job(cluster: Cluster) -> None:
         expect(said[-1][0] == "end" and said[-2][1]["exitCode"] == 1, f"exec ended with {said[-2:]}")
         output = b"".join(base64.b64decode(data.get("data", "")) for _, data in said)
         expect(output == b"hello\n" + large, "exec has not printed the upload")
+        with api.open("POST", "jobs/long/exec", {"command": ["/show"]}) as response:
+            codes = [data["exitCode"] for _, data in events(response) if "exitCode" in data]
+        expect(codes == [0], f"a successful exec has the exit codes {codes}")
 
         expect("tar" in api.ask("GET", "jobs/long/files?folder=/folder", status=409)["detail"], "tar is not missed")
 
@@ -234,6 +237,27 @@ def life_of_a_job(cluster: Cluster) -> None:
         script = b"#!/show\n#SBATCH --constraint=ssd\n"
         refusal = api.ask("POST", f"plan?image={cluster.root}/", script, status=422)
         expect(refusal["code"] == "conversionDiffers" and refusal["remarks"], f"no difference is named: {refusal}")
+
+
+def json_form(cluster: Cluster) -> None:
+    """The CLI and the API write empty lists, and the exit code of a job that has exited."""
+    with shared_server(cluster) as stranger:
+        api = stranger.with_token(create_token(cluster)["secret"])
+        eventually("the token's arrival", lambda: api.ask("GET", "status"))
+        for reply in api.ask("GET", "workspaces"), cluster.ask("workspace", "list"):
+            expect(reply.get("workspaces") == [], f"no empty list: {reply}")
+        for document, state, code in (
+            (job(cluster, "exit-0"), "completed", 0),
+            (job(cluster, "exit-1", "/missing"), "failed", 1),
+            (job(cluster, "exit-none", env={"PAUSE": "1"}), "running", None),
+        ):
+            name = document["name"]
+            cluster.jobs.append(name)
+            api.ask("POST", "jobs", document, status=201)
+            await_state(api, name, state)
+            for summary in api.ask("GET", f"jobs?name={name}")["jobs"][0], cluster.ask("job", "show", name)["job"]:
+                expect(summary.get("exitCode") == code, f"the exit code is not {code}: {summary}")
+                expect(summary.get("memberNodes") == [], f"no empty list: {summary}")
 
 
 def copies(cluster: Cluster) -> None:
@@ -331,4 +355,15 @@ def loss_of_the_agent(cluster: Cluster) -> None:
         api.ask("POST", "jobs", tasks | {"array": 3}, status=409, Idempotency_Key="after")
 
 
-CHECKS = [manual, private, shared, bad_input, life_of_a_job, copies, function_calls, administration, loss_of_the_agent]
+CHECKS = [
+    manual,
+    private,
+    shared,
+    bad_input,
+    life_of_a_job,
+    json_form,
+    copies,
+    function_calls,
+    administration,
+    loss_of_the_agent,
+]

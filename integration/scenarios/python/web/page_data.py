@@ -66,7 +66,7 @@ def datasets(cluster: Cluster) -> None:
             visit(page, "datasets/statistics@1")
             confirm(page, "Release")
             (version,) = cluster.ask("dataset", "show", "statistics")["dataset"]["versions"]
-            expect("sites" not in version, f"it is still restricted: {version}")
+            expect(not version["sites"], f"it is still restricted: {version}")
             visit(page, "datasets/statistics")
             confirm(page, "Remove")
             expect("statistics" not in cluster.godwit("dataset", "list"), "it is still listed")

@@ -33,7 +33,7 @@ def declarations(source: str) -> str:
             integer = re.fullmatch(r"[us]?(?:int|fixed)(32|64)", kind)
             kind = {"32": "number", "64": "string"}[integer[1]] if integer else SCALARS.get(kind, kind)
             kind = f"Record<string, {kind}>" if token["value"] else f"{kind}[]" if token["repeated"] else kind
-            # JSON leaves out every field that has its default value.
+            # JSON leaves out the fields that have their default value, and api.js drops empty lists.
             messages[-1][1].append(f"{re.sub(r'_(.)', lambda letter: letter[1].upper(), token['field'])}?: {kind};")
     return "declare namespace Wire {\n" + "\n".join(messages[0][2]) + "\n}"
 

@@ -1,10 +1,11 @@
 import FoundationEssentials
-import SwiftProtobuf
+package import SwiftProtobuf
 import Synchronization
 
 /// A field of a protobuf message, as it appears in JSON.
-struct Field: Sendable {
-    enum Kind: Sendable {
+package struct Field: Sendable {
+    /// The type of a field, or of the values of a list or map.
+    package enum Kind: Sendable {
         case text, bytes, flag, number, int32, uint32, int64, uint64, enumeration
         case message(any Message.Type)
 
@@ -24,20 +25,22 @@ struct Field: Sendable {
         }
     }
 
-    enum Shape { case single, list, map }
+    /// How many values a field has.
+    package enum Shape: Sendable { case single, list, map }
 
     /// The highest field number that is probed.
     ///
     /// A test checks that `proto/` uses no higher one.
-    static let numberLimit = 250
+    package static let numberLimit = 250
     private static let cache = Mutex([ObjectIdentifier: [Field]]())
 
-    let name: String
-    let kind: Kind
-    let shape: Shape
+    /// The key in JSON.
+    package let name: String
+    package let kind: Kind
+    package let shape: Shape
 
     /// The fields of a message type, ordered by field number.
-    static func all(of type: any Message.Type) -> [Field] {
+    package static func all(of type: any Message.Type) -> [Field] {
         if let fields = cache.withLock({ $0[ObjectIdentifier(type)] }) { return fields }
         let fields = (1...numberLimit).compactMap { Field(number: $0, of: type) }
         cache.withLock { $0[ObjectIdentifier(type)] = fields }
