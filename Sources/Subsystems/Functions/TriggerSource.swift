@@ -38,7 +38,7 @@ extension SkippedFiles {
         groups.map { group in
             var wire = WireSkippedFiles()
             wire.cause = group.cause.rawValue
-            wire.count = UInt64(group.count)
+            wire.count = UInt32(clamping: group.count)
             wire.names = group.names
             wire.explanation = group.cause.explanation
             return wire

@@ -91,11 +91,11 @@ package struct RouteAccess: Sendable {
         try await replica.requireResidency(in: service.allowedSites, of: id, keptBy: node, on: node, for: call)
         let page = await onThread {
             let start = request.tailLines == 0 ? 0 : accessLog.position(ofLast: Int(request.tailLines), of: id)
-            return accessLog.page(of: id, from: request.hasPosition ? Int(clamping: request.position) : start)
+            return accessLog.page(of: id, from: request.hasCursor ? Int(clamping: request.cursor) : start)
         }
         var reply = WireAccessLogReply()
         reply.entries = page.entries.map { WireAccessLogEntry($0, on: node) }
-        reply.position = UInt64(page.next)
+        reply.cursor = UInt64(page.next)
         reply.isPartial = page.hasMore
         return reply
     }

@@ -299,7 +299,7 @@ private final class ReceivedListing: Sendable {
             for group in reply.skippedFiles {
                 let cause = SkippedFiles.Cause(rawValue: group.cause) ?? .special
                 listing.summary.skipped.add(
-                    count: Int(UInt32(clamping: group.count)),
+                    count: Int(group.count),
                     named: group.names,
                     because: cause
                 )

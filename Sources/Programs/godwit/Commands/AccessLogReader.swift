@@ -80,7 +80,7 @@ struct AccessLogReader {
         do {
             let request = source.request
             let reply = try await options.withConnection(in: context) { try await $0.call(.serviceAccessLog, request) }
-            source.request.position = reply.position
+            source.request.cursor = reply.cursor
             source.pending = reply.entries[...]
             source.hasMore = reply.isPartial
             source.failure = nil
