@@ -19,6 +19,7 @@ struct MountFaultTests {
         }
         plan(unavailable: [.path("/nfs")])
         #expect(bench.state.job(Bench.id(1))?.message.contains("cannot reach /nfs//a/") == true)
+        #expect(bench.state.job(Bench.id(1))?.message.contains("If a path is mistyped, cancel the job") == true)
         #expect(bench.place(of: 2) == Bench.node(1))
         plan(unavailable: [])
         #expect(bench.place(of: 1) == Bench.node(1))

@@ -32,7 +32,11 @@ struct WaitingReasonTests {
         bench.node(1)
         bench.node(2)
         bench.job(1) { $0.constraints.nodes = [NodeID(rawValue: "nod2")] }
-        #expect(Self.messages(bench.plan()).first?.hasSuffix(" There is no node 'nod2'; did you mean 'node2'?") == true)
+        #expect(
+            Self.messages(bench.plan()) == [
+                "Waits for a node: it names no node of this cluster. There is no node 'nod2'; did you mean 'node2'?"
+            ]
+        )
         #expect(bench.plan(at: 3) == [])
     }
 

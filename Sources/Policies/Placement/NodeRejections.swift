@@ -28,7 +28,7 @@ package struct NodeRejections: Sendable {
             .map { ($0, closestText(to: $0.rawValue, among: known)) }
         shortage = closestShortage()
         reason = makeReason()
-        explanation = makeExplanation()
+        explanation = makeExplanation() + mountHint(for: job.specification)
     }
 
     private func closestShortage() -> Shortage? {
@@ -71,6 +71,7 @@ package struct NodeRejections: Sendable {
             return "\(only.node) \(only.blocker.text).\(agreementHint)\(hint ?? "")"
         }
         let blockers = otherBlockers
+        if let hint, blockers.allSatisfy({ $0 == .name }) { return "it names no node of this cluster.\(hint)" }
         let remedy =
             blockers.contains(where: \.isTransient) || !agreementHint.isEmpty
             ? ""
@@ -84,6 +85,16 @@ package struct NodeRejections: Sendable {
         let breakdown =
             common.map { "all \(rejections.count) are \($0.summary)" } ?? "of \(rejections.count), \(count(blockers))"
         return "\(breakdown).\(remedy)\(agreementHint)\(hint ?? "")"
+    }
+
+    /// The remedy if some nodes cannot reach a path of the job, with a leading space.
+    private func mountHint(for job: JobSpecification) -> String {
+        guard !job.usedNodePaths.isEmpty || job.workingDirectoryOnNode != nil else { return "" }
+        for case (_, .mount) in rejections {
+            return " If a path is mistyped, cancel the job and correct it, because an automounter (autofs) reports a "
+                + "wrong name like a file server that is down. Otherwise the job starts when the file system is back."
+        }
+        return ""
     }
 
     /// The remedy if some nodes are outside the sites of the job's account, with a leading space.

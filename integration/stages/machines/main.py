@@ -71,6 +71,7 @@ NFS = (
     nfs_checks.homes,
     nfs_checks.trigger,
     nfs_checks.failed_automount,
+    nfs_checks.mistyped_automount,
     nfs_checks.silent_server,
 )
 # On each machine they run in this order.

@@ -193,6 +193,22 @@ def failed_automount(setting: Setting) -> None:
     server.run(f"test -e {served}/ran")
 
 
+def mistyped_automount(setting: Setting) -> None:
+    """A job with a wrong name below an automounted folder is told of that possibility, and runs once it is corrected."""
+    project, served = private_home(setting)
+    mistyped = with_homes(setting, "mistyped", "touch ran", workingDirectory=project.replace("/home-", "/hoem-"))
+
+    def is_explained() -> None:
+        said = " ".join(mistyped.command("explain").split())
+        expect("If a path is mistyped, cancel the job" in said, said)
+
+    retry(is_explained, 120)
+    mistyped.command("cancel")
+    mistyped.expect_ended("cancelled", 60)
+    with_homes(setting, "corrected", "touch ran", workingDirectory=project).expect_ended("completed", 120)
+    setting.nodes[0].run(f"test -e {served}/ran")
+
+
 def silent_server(setting: Setting) -> None:
     """While the server does not answer, a job in its home waits, and another user's job with the same mount runs."""
     project, served = private_home(setting)
