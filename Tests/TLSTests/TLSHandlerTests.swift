@@ -125,6 +125,7 @@ struct TLSHandlerTests {
         let pair = try connect(old, cluster.node)
         #expect((pair.server.witness.errors.first as? TLSError)?.code == .certificateExpired)
         #expect((pair.client.witness.errors.first as? TLSError)?.code == .certificateExpired)
+        #expect((pair.client.witness.errors.first as? TLSError)?.message.contains("invite NAME --existing") == true)
     }
 
     @Test func `A user's certificate cannot serve`() throws {

@@ -145,7 +145,8 @@ extension TLSError {
             return TLSError(
                 .certificateExpired,
                 "the \(peer) refused our certificate: it has expired (or a clock is wrong);"
-                    + " ask for a new one, made with `godwit ca issue`"
+                    + " a user asks an administrator for `godwit user invite NAME --existing`, and adds --replace to"
+                    + " the `godwit join` that it prints; a node's file is renewed with `godwit ca renew FILE`"
             )
         case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
             return TLSError(
