@@ -50,6 +50,7 @@ struct ServiceCommandTests {
         let run = await execute("service", "apply", "-", "--stack", "blue", "--wait", agent: agent, input: file)
         #expect(run.status == .failure)
         #expect(run.diagnostics.contains("version 2 of stack shop is paused (Step 'migrate' has failed)"))
+        #expect(!run.diagnostics.contains("roll"), "it has no version to roll back to")
         #expect(agent.requests(WireServiceApplyRequest.self).map(\.stack) == ["blue"])
     }
 

@@ -134,7 +134,8 @@ struct ServiceWait: ParsableArguments {
         }
         guard service.state == "paused" else { return nil }
         if service.isStack {
-            let remedy = "see 'godwit service logs \(service.name)', and apply a corrected file or roll back"
+            let rollback = service.stableVersion == 0 ? "" : " or run 'godwit service rollback \(service.name)'"
+            let remedy = "see 'godwit service logs \(service.name)', and apply a corrected file\(rollback)"
             return CommandFailure(.failure, "\(subject) is paused (\(withoutFinalPeriod(service.message))); \(remedy)")
         }
         return CommandFailure(
