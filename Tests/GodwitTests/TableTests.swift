@@ -125,6 +125,10 @@ struct TableTests {
             Scene.decision(4, 42, .resized, "Resized by bob.", ["allocationVCPUs": 2]),
         ]
         let brief = text(Presentation.reader(width: 200).historyLines(reply))
+        #expect(!brief.contains("--deadline"))
+        var late = reply
+        late.job = Scene.render
+        #expect(text(Presentation.reader(width: 200).historyLines(late)).contains("job update zz2vq7m2xw5c --deadline"))
         #expect(brief.contains("Started 0.10 s") && brief.contains("Resized by bob."))
         #expect(!brief.contains("Raised by the policy."))
         #expect(brief.split(separator: "It has no deadline and uses idle CPU.").count == 2, "once")

@@ -25,6 +25,9 @@ package struct JobHistory {
         // The last step usually says why the job ended.
         if steps.last.map({ oneLine($0.message) }) == oneLine(job.message) { job.message = "" }
         if !closing.isEmpty || job.hasEnded { closing.append(style.ending(job)) }
+        if job.condition == "atrisk", !job.hasEnded, job.parentID.isEmpty {
+            closing.append("To allow it more time, run 'godwit job update \(printable(job.id)) --deadline TIME'.")
+        }
         if !reply.cutOff.isEmpty, reply.cutOff != steps.last?.message { closing.append(oneLine(reply.cutOff)) }
     }
 }

@@ -157,8 +157,8 @@ package struct OverflowPlan: Sendable {
             let attempt = RemoteAttempt(job, in: place, relays[index].offer)
             guard attempt.reserved <= capacity.dollars else {
                 throw Obstacle(
-                    text: "the rest of this month's budget would not cover its time limit; lower `timeLimit`, or ask "
-                        + "an administrator to raise `aws.monthBudget`"
+                    text: "the rest of this month's budget would not cover its time limit; cancel it, lower the "
+                        + "function's `timeLimit` and call again, or ask an administrator to raise `aws.monthBudget`"
                 )
             }
             capacity.dollars -= attempt.reserved

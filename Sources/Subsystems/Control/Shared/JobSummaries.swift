@@ -173,8 +173,11 @@ package struct JobSummaries: Sendable {
         let viewer = await replica.visibility
         for case (let index, let estimate?) in zip(queuedIndices, found) {
             var wire = estimate.wire
-            wire.overtakenBy = estimate.overtakingJobs.map { id in
-                state.isVisible(id, to: viewer) ? state.job(id)?.specification.name ?? id.rawValue : "another job"
+            let visible = estimate.overtakingJobs.filter { state.isVisible($0, to: viewer) }
+            let hiddenCount = estimate.overtakingJobs.count - visible.count
+            wire.overtakenBy = visible.map { state.job($0)?.specification.name ?? $0.rawValue }
+            if hiddenCount > 0 {
+                wire.overtakenBy.append(hiddenCount == 1 ? "another job" : "\(hiddenCount) other jobs")
             }
             rows[index].summary.estimate = wire
         }
