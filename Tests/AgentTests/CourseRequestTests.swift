@@ -69,6 +69,18 @@ struct CourseRequestTests {
         }
     }
 
+    @Test func `A student whose work goes to another account by default is told so`() async throws {
+        try await withCourse { agent in
+            let account = try WireAccountSetRequest(textFormatString: "account {name: 'biology' members: 'bo'}")
+            _ = try await agent.ask(.accountSet, account)
+            let request = WireCourseProgressRequest.with { $0.course = "cloud" }
+            let ofBo = try await agent.ask(.courseProgress, request, as: bo).warnings.joined()
+            let ofAmy = try await agent.ask(.courseProgress, request, as: amy).warnings.joined()
+            #expect(ofBo.contains("goes to 'biology' by default"))
+            #expect(!ofAmy.contains("by default"))
+        }
+    }
+
     @Test func `Only a teacher changes the course and stops work, and only that of the course`() async throws {
         try await withCourse { agent in
             let all = WireCourseStopRequest.with { ($0.course, $0.all) = ("cloud", true) }

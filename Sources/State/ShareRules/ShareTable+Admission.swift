@@ -69,6 +69,11 @@ extension ShareTable {
         return admitted
     }
 
+    /// The account of a user's work that names none; nil for a personal account that has no record.
+    package func defaultAccount(of user: UserID) -> AccountID? {
+        try? chooseAccount(nil, for: user, isAdministrator: false)
+    }
+
     private func chooseAccount(
         _ requested: AccountID?,
         for user: UserID,

@@ -61,6 +61,14 @@ struct CourseReportHandler: Sendable {
         reply.work = work.prefix(Self.workLimit).map { WireCourseWork($0, in: state) }
         reply.warnings = try await warnings(from: period.lowerBound, state)
         if let warning = course.periodWarning(at: now()) { reply.warnings.append(warning) }
+        if let user, access.account.members.contains(user), let usual = state.shares.defaultAccount(of: user),
+            usual != course.account
+        {
+            reply.warnings.append(
+                "Only work in account '\(course.account)' counts, and that of \(user) goes to '\(usual)' by default. "
+                    + "Write `account: \(course.account)` in job files, or add `--account \(course.account)`."
+            )
+        }
         if work.count > Self.workLimit {
             reply.warnings.append(
                 "Of the work that is left running, only \(Self.workLimit) of \(work.count) are listed."
