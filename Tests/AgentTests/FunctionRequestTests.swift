@@ -99,6 +99,35 @@ struct FunctionRequestTests {
         }
     }
 
+    @Test func `The role call sees only what it may call and its own calls, also without privacy`() async throws {
+        try await with { agent in
+            _ = try await agent.ask(.accessGates, .with { ($0.gates, $0.open) = (["privacy"], true) })
+            let caller = PlantedWork.user("bo", .call)
+            let own = try await agent.ask(.functionCall, call(["YEAR": "2026"]), as: caller).call
+            #expect(own.message.hasPrefix("It waits"))
+            let other = try await agent.ask(.functionCall, call(["YEAR": "2026"]), as: cy).call.id
+            let list = WireFunctionCallListRequest.with { $0.function = "report" }
+            #expect(try await agent.ask(.functionCallList, list, as: caller).calls.map(\.id) == [own.id])
+            #expect(try await agent.ask(.functionList, .init(), as: PlantedWork.user("eve", .call)).functions.isEmpty)
+            // With this role, even the owner is only a caller.
+            for user in [caller, PlantedWork.user("ada", .call)] {
+                let functions = try await agent.ask(.functionList, .init(), as: user).functions
+                #expect(functions.map(\.mayCall) == [true])
+                #expect(functions.map(\.mayManage) == [false])
+                let shown = await failure {
+                    _ = try await agent.ask(.functionCallShow, .with { $0.call = other }, as: user)
+                }
+                #expect(shown?.code == .notFound)
+                let result = await failure {
+                    _ = try await agent.ask(.functionResultList, .with { $0.call = other }, as: user)
+                }
+                #expect(result?.code == .notFound)
+                #expect(await failure { _ = try await agent.ask(.status, .init(), as: user) }?.code == .forbidden)
+                #expect(await failure { _ = try await agent.ask(.jobList, .init(), as: user) }?.code == .forbidden)
+            }
+        }
+    }
+
     @Test func `Parameters are checked, and a repeated request makes one call`() async throws {
         try await with { agent in
             for wrong in [[:], ["YEAR": "1999"], ["YEAR": "2026", "TOKEN": "mine"]] {

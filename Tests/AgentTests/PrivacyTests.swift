@@ -62,7 +62,7 @@ struct PrivacyTests {
         try await ClusterBench.with(["a"]) { _, agents in
             let (agent, work) = (agents[0], try await PlantedWork(on: agents[0]))
             let methods = WireMethod.allCases.compactMap { try? agent.assembly.routes.route(of: $0).method }
-                .filter { [.user(.read), .user(.submit)].contains($0.permission) }.map(\.number)
+                .filter { [.anyRole, .user(.read), .user(.call), .user(.submit)].contains($0.permission) }.map(\.number)
             // The same requests do show the work to an auditor, so this test can fail.
             var telling: Set<WireMethod> = []
             for method in methods {
@@ -91,6 +91,18 @@ struct PrivacyTests {
                 }
             }
             #expect(await agent.replica.state.job(JobID(rawValue: work.id))?.state == .running)
+        }
+    }
+
+    @Test func `The role call gets no metrics`() async throws {
+        try await ClusterBench.with(["a"]) { _, agents in
+            let client = PlantedWork.user("eve", .call)
+            for path in [["metrics"], ["targets"], ["nodes", "a", "metrics"]] {
+                let reply = await agents[0].assembly.monitoring.respond(
+                    to: .init(path: path, host: "a", client: client)
+                )
+                #expect(reply.text.contains("--role read"))
+            }
         }
     }
 

@@ -62,6 +62,7 @@ struct RightsTableTests {
             case _ where method.number == .echo: "anyone"
             case .node: method.number.isOpenToOwnedNodes ? "nodes, owned nodes" : "nodes"
             case .unenrolled: "newcomers"
+            case .anyRole: AccessRole.roles.map { "`\($0)`" }.joined(separator: ", ") + ", nodes"
             case .user(let least):
                 AccessRole.roles.filter { $0.satisfies(least) }.map { "`\($0)`" }.joined(separator: ", ")
                     + (least != .read ? "" : method.scope == .jobOutput ? ", voters, the nodes of the job" : ", nodes")

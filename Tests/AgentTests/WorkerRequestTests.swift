@@ -30,7 +30,7 @@ struct WorkerRequestTests {
     private func userReads(of agent: ClusterAgent) -> [WireMethod] {
         let methods = WireMethod.allCases.compactMap { try? agent.assembly.routes.route(of: $0).method }
         return methods.filter { method in
-            guard case .user = method.permission else { return false }
+            guard method.permission != .node, method.permission != .unenrolled else { return false }
             if case .namedNode = method.routing { return false }
             return method.effect == .read && method.routing != .local && method.streaming != .bidirectional
         }.map(\.number)

@@ -116,6 +116,38 @@ struct UserTests {
         }
     }
 
+    @Test mutating func `The roles call and read give each other nothing`() {
+        logIn()
+        let reader = token { $0.role = .read }
+        let submitter = token { $0.role = .submit }
+        #expect(bench.state.version == 10)
+        let caller = token { $0.role = .call }
+        #expect(bench.state.version == 11)
+        #expect(permissions(caller) == UserPermissions.call)
+        configure { $0.mappings[0].role = .read }
+        #expect(permissions(caller) == nil)
+        configure { $0.mappings[0].role = .call }
+        #expect(permissions(reader) == nil)
+        #expect(permissions(submitter) == UserPermissions.call)
+    }
+
+    @Test func `The role call waits until all agents know it`() {
+        var provider = provider
+        provider.mappings[0].role = .call
+        #expect(UserCommand.setLoginProvider(provider, by: Bench.user, time: .epoch).requiredVersion == 11)
+        let invitation = Invitation(
+            keyHash: "",
+            cluster: ClusterID(rawValue: "flock"),
+            authority: "",
+            grant: .user(name: Self.bo, role: UserRole.call.rawValue),
+            useLimit: 1,
+            by: Bench.user,
+            created: .epoch,
+            expires: Bench.at(9)
+        )
+        #expect(InvitationCommand.createInvitation(invitation).requiredVersion == 11)
+    }
+
     @Test(arguments: [nil, false, true] as [Bool?])
     mutating func `A read-only session sees all only if the maker of its link did`(makerSeesAll: Bool?) throws {
         let id = token {

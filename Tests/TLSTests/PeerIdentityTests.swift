@@ -24,11 +24,12 @@ struct PeerIdentityTests {
         #expect("\(user)" == "user ada (submit)")
     }
 
-    @Test func `Two roles have a right in common that is within both`() {
+    @Test func `What two roles have in common is an access level, unless it is nothing`() {
         for first in AccessRole.roles {
             for second in AccessRole.roles {
                 let common = first.permissions.intersection(second.permissions)
-                #expect(AccessRole(common).permissions == common)
+                let expected: UserPermissions? = common.isEmpty ? nil : common
+                #expect(AccessRole(common)?.permissions == expected)
             }
         }
         #expect(AccessRole(role: AccessRole.readOwn.rawValue) == nil)

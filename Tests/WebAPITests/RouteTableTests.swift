@@ -28,7 +28,11 @@ struct RouteTableTests {
 
     /// A route that calls no method is open to every user.
     private static func roles(_ method: MethodDescriptor?) -> String {
-        guard case .user(let least) = method?.permission ?? .user(.read) else { return "nobody" }
-        return AccessRole.roles.filter { $0.satisfies(least) }.map { "`\($0)`" }.joined(separator: ", ")
+        var roles = AccessRole.roles
+        if let permission = method?.permission, permission != .anyRole {
+            guard case .user(let least) = permission else { return "nobody" }
+            roles = roles.filter { $0.satisfies(least) }
+        }
+        return roles.map { "`\($0)`" }.joined(separator: ", ")
     }
 }

@@ -55,7 +55,7 @@ struct CommandKey: Sendable {
 
     /// The keys for `godwit access login map`.
     static let admission: [Self] = [
-        Self("role", .choice(["read", "submit", "admin"])), Self("account", .text), Self("cpus", .vcpus),
+        Self("role", .choice(["read", "call", "submit", "admin"])), Self("account", .text), Self("cpus", .vcpus),
         Self("memory", .bytes), Self("gpus", .count), Self("jobs", .count),
     ]
 

@@ -14,13 +14,15 @@ package struct UserPermissions: OptionSet, Sendable {
     package static let run = Self(rawValue: 4)
     /// Configure the cluster, and control all users' workloads.
     package static let administer = Self(rawValue: 8)
+    /// Call the functions that are offered to the user, and get the results; alone it is the role `call`.
+    package static let call = Self(rawValue: 16)
 
     /// The role `read`.
     package static let read: Self = [.view, .viewAll]
     /// The role `submit`.
-    package static let submit: Self = [.view, .run]
+    package static let submit: Self = [.view, .run, .call]
     /// The role `admin`.
-    package static let admin: Self = [.view, .viewAll, .run, .administer]
+    package static let admin: Self = [.view, .viewAll, .run, .call, .administer]
 
     /// Whether these permissions allow every request that `role` may make.
     ///

@@ -40,7 +40,7 @@ extension Method<WireFileUploadRequest, WireFileUploadReply> {
     package static let fileUpload = Self(
         .fileUpload,
         routing: .leader,
-        permission: .user(.submit),
+        permission: .user(.call),
         on: .ownResource,
         streaming: .bidirectional,
         minimumFormat: 9,
@@ -138,7 +138,7 @@ extension Method<WireFunctionResultRequest, WireFunctionResultListReply> {
     package static let functionResultList = Self(
         .functionResultList,
         routing: .leader,
-        permission: .user(.submit),
+        permission: .user(.call),
         on: .ownJob,
         effect: .read,
         minimumFormat: 10,
@@ -151,7 +151,7 @@ extension Method<WireFunctionResultRequest, WireFunctionResultPiece> {
     package static let functionResultFetch = Self(
         .functionResultFetch,
         routing: .leader,
-        permission: .user(.submit),
+        permission: .user(.call),
         on: .ownJob,
         streaming: .serverStream,
         minimumFormat: 10,

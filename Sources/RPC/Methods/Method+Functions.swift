@@ -19,7 +19,7 @@ extension Method<WireFunctionListRequest, WireFunctionListReply> {
     package static let functionList = Self(
         .functionList,
         routing: .leaderOrLocal,
-        permission: .user(.read),
+        permission: .anyRole,
         on: .ownJob,
         idempotentForm: { $0 }
     )
@@ -30,7 +30,7 @@ extension Method<WireFunctionShowRequest, WireFunctionReply> {
     package static let functionShow = Self(
         .functionShow,
         routing: .leaderOrLocal,
-        permission: .user(.read),
+        permission: .anyRole,
         on: .ownJob,
         idempotentForm: { $0 }
     )
@@ -52,7 +52,7 @@ extension Method<WireFunctionCallRequest, WireFunctionCallReply> {
     package static let functionCall = Self(
         .functionCall,
         routing: .leader,
-        permission: .user(.submit),
+        permission: .user(.call),
         on: .ownJob,
         minimumFormat: 10,
         idempotentForm: { request in
@@ -72,7 +72,7 @@ extension Method<WireFunctionCallListRequest, WireFunctionCallListReply> {
     package static let functionCallList = Self(
         .functionCallList,
         routing: .leaderOrLocal,
-        permission: .user(.read),
+        permission: .anyRole,
         on: .ownJob,
         idempotentForm: { $0 }
     )
@@ -83,7 +83,7 @@ extension Method<WireFunctionCallShowRequest, WireFunctionCallReply> {
     package static let functionCallShow = Self(
         .functionCallShow,
         routing: .leaderOrLocal,
-        permission: .user(.read),
+        permission: .anyRole,
         on: .ownJob,
         idempotentForm: { $0 },
         isLongRunning: { $0.waitSeconds > 0 },

@@ -6,7 +6,7 @@ extension Method<WireTokenCreateRequest, WireTokenReply> {
     package static let tokenCreate = Self(
         .tokenCreate,
         routing: .leader,
-        permission: .user(.read),
+        permission: .anyRole,
         on: .ownResource,
         minimumFormat: 10,
         idempotentForm: { $0 }
@@ -18,7 +18,7 @@ extension Method<WireTokenListRequest, WireTokenListReply> {
     package static let tokenList = Self(
         .tokenList,
         routing: .leaderOrLocal,
-        permission: .user(.read),
+        permission: .anyRole,
         on: .ownResource,
         idempotentForm: { $0 }
     )
@@ -29,7 +29,7 @@ extension Method<WireTokenRevokeRequest, WireTokenReply> {
     package static let tokenRevoke = Self(
         .tokenRevoke,
         routing: .leader,
-        permission: .user(.read),
+        permission: .anyRole,
         on: .ownResource,
         minimumFormat: 10
     )
@@ -109,7 +109,7 @@ extension Method<WireUserShowRequest, WireUserReply> {
     package static let userShow = Self(
         .userShow,
         routing: .leaderOrLocal,
-        permission: .user(.read),
+        permission: .anyRole,
         on: .ownResource,
         idempotentForm: { $0 }
     )

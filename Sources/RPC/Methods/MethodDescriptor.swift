@@ -46,6 +46,8 @@ package enum MethodRouting: Sendable, Equatable {
 package enum MethodPermission: Sendable, Equatable {
     /// Users with at least this role; a node counts as having the `read` role.
     case user(AccessRole)
+    /// Every role, including `call`; the handler decides what that role sees.
+    case anyRole
     /// Agents only, with the certificate of a node.
     case node
     /// Callers that have not enrolled yet, such as new machines and invitees, which may call only these methods.

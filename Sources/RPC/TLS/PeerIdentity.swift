@@ -4,6 +4,10 @@ package import ClusterModel
 package enum AccessRole: String, Sendable {
     /// See the cluster and everybody's work: status, lists, explanations, logs.
     case read
+    /// Only call functions, and see their catalogue and one's own calls.
+    ///
+    /// Agents before 0.6.0 refuse a certificate or a forwarded request with this role.
+    case call
     /// Submit jobs and act on them.
     case submit
     /// Everything.
@@ -14,7 +18,7 @@ package enum AccessRole: String, Sendable {
     case readOwn = "read-own"
 
     /// The roles that can be assigned to a user.
-    package static let roles: [Self] = [.read, .submit, .admin]
+    package static let roles: [Self] = [.read, .call, .submit, .admin]
 
     /// Looks up an assignable role by name.
     package init?(role name: String) {
@@ -22,15 +26,17 @@ package enum AccessRole: String, Sendable {
         self = role
     }
 
-    /// The role with exactly these permissions, or else `readOwn`.
-    package init(_ permissions: UserPermissions) {
-        self = Self.roles.first { $0.permissions == permissions } ?? .readOwn
+    /// The access level with exactly these permissions; nil if there is none.
+    package init?(_ permissions: UserPermissions) {
+        guard let level = (Self.roles + [.readOwn]).first(where: { $0.permissions == permissions }) else { return nil }
+        self = level
     }
 
     /// The permissions of this access level.
     package var permissions: UserPermissions {
         switch self {
         case .read: .read
+        case .call: .call
         case .submit: .submit
         case .admin: .admin
         case .readOwn: .view
@@ -51,7 +57,7 @@ package enum AccessRole: String, Sendable {
 ///
 /// - `spiffe://CLUSTER/site/SITE/node/NODE`, OU `worker` or `gateway`
 /// - `spiffe://CLUSTER/site/SITE/node/USER--NAME`, OU `owned`
-/// - `spiffe://CLUSTER/user/USER`, OU `admin`, `submit` or `read`
+/// - `spiffe://CLUSTER/user/USER`, OU `admin`, `submit`, `call` or `read`
 /// - `spiffe://CLUSTER/site/SITE/node/NODE/newcomer/TOKEN`, OU `newcomer`
 /// - `spiffe://CLUSTER/invitation/ID`, OU `invitee`
 package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
@@ -222,7 +228,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
             guard let right = AccessRole(rawValue: organizationalUnit) else {
                 throw TLSError(
                     .identityInvalid,
-                    "its organizational unit \(quoted(organizationalUnit)) is not a user role (admin, submit or read)"
+                    "its organizational unit \(quoted(organizationalUnit)) is not a user role (admin, submit, call or read)"
                 )
             }
             self = .user(cluster: ClusterID(rawValue: parts[0]), user: UserID(rawValue: parts[2]), right: right)

@@ -144,7 +144,8 @@ package struct Authenticator: Authenticating {
         // Clients before 0.6.0 do not sign these, because every agent answered them itself.
         if isTrustedWorker, method.routing == .fullReplica, case .user = named { return named }
         let remedy = isWorker ? ". For this node alone, use `\(ClusterState.commandToTrust(agent))`" : ""
-        guard method.permission == .user(.read), method.scope != .jobOutput else {
+        let isForReaders = method.permission == .user(.read) || method.permission == .anyRole
+        guard isForReaders, named.right != .call, method.scope != .jobOutput else {
             throw RPCFailure(.forbidden, method.routing == .fullReplica ? message + remedy : message)
         }
         // After this refusal, a standby answers from its own state.
@@ -157,7 +158,7 @@ package struct Authenticator: Authenticating {
         }
         // The caller gets no more access than a standby has.
         guard case .user(let cluster, let user, let right) = named else { return sender }
-        return .user(cluster: cluster, user: user, right: AccessRole(right.permissions.intersection(.read)))
+        return .user(cluster: cluster, user: user, right: right.permissions.contains(.viewAll) ? .read : .readOwn)
     }
 
     /// Narrows the caller's role from `read` to `readOwn` if the request was signed with a `readOwn` key.
@@ -321,6 +322,14 @@ extension PeerIdentity {
 }
 
 extension RPCCall {
+    /// Whether a job is a call whose input and result the calling user may see without the admin role.
+    ///
+    /// The role `call` does not act as a function's owner, even if its user is that owner.
+    package func isParty(to job: JobRecord) -> Bool {
+        let user = UserID(rawValue: peer.commonName)
+        return job.isCall(visibleTo: user) && (peer.right != .call || job.caller == user)
+    }
+
     /// The caller as a viewer, which for a node depends on whether it is a full replica.
     package var viewer: Viewer { peer.node == nil ? peer.viewer : .present }
 }

@@ -120,6 +120,9 @@ package struct RouteTable: RPCHandler {
         case .user(let right):
             try readiness?.requireReady()
             try request.require(right)
+        case .anyRole:
+            try readiness?.requireReady()
+            if request.peer.right != .call { try request.require(.read) }
         }
     }
 

@@ -92,7 +92,9 @@ package struct RoutingHandler: RPCHandler {
     private func handleDirect(_ call: RPCCall, _ method: MethodDescriptor) async throws {
         // Authorize before routing, so that an unauthorized caller cannot make this agent call another agent.
         if method.permission == .node { _ = try call.request.callingNode() }
-        if method.permission == .unenrolled || call.peer.right == nil { try routes.admit(call.request, to: method) }
+        if method.permission == .unenrolled || call.peer.right?.satisfies(.read) != true {
+            try routes.admit(call.request, to: method)
+        }
         try await route(DeclaredCall(rpc: call, method: method, evidence: .connection), .fromCaller)
     }
 

@@ -20,7 +20,9 @@ package enum InvitationCommand: SubsystemCommand {
     }
 
     package var requiredVersion: Int {
-        if case .createInvitation(let invitation) = self, invitation.origins != nil { 11 } else { 10 }
+        guard case .createInvitation(let invitation) = self else { return 10 }
+        if case .user(_, "call") = invitation.grant { return 11 }
+        return invitation.origins == nil ? 10 : 11
     }
 
     package var time: Timestamp? {
@@ -40,7 +42,7 @@ package struct Invitation: Sendable, Codable, Equatable {
         case nodes(site: SiteID, role: NodeRole)
         /// Nodes that belong to the user who invites them.
         case ownedNodes(site: SiteID)
-        /// A user certificate, whose `role` is `read`, `submit` or `admin`.
+        /// A user certificate, whose `role` is `read`, `call`, `submit` or `admin`.
         case user(name: UserID, role: String)
     }
 

@@ -111,7 +111,8 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     }
 
     var requiredVersion: Int {
-        clientSecret != nil || redirectsToLocalhost != nil || mappings.contains { $0.kind != nil } ? 11 : 10
+        clientSecret != nil || redirectsToLocalhost != nil || mappings.contains { $0.kind != nil || $0.role == .call }
+            ? 11 : 10
     }
 
     /// The names of the mappings that match a user.

@@ -41,7 +41,7 @@ package enum UserCommand: SubsystemCommand {
 
     package var requiredVersion: Int {
         switch self {
-        case .createKey(let key): key.makerSeesAll == nil ? 10 : 11
+        case .createKey(let key): key.makerSeesAll == nil && key.role != .call ? 10 : 11
         case .setLoginProvider(let provider, _, _): provider.requiredVersion
         case .transferData, .removeUser, .recordRequests: 11
         default: 10

@@ -3,10 +3,12 @@ package import ClusterModel
 /// The stored name of a set of permissions.
 package enum UserRole: String, Sendable, Codable, CaseIterable {
     case read, submit, admin
+    /// Stored since state format 11.
+    case call
 
     /// The highest role that any of these mappings grants; nil if there are no mappings.
     package init?(mappings: [GroupMapping]) {
-        let precedence: [Self] = [.admin, .submit, .read]
+        let precedence: [Self] = [.admin, .submit, .call, .read]
         guard let role = precedence.first(where: { mappings.map(\.role).contains($0) }) else { return nil }
         self = role
     }
@@ -15,6 +17,7 @@ package enum UserRole: String, Sendable, Codable, CaseIterable {
     package var permissions: UserPermissions {
         switch self {
         case .read: .read
+        case .call: .call
         case .submit: .submit
         case .admin: .admin
         }

@@ -155,11 +155,13 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     /// Caps a key's role and expiry at those of its owner's membership.
     ///
-    /// This also applies to job tokens, which are stored in job records.
+    /// This also applies to job tokens, which are stored in job records. The result is nil if the two roles have no
+    /// permission in common.
     package func cappedByMembership(_ key: UserKey) -> UserKey? {
         var key = key
         guard let membership = self[key.user]?.membership else { return key }
         guard let role = role(of: membership), let expiry = expiry(of: membership) else { return nil }
+        if role.permissions.isDisjoint(with: key.role.permissions) { return nil }
         if !role.permissions.allowRequests(of: key.role.permissions) { key.role = role }
         key.expires = min(key.expires, expiry)
         return key

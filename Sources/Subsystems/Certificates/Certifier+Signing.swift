@@ -176,7 +176,7 @@ extension Invitation.Grant {
         case .ownedNodes(let site): return .owned(cluster: cluster, site: site, node: NodeID(rawValue: name))
         case .user(let user, let role):
             guard let right = AccessRole(role: role) else {
-                throw RPCFailure(.invalid, "the role of a user is read, submit or admin")
+                throw RPCFailure(.invalid, "the role of a user is read, call, submit or admin")
             }
             return .user(cluster: cluster, user: user, right: right)
         }

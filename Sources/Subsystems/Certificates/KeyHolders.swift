@@ -60,10 +60,11 @@ extension KeyHolders {
         // If two keys have the same hash, the later one in this list wins, so a job's token cannot displace an existing
         // key.
         for (key, permissions) in users.credentials(at: time, jobTokens: jobTokens.sorted { $0.created > $1.created }) {
+            guard let right = AccessRole(permissions) else { continue }
             let identity: PeerIdentity =
                 key.kind == .link
                 ? .invitee(cluster: cluster, invitation: InvitationID(keyHash: key.hash))
-                : .user(cluster: cluster, user: key.user, right: AccessRole(permissions))
+                : .user(cluster: cluster, user: key.user, right: right)
             byHash[key.hash] = Holder(identity: identity, expires: key.expires)
         }
     }

@@ -61,8 +61,7 @@ extension FileService {
         var found = try await replica.job(JobID(rawValue: reference))
         // A worker that is not the call's last node gets only a part of its record.
         if found?.role.returnsResult != true { found = try? await replica.resolve(forOutput: reference) }
-        let user = UserID(rawValue: call.peer.commonName)
-        guard var job = found, job.isCall(visibleTo: user) || job.role.returnsResult && call.peer.right == .admin else {
+        guard var job = found, call.isParty(to: job) || job.role.returnsResult && call.peer.right == .admin else {
             throw RPCFailure(
                 .notFound,
                 "there is no call '\(reference.prefix(200))'; use the ID that the call returned"

@@ -45,7 +45,7 @@ package struct ClusterEndpoint: Sendable {
 
     /// Answers one request.
     package func respond(to request: HTTPListener.Request) async -> HTTPListener.Response {
-        guard let user = request.client, case .user(nodeInfo.cluster, _, _) = user else {
+        guard let user = request.client, case .user(nodeInfo.cluster, _, let role) = user, role.satisfies(.read) else {
             return .init(
                 .forbidden,
                 "This port needs the certificate of a user of cluster \(nodeInfo.cluster): "

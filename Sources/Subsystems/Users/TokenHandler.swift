@@ -20,7 +20,7 @@ struct TokenHandler: Sendable {
         let caller = try call.requireUser()
         let now = store.now()
         guard let role = request.role.isEmpty ? caller.role : UserRole(rawValue: request.role) else {
-            throw RPCFailure(.invalid, "the role of a token must be read, submit or admin")
+            throw RPCFailure(.invalid, "the role of a token must be read, call, submit or admin")
         }
         guard caller.role.permissions.allowRequests(of: role.permissions) else {
             throw RPCFailure(.forbidden, "a token has at most its owner's role, which is \(caller.role)")

@@ -39,7 +39,7 @@ struct UserHandler: Sendable {
         let state = await store.replica.state
         var reply = reply(for: name, state, call)
         // Skip this scan of all jobs for requests without a name, which the web page sends at every load.
-        if !request.name.isEmpty { Self.list(state.resources(of: name), in: &reply) }
+        if !request.name.isEmpty, call.peer.right != .call { Self.list(state.resources(of: name), in: &reply) }
         if name.rawValue == call.peer.commonName {
             reply.user.role = try call.requireUser().role.rawValue
         } else if reply.tokens.isEmpty, reply.possessions.isEmpty, !state.knows(user: name, at: store.now()) {

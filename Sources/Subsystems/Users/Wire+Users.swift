@@ -70,7 +70,7 @@ extension GroupMapping.Kind {
 extension GroupMapping {
     init(_ wire: WireGroupMapping) throws {
         guard let role = UserRole(rawValue: wire.role) else {
-            throw RPCFailure(.invalid, "the role of a group must be read, submit or admin")
+            throw RPCFailure(.invalid, "the role of a group must be read, call, submit or admin")
         }
         guard (0...1e9).contains(wire.vcpus), wire.memoryBytes >= 0 else {
             throw RPCFailure(.invalid, "a quota must be 0 to 1000000000 vCPUs, and at least 0 bytes")

@@ -127,17 +127,24 @@ extension Endpoint {
         _ server: WebServer
     ) async throws -> WireSession {
         if credential.token == nil, let owner = server.pool.owner, let role = owner.right {
-            return .with {
-                $0.user = agent.user ?? ""
-                $0.role = role.rawValue
-                $0.cluster = owner.cluster.rawValue
-            }
+            return WireSession(user: agent.user ?? "", role: role.rawValue, cluster: owner.cluster.rawValue)
         }
         let reply = try await agent.call(.userShow)
-        return .with {
-            $0.user = reply.user.name
-            $0.role = reply.user.role
-            $0.cluster = reply.cluster
-        }
+        return WireSession(user: reply.user.name, role: reply.user.role, cluster: reply.cluster)
+    }
+}
+
+extension WireSession {
+    /// Describes a caller, with the permissions from which the page builds its menus.
+    init(user: String, role: String, cluster: String) {
+        self.init()
+        self.user = user
+        self.role = role
+        self.cluster = cluster
+        let granted: UserPermissions = AccessRole(role: role)?.permissions ?? []
+        let names: [(UserPermissions, String)] = [
+            (.view, "view"), (.call, "call"), (.run, "run"), (.administer, "administer"),
+        ]
+        permissions = names.filter { granted.contains($0.0) }.map { $0.1 }
     }
 }

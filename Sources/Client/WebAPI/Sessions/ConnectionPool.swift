@@ -86,8 +86,7 @@ actor ConnectionPool {
         do {
             client = try await .connect(credentials(credential), software: Self.software, connectTimeout: .seconds(2))
         } catch let failure as RPCFailure where failure.code == .forbidden {
-            let refused = "the token is unknown, has expired or was revoked; sign in again, or create another"
-            throw APIError(.unauthorized, credential.token == nil ? failure.message : refused)
+            throw APIError(.unauthorized, credential.token?.refusalMessage ?? failure.message)
         } catch let error as TLSError {
             throw APIError(.unauthorized, error.message)
         }
@@ -125,7 +124,11 @@ actor ConnectionPool {
         Task(name: "web.agents") {
             // Do this first, so that a revoked agent cannot replace the list of known agents.
             await closeConnectionsToRevokedAgents(asking: credential)
-            guard let members = try? await client.call(.clusterMembers).members else { return }
+            // The role `call` may not list members, and the refusal would be audited as its user's.
+            let role = try? await client.call(.userShow).user.role
+            guard role != AccessRole.call.rawValue, let members = try? await client.call(.clusterMembers).members else {
+                return
+            }
             let active = members.filter { $0.state == "active" }
             let voters = active.filter { ["leader", "voter"].contains($0.consensus) }
             discoveredAgents = (voters + active.filter { !voters.contains($0) }).prefix(Self.discoveryLimit)

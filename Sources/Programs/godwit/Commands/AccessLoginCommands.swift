@@ -189,7 +189,7 @@ struct AccessLoginMap: GodwitCommand {
     @Option(help: ArgumentHelp("In place of a group: the person with this 'sub' claim.", valueName: "id"))
     var subject: String?
 
-    @Option(help: ArgumentHelp("The role: read, submit or admin.", valueName: "role"))
+    @Option(help: ArgumentHelp("The role: read, call, submit or admin.", valueName: "role"))
     var role = "submit"
 
     @Option(help: ArgumentHelp("Make them members of this account.", valueName: "name"))

@@ -91,7 +91,7 @@ struct AuthorityIssue: GodwitCommand {
 
     @Option(
         help: ArgumentHelp(
-            "For a node: worker (default) or gateway. For a user: read (default), submit or admin.",
+            "For a node: worker (default) or gateway. For a user: read (default), call, submit or admin.",
             valueName: "role"
         )
     )
@@ -128,7 +128,9 @@ struct AuthorityIssue: GodwitCommand {
             if let role, role.nodeRole == nil { throw ValidationError("A node's --role is worker or gateway") }
         case (nil, _?):
             if site != nil { throw ValidationError("--site is only for nodes") }
-            if let role, role.userRole == nil { throw ValidationError("A user's --role is read, submit or admin") }
+            if let role, role.userRole == nil {
+                throw ValidationError("A user's --role is read, call, submit or admin")
+            }
         }
     }
 
@@ -223,7 +225,7 @@ struct AuthorityRenew: GodwitCommand {
 
 /// The role of a node or of a user on the command line.
 enum IdentityRole: String, ExpressibleByArgument, CaseIterable {
-    case worker, gateway, read, submit, admin
+    case worker, gateway, read, call, submit, admin
 
     var nodeRole: NodeRole? { RoleArgument(rawValue: rawValue)?.role }
     var userRole: AccessRole? { UserRoleArgument(rawValue: rawValue)?.role }
@@ -237,11 +239,12 @@ enum RoleArgument: String, ExpressibleByArgument, CaseIterable {
 
 /// A user's role on the command line.
 enum UserRoleArgument: String, ExpressibleByArgument, CaseIterable {
-    case admin, submit, read
+    case admin, submit, call, read
     var role: AccessRole {
         switch self {
         case .admin: .admin
         case .submit: .submit
+        case .call: .call
         case .read: .read
         }
     }

@@ -141,7 +141,9 @@ struct UserInvite: GodwitCommand {
     @Argument(help: "The user's name: a-z, 0-9 and -.")
     var name: String
 
-    @Option(help: ArgumentHelp("The user's role: read, submit or admin.", valueName: "role"))
+    @Option(
+        help: ArgumentHelp("The user's role: read, call (only calls functions), submit or admin.", valueName: "role")
+    )
     var role = "submit"
 
     @Option(
@@ -158,7 +160,7 @@ struct UserInvite: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if AccessRole(role: role) == nil { throw ValidationError("The role of a user is read, submit or admin") }
+        if AccessRole(role: role) == nil { throw ValidationError("The role of a user is read, call, submit or admin") }
         if !isDNSLabel(name) {
             throw ValidationError("\(quoted(name)) cannot name a user: use 1 to 63 of a-z, 0-9 and -")
         }

@@ -33,7 +33,7 @@ struct TokenCreate: GodwitCommand {
     @Argument(help: "What the token is for, as lists will show it.")
     var name: String?
 
-    @Option(help: ArgumentHelp("The token's role: read, submit or admin. Default: yours.", valueName: "role"))
+    @Option(help: ArgumentHelp("The token's role: read, call, submit or admin. Default: yours.", valueName: "role"))
     var role: String?
 
     @Option(
@@ -46,7 +46,7 @@ struct TokenCreate: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if let role, AccessRole(role: role) == nil { throw ValidationError("The role is read, submit or admin") }
+        if let role, AccessRole(role: role) == nil { throw ValidationError("The role is read, call, submit or admin") }
         if lifetime == .zero { throw ValidationError("A token is valid for 1s to 366d") }
     }
 

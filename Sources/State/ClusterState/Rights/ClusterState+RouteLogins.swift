@@ -54,6 +54,7 @@ extension ClusterState {
         var admission = RouteAdmission(user: key.user)
         // An application cannot tell a read-only token from its user, so such a token must not be weaker than the user.
         guard key.role != .read || users.permissionLimit(of: key.user) == .read else { return admission }
+        guard key.role != .call else { return admission }
         for record in jobs(in: .services)
         where record.specification.service?.routes.contains(where: { $0.host == host }) == true {
             for case .http(host, let path, _, let options) in service(record.id)?.servedRoutes ?? [] {

@@ -213,7 +213,8 @@ struct CallHandler: Sendable {
     }
 
     private static func isVisible(_ record: JobRecord, to call: RPCCall, _ viewer: Visibility) -> Bool {
-        record.call != nil && call.peer.node == nil && viewer.includes(record) || record.isCall(visibleTo: call.user)
+        if call.isParty(to: record) { return true }
+        return record.call != nil && call.peer.node == nil && call.peer.right != .call && viewer.includes(record)
     }
 
     /// Decrypts the call's specification, which holds its file names.

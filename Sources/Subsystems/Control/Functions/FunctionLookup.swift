@@ -9,6 +9,7 @@ extension ClusterState {
     /// The functions that the user may call, or may see under the privacy setting.
     func functions(for call: RPCCall) -> [JobRecord] {
         guard call.peer.node == nil else { return [] }
+        guard call.peer.right != .call else { return jobs(in: .functions).filter { mayCall($0, as: call.user) } }
         let viewer = visibility(for: call.peer.viewer)
         return jobs(in: .functions).filter { viewer.includes($0) || mayCall($0, as: call.user) }
     }
@@ -48,9 +49,11 @@ extension ClusterState {
 extension RPCCall {
     /// Whether the requesting user may call the function.
     func mayCall(_ function: JobRecord, in state: ClusterState) -> Bool {
-        peer.right?.satisfies(.submit) == true && (manages(function) || state.mayCall(function, as: user))
+        peer.right?.satisfies(.call) == true && (manages(function) || state.mayCall(function, as: user))
     }
 
     /// Whether the request comes from an administrator, or from the owner of the function or call.
-    func manages(_ job: JobRecord) -> Bool { peer.node == nil && (peer.right == .admin || user == job.submitter) }
+    func manages(_ job: JobRecord) -> Bool {
+        peer.node == nil && peer.right != .call && (peer.right == .admin || user == job.submitter)
+    }
 }

@@ -150,7 +150,7 @@ def _parser() -> argparse.ArgumentParser:
     tokens = commands.add_parser("token", help="Create API tokens.").add_subparsers(required=True, metavar="COMMAND")
     add = command(tokens, "create", _login.create_token, "Create a token for a script or another computer.")
     add("name", nargs="?", default="", help="what it is for")
-    add("--role", default="", help="read, submit or admin; default: yours")
+    add("--role", default="", help="read, call, submit or admin; default: yours")
     add("--for", dest="lifetime", type=_login.seconds, default=0, metavar="DURATION", help="default: 30d")
     return top
 

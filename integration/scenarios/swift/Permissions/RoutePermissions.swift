@@ -22,8 +22,10 @@ struct RoutePermissions {
     private static let bodies = [
         "POST /api/v1/checkpoints": "none",
         "POST /api/v1/functions": "kind: function",
+        "POST /api/v1/graph": "name: none",
         "POST /api/v1/jobs": "name: none",
         "POST /api/v1/jobs/{job}/exec": #"{"command": ["true"]}"#,
+        "POST /api/v1/plan": "name: none",
         "POST /api/v1/service-plan": "kind: service",
         "POST /api/v1/services": "kind: service",
         "POST /api/v1/services/{service}/scale": #"{"scale": {}}"#,
@@ -89,7 +91,9 @@ struct RoutePermissions {
     private static func refusal(of route: String, _ callers: [String], for client: Client) -> Int? {
         if callers.contains("anyone") { return nil }
         guard let role = client.role else { return 401 }
-        guard callers.contains(role) else { return lookingUpFirst.contains(route) ? 404 : 403 }
+        // This request names no host, which is reported before the role is checked.
+        if route == "POST /api/v1/route-sessions" { return 400 }
+        guard callers.contains(role) else { return role == "read" && lookingUpFirst.contains(route) ? 404 : 403 }
         if route == "POST /api/v1/tokens", client.name.hasPrefix(Caller.job) { return 403 }
         return role != "admin" && needingOwnership.contains(where: route.hasPrefix) ? 403 : nil
     }
