@@ -18,6 +18,8 @@ struct AccessLogReader {
     /// How many entries to print from the end; nil prints all.
     var tail: UInt32?
     var follows: Bool
+    /// Entries before this Unix time are left out.
+    var since: Double
 
     func print(_ service: WireService, in context: CommandContext) async throws -> ExitStatus {
         var sources: [Source] = []
@@ -33,7 +35,6 @@ struct AccessLogReader {
         guard !sources.isEmpty else {
             throw CommandFailure(.notFound, "no ingress node serves a route of this service, so it has no access log")
         }
-        if follows { context.onInterrupt("") }
         var last: ArraySlice<WireAccessLogEntry> = []
         try await merge(&sources, in: context) { entries in
             guard let tail else { return try show(entries, in: context) }
@@ -95,7 +96,8 @@ struct AccessLogReader {
         }
     }
 
-    private func show(_ entries: [WireAccessLogEntry], in context: CommandContext) throws {
+    private func show(_ received: [WireAccessLogEntry], in context: CommandContext) throws {
+        let entries = received.filter { $0.timeUnixSeconds >= since }
         guard !entries.isEmpty else { return }
         let style = options.outputOptions.presentation(on: context.output, in: context)
         let lines = try entries.map { entry -> String in

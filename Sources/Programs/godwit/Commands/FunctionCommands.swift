@@ -122,6 +122,7 @@ struct FunctionShow: GodwitCommand {
     @Flag(help: "Only list the failed calls.")
     var failed = false
 
+    @OptionGroup var watch: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -134,11 +135,20 @@ struct FunctionShow: GodwitCommand {
             $0.onlyFailed = failed
             $0.limit = limit ?? (failed ? 1000 : 10)
         }
-        try await options.withConnection(in: context) { agent in
-            let list = try await agent.call(.functionCallList, request)
-            guard limit == nil, !failed else { return try options.print(list, in: context) { $0.callTable(list) } }
-            let reply = try await agent.call(.functionShow, .with { $0.function = name.function })
-            try options.print(reply, in: context) { $0.functionDetails(reply.function) + [""] + $0.callTable(list) }
+        guard limit == nil, !failed else {
+            try await options.printRepeatedly(every: watch.period, in: context) {
+                try await $0.call(.functionCallList, request)
+            } table: {
+                $1.callTable($0)
+            }
+            return .success
+        }
+        var list = WireFunctionCallListReply()
+        try await options.printRepeatedly(every: watch.period, in: context) { agent -> WireFunctionReply in
+            list = try await agent.call(.functionCallList, request)
+            return try await agent.call(.functionShow, .with { $0.function = name.function })
+        } table: { reply, style in
+            style.functionDetails(reply.function) + [""] + style.callTable(list)
         }
         return .success
     }
@@ -150,8 +160,9 @@ struct FunctionLogs: GodwitCommand {
         commandName: "logs",
         abstract: "Print the output of a function's newest calls.",
         discussion: """
-            Each line begins with the name of its call. For one call, use: godwit job logs 'NAME[N]'. Callers of another \
-            user's function cannot read its logs. JSON: one LogLine on each line, with the field job.
+            Each line begins with the name of its call. --follow includes new calls, up to 64 at once. For one call, \
+            use: godwit job logs 'NAME[N]'. Callers of another user's function cannot read its logs. JSON: one LogLine \
+            on each line, with the field job.
             """
     )
 
@@ -163,9 +174,7 @@ struct FunctionLogs: GodwitCommand {
     @Flag(help: "Only the failed calls.")
     var failed = false
 
-    @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
-    var timestamps = false
-
+    @OptionGroup var logs: LogOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -173,27 +182,30 @@ struct FunctionLogs: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let startedCalls = try await options.withConnection(in: context) { agent in
+        let (id, owner) = try await options.withConnection(in: context) { agent -> (String, String) in
             let function = try await agent.managedFunction(name.function)
-            let request = WireFunctionCallListRequest.with {
-                $0.function = function.id
-                $0.onlyFailed = failed
-                $0.limit = 1000
-            }
-            let list = try await agent.call(.functionCallList, request).calls
-            let owner = function.user == agent.user ? "" : "\(function.user)/"
-            return list.filter { $0.attempts > 0 }.prefix(Int(limit)).reversed().map { owner + $0.name }
+            return (function.id, function.user == agent.user ? "" : "\(function.user)/")
         }
-        var reader = LogReader(request: .init(), options: options, showsTimes: timestamps)
-        var status = ExitStatus.success
-        reader.nameWidth = startedCalls.map { printable($0).count }.max()
-        for call in startedCalls {
-            do { try await reader.print(call, in: context) } catch let failure as CommandFailure {
-                CommandFailure(failure.status, "\(call): \(failure.message)").report(in: context)
-                status = failure.status
-            }
+        let calls = try await startedCalls(of: id, prefix: owner, in: context)
+        let older = Set(calls.dropLast(Int(limit)))
+        let newest = Array(calls.suffix(Int(limit)))
+        let reader = GroupLogReader(reader: logs.reader(options, in: context))
+        return try await reader.print(GroupLogReader.Jobs(started: newest, all: newest), in: context) {
+            let names = try await startedCalls(of: id, prefix: owner, in: context).filter { !older.contains($0) }
+            return GroupLogReader.Jobs(started: names, all: names)
         }
-        return status
+    }
+
+    /// The job names of the calls that can have output, oldest first.
+    private func startedCalls(of function: String, prefix: String, in context: CommandContext) async throws -> [String]
+    {
+        let request = WireFunctionCallListRequest.with {
+            $0.function = function
+            $0.onlyFailed = failed
+            $0.limit = 1000
+        }
+        let list = try await options.withConnection(in: context) { try await $0.call(.functionCallList, request) }
+        return list.calls.filter { $0.attempts > 0 }.reversed().map { prefix + $0.name }
     }
 }
 

@@ -34,57 +34,24 @@ struct JobLogs: GodwitCommand {
     )
     var jobs: [String]
 
-    @Option(
-        help: ArgumentHelp("Only lines written since then: 10min, 2026-11-21T09:00.", valueName: "when"),
-        transform: TimeArgument.init
-    )
-    var since: TimeArgument?
-
-    @Flag(name: [.customShort("f"), .long], help: "Keep printing until the job has ended.")
-    var follow = false
-
-    @Option(
-        name: [.customShort("n"), .long],
-        help: ArgumentHelp("Only this many lines from the end.", valueName: "count")
-    )
-    var tail: UInt32?
-
-    @Flag(help: "Only standard output.")
-    var stdout = false
-
-    @Flag(help: "Only standard error.")
-    var stderr = false
-
-    @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
-    var timestamps = false
-
-    @OptionGroup var container: ContainerOption
-
+    @OptionGroup var logs: LogOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
         // Each job that is followed takes a connection.
-        try validateJobNames(jobs, limit: follow ? 64 : 1000)
-        if tail == 0 { throw ValidationError("--tail 0 would print nothing; leave it out to print all") }
+        try validateJobNames(jobs, limit: logs.follow ? 64 : 1000)
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        var request = WireJobLogsRequest()
-        request.follow = follow
-        request.container = container.name ?? ""
-        request.tailLines = tail ?? 0
-        request.noStdout = stderr && !stdout
-        request.noStderr = stdout && !stderr
-        if follow { context.onInterrupt("") }
-        var reader = LogReader(request: request, options: options, showsTimes: timestamps)
-        reader.since = since?.seconds(in: context) ?? -.infinity
+        var reader = logs.reader(options, in: context)
         reader.labelsMembers = true
         guard jobs.count > 1 else {
             try await reader.print(jobs[0], in: context)
             return .success
         }
         reader.nameWidth = jobs.map { printable($0).count }.max()
-        let statuses = try await jobs.concurrentMap(limit: follow ? jobs.count : 1) { [reader] job -> ExitStatus in
+        let limit = logs.follow ? jobs.count : 1
+        let statuses = try await jobs.concurrentMap(limit: limit) { [reader] job -> ExitStatus in
             do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
                 // A closed output cancels the other readers, which is not worth a message.
                 try Task.checkCancellation()

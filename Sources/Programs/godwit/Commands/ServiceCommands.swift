@@ -230,84 +230,43 @@ struct ServiceExplain: GodwitCommand {
 
 /// `godwit service logs`.
 struct ServiceLogs: GodwitCommand {
-    /// The maximum number of instances followed at once, since each needs its own connection.
-    private static let followLimit = 64
-
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "logs",
         abstract: "Print the output of a service's instances.",
         discussion: """
-            Each line begins with the name of its instance. For an instance that has ended, use 'godwit job logs'. JSON: \
-            one LogLine on each line, with the field job; with --access, one AccessLogEntry.
+            Each line begins with the name of its instance. --follow includes new instances, up to 64 at once. For an \
+            instance that has ended, use 'godwit job logs'. JSON: one LogLine on each line, with the field job; with \
+            --access, one AccessLogEntry.
             """
     )
 
     @OptionGroup var name: ServiceArgument
-
-    @Flag(name: [.customShort("f"), .long], help: "Keep printing, also from new instances, up to 64 at once.")
-    var follow = false
-
-    @Option(
-        name: [.customShort("n"), .long],
-        help: ArgumentHelp("Only this many lines from the end of each instance's output.", valueName: "count")
-    )
-    var tail: UInt32?
-
-    @Flag(name: [.customShort("t"), .long], help: "Put the time before each line.")
-    var timestamps = false
+    @OptionGroup var logs: LogOptions
 
     @Flag(help: "Print the requests to the service's routes (the access log) instead.")
     var access = false
 
-    @OptionGroup var container: ContainerOption
-
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func validate() throws {
-        if tail == 0 { throw ValidationError("--tail 0 would print nothing; leave it out to print all") }
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let service = try await options.service(name.service, in: context).service
+        let reader = logs.reader(options, in: context)
+        if access {
+            let accessLog = AccessLogReader(
+                options: options,
+                tail: logs.tail,
+                follows: logs.follow,
+                since: reader.since
+            )
+            return try await accessLog.print(service, in: context)
+        }
+        return try await GroupLogReader(reader: reader).print(Self.jobs(of: service), in: context) {
+            Self.jobs(of: try await options.service(service.id, in: context).service)
+        }
     }
 
-    func run(in context: CommandContext) async throws -> ExitStatus {
-        var service = try await options.service(name.service, in: context).service
-        if access {
-            return try await AccessLogReader(options: options, tail: tail, follows: follow).print(service, in: context)
-        }
-        guard follow else {
-            var status = ExitStatus.success
-            for job in Self.startedInstances(service) {
-                status = try await print(job, of: service, in: context) ?? status
-            }
-            return status
-        }
-        context.onInterrupt("")
-        try await withThrowingTaskGroup(of: Bool.self) { group in
-            var followedInstances = Set<String>()
-            var isRemoved = false
-            while !isRemoved {
-                followedInstances.formIntersection(Self.allJobs(of: service))
-                for job in Self.startedInstances(service)
-                where followedInstances.count < Self.followLimit && followedInstances.insert(job).inserted {
-                    group.addTask { [service] in
-                        _ = try await print(job, of: service, in: context)
-                        return false
-                    }
-                }
-                // Sleep in a child task, so that `group.next()` below can meanwhile throw a log reader's error, such as
-                // a closed pipe. The sleeping task returns true, and the log readers return false.
-                group.addTask {
-                    try await context.sleep(.seconds(1))
-                    return true
-                }
-                while try await group.next() == false {}
-                do { service = try await options.service(service.id, in: context).service } catch let failure
-                    as CommandFailure where [.notFound, .unreachable].contains(failure.status)
-                {
-                    isRemoved = failure.status == .notFound
-                }
-            }
-            try await group.waitForAll()
-        }
-        return .success
+    private static func jobs(of service: WireService) -> GroupLogReader.Jobs {
+        GroupLogReader.Jobs(started: startedInstances(service), all: allJobs(of: service))
     }
 
     private static func startedInstances(_ service: WireService) -> [String] {
@@ -318,24 +277,5 @@ struct ServiceLogs: GodwitCommand {
     /// The names of a service's instances, or of all instances and steps of a stack.
     private static func allJobs(of service: WireService) -> [String] {
         service.steps.map(\.name) + (service.services + [service]).flatMap(\.instances).map(\.name)
-    }
-
-    /// Prints one instance's output.
-    ///
-    /// A failure is reported and returned as a status, so that the other instances are still printed.
-    private func print(_ job: String, of service: WireService, in context: CommandContext) async throws -> ExitStatus? {
-        let request = WireJobLogsRequest.with {
-            $0.follow = follow
-            $0.tailLines = tail ?? 0
-            $0.container = container.name ?? ""
-        }
-        var reader = LogReader(request: request, options: options, showsTimes: timestamps)
-        reader.nameWidth = Self.allJobs(of: service).map { printable($0).count }.max()
-        do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
-            try Task.checkCancellation()
-            CommandFailure(failure.status, "\(job): \(failure.message)").report(in: context)
-            return failure.status
-        }
-        return nil
     }
 }

@@ -84,7 +84,9 @@ def workspace(cluster: Cluster) -> None:
         lab.open()
         visitor = Visitor(lab.link(owner))
         token = visitor.visit().json()["token"]
+        expect("starts" in lab.command("logs", "--since", "1h"), "its output is missing")
         lab.await_state("asleep")
+        expect("asleep" in lab.command("show"), "its state is missing")
         eventually("the end of its processes", lambda: not processes_of({"id": lab.show()["jobId"]}))
         expect(visitor.visit().json()["token"] == token, "it has lost its memory")
 

@@ -61,7 +61,7 @@ def mistakes(cluster: Cluster) -> None:
         lab.command("open", "--dataset", "absent", status=NOT_FOUND)
         expect(not lab.show(), "a refused work space exists")
         said = lab.command("open", "--detach", status=1)
-        expect("godwit job logs" in said, said)
+        expect("godwit workspace logs lab" in said, said)
         said = lab.command("open", "--dataset", "other", status=1)
         expect("remove it first" in said, said)
         cluster.godwit("service", "scale", "lab", 2, user="ada", status=1)
