@@ -14,6 +14,7 @@ final class PageFiles: Sendable {
         "html": "text/html; charset=utf-8", "js": "text/javascript; charset=utf-8", "css": "text/css; charset=utf-8",
         "svg": "image/svg+xml", "png": "image/png",
     ]
+    private static let plainText = "text/plain; charset=utf-8"
 
     private let folder: String
     /// The digest of all files, computed when `index.html` was last served.
@@ -27,11 +28,26 @@ final class PageFiles: Sendable {
             refusal.headers.add(name: "allow", value: "GET, HEAD")
             throw refusal
         }
+        let missing = APIError(.notFound, "the page has no such file; the API is below api/v1")
+        guard path.allSatisfy(Self.isSafeComponent) else { throw missing }
         let requestedVersion = path.count > 2 && path[0] == "version" ? path[1] : nil
         let name = path.isEmpty ? "index.html" : path.dropFirst(requestedVersion == nil ? 0 : 2).joined(separator: "/")
-        guard path.allSatisfy(Self.isSafeComponent), let fileExtension = name.split(separator: ".").last,
-            let type = Self.mediaTypes[String(fileExtension)], var bytes = try? FileSystem.read(folder + "/" + name)
-        else { throw APIError(.notFound, "the page has no such file; the API is below api/v1") }
+        let knownType = Self.mediaTypes[String(name.split(separator: ".").last ?? "")]
+        let installed = InstalledFiles(pageFolder: folder)
+        var type = knownType ?? Self.plainText
+        var bytes: [UInt8]
+        if path.first == "manual" {
+            bytes = try installed.manual(path.dropFirst().joined(separator: "/"))
+            // The manual's examples are read, and never run.
+            if !type.hasPrefix("image/") { type = Self.plainText }
+        } else if path == ["xterm", "xterm.css"] {
+            bytes = try installed.xtermStyles()
+        } else if path == ["xterm", "modules.js"] {
+            bytes = try installed.xtermModules()
+        } else {
+            guard knownType != nil, let content = try? FileSystem.read(folder + "/" + name) else { throw missing }
+            bytes = content
+        }
         if name == "index.html" {
             bytes = Array(
                 String(decoding: bytes, as: UTF8.self).replacing("\"./", with: "\"version/\(try version())/").utf8

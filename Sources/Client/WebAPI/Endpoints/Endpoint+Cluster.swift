@@ -13,7 +13,7 @@ extension Endpoint {
     /// The first one that matches a request handles it.
     static let all: [Endpoint] = [
         general, sessions, logins, functions, datasets, images, jobs, jobFiles, checkpointsAndOutput, transfers,
-        commands, ssh,
+        commands, ssh, terminal,
         services, routes,
         nodes, sites, shares, courses, machines, workspaces,
         trust, access, volumes,
