@@ -4,6 +4,20 @@ package import JobModel
 ///
 /// It is a service file with `workspace` in place of `service`, and additional keys.
 package struct WorkspaceFile: Sendable {
+    /// The resources that a user has chosen in place of the template's.
+    package struct Size: Sendable {
+        package var cpus: VCPUCount?
+        package var memory: ByteCount?
+        /// The number of GPUs, which keep the template's model and options.
+        package var gpus: Int?
+
+        package init(cpus: VCPUCount? = nil, memory: ByteCount? = nil, gpus: Int? = nil) {
+            self.cpus = cpus
+            self.memory = memory
+            self.gpus = gpus
+        }
+    }
+
     private static let templateKeys = ["workspace", "description", "path", "home", "busy"]
 
     /// The job and service keys that a template cannot have, each with the explanation for the error message.
@@ -70,6 +84,7 @@ package struct WorkspaceFile: Sendable {
         named name: String,
         datasets: [String] = [],
         account: String? = nil,
+        size: Size = Size(),
         mountsHome: Bool = true,
         now: Timestamp
     ) throws(DocumentProblems) -> JobSpecification {
@@ -79,6 +94,7 @@ package struct WorkspaceFile: Sendable {
         workspace.datasets = Set(datasets).sorted()
         document["service"] = .text(name)
         if let account { document["account"] = .text(account) }
+        document.resize(to: size)
         if let home, mountsHome { document.mount("home", at: home, under: "volumes") }
         for dataset in workspace.datasets {
             document.mount(dataset, at: "/data/" + dataset.prefix { $0 != "@" }, under: "datasets")
@@ -113,6 +129,21 @@ extension DocumentNode {
             if let newValue { kept.append((DocumentKey(text: key, position: newValue.position), newValue)) }
             content = .mapping(kept)
         }
+    }
+
+    fileprivate mutating func resize(to size: WorkspaceFile.Size) {
+        var resources = self["resources"] ?? DocumentNode(content: .mapping([]), position: position)
+        if let cpus = size.cpus { resources["cpus"] = DocumentNode.plain("\(cpus.rawValue)") }
+        if let memory = size.memory { resources["memory"] = DocumentNode.plain(memory.documentText) }
+        if let count = size.gpus {
+            var gpus = DocumentNode.plain("\(count)")
+            if count > 0, var options = resources["gpus"], !options.pairs.isEmpty {
+                options["count"] = gpus
+                gpus = options
+            }
+            resources["gpus"] = gpus
+        }
+        if !resources.pairs.isEmpty { self["resources"] = resources }
     }
 
     fileprivate mutating func mount(_ name: String, at target: String, under key: String) {

@@ -12,8 +12,8 @@ struct WorkspaceGroup: ParsableCommand {
         commandName: "workspace",
         abstract: "Work in JupyterLab or on a desktop in the cluster.",
         subcommands: [
-            WorkspaceOpen.self, WorkspaceList.self, WorkspaceStop.self, WorkspaceRemove.self,
-            WorkspaceTemplateGroup.self,
+            WorkspaceOpen.self, WorkspaceList.self, WorkspaceShow.self, WorkspaceLogs.self, WorkspaceStop.self,
+            WorkspaceRemove.self, WorkspaceTemplateGroup.self,
         ]
     )
 }
@@ -44,6 +44,21 @@ struct WorkspaceOpen: GodwitCommand {
     @Option(help: ArgumentHelp("The account that it runs in.", valueName: "name"))
     var account: String?
 
+    @Option(
+        help: ArgumentHelp("The number of vCPUs. Default: the template's.", valueName: "vcpus"),
+        transform: parseVCPUs
+    )
+    var cpus: Double?
+
+    @Option(
+        help: ArgumentHelp("The memory limit. Default: the template's.", valueName: "amount"),
+        transform: parseDockerMemory
+    )
+    var memory: ByteCount?
+
+    @Option(help: ArgumentHelp("The number of GPUs. Default: the template's.", valueName: "count"))
+    var gpus: UInt8?
+
     @Flag(name: .shortAndLong, help: "Return when it runs, without a link.")
     var detach = false
 
@@ -57,6 +72,9 @@ struct WorkspaceOpen: GodwitCommand {
         request.datasets = dataset
         request.template = template ?? ""
         request.account = account ?? ""
+        if let cpus { request.vcpus = cpus }
+        if let memory { request.memoryBytes = UInt64(clamping: memory.rawValue) }
+        if let gpus { request.gpus = UInt32(gpus) }
         let workspace = try await options.withConnection(in: context) { agent in
             try await agent.call(.workspaceOpen, request).waitForState("running", agent, options, in: context)
         }
@@ -83,13 +101,14 @@ struct WorkspaceList: GodwitCommand {
     @Flag(help: "List those of all users; requires the admin role.")
     var allUsers = false
 
+    @OptionGroup var watch: WatchOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let reply = try await options.withConnection(in: context) {
-            try await $0.call(.workspaceList, .with { $0.allUsers = allUsers })
-        }
-        try options.print(reply, in: context) { style in
+        let request = WireWorkspaceListRequest.with { $0.allUsers = allUsers }
+        try await options.printRepeatedly(every: watch.period, in: context) { agent -> WireWorkspaceListReply in
+            try await agent.call(.workspaceList, request)
+        } table: { reply, style in
             guard !reply.workspaces.isEmpty else {
                 return ["no work spaces; 'godwit workspace template list' shows what you can open"]
             }
@@ -106,6 +125,64 @@ struct WorkspaceList: GodwitCommand {
             let notes = reply.workspaces.filter { !$0.message.isEmpty }.map { oneLine("\($0.name): \($0.message)") }
             return table.lines(style) + notes
         }
+        return .success
+    }
+}
+
+/// `godwit workspace show`.
+struct WorkspaceShow: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "show",
+        abstract: "Show a workspace's state, template and datasets.",
+        discussion: "JSON: Workspace."
+    )
+
+    @Argument(help: "Its name or ID; administrators can also write USER/NAME.")
+    var name: String
+
+    @OptionGroup var watch: WatchOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireWorkspaceShowRequest.with { $0.workspace = name }
+        try await options.printRepeatedly(every: watch.period, in: context) { agent -> WireWorkspace in
+            try await agent.call(.workspaceShow, request)
+        } table: { workspace, style in
+            var fields = FieldList()
+            fields.add("state", workspace.state)
+            fields.add("note", oneLine(workspace.message))
+            fields.add("template", workspace.template)
+            fields.add("datasets", workspace.datasets.joined(separator: ", "))
+            fields.add("node", workspace.node)
+            fields.add("user", workspace.user)
+            fields.add("id", workspace.id)
+            return [style.paint(printable(workspace.name), .strong)] + fields.lines(style)
+        }
+        return .success
+    }
+}
+
+/// `godwit workspace logs`.
+struct WorkspaceLogs: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "logs",
+        abstract: "Print the output of a workspace's program.",
+        discussion: "JSON: one LogLine on each line."
+    )
+
+    @Argument(help: "Its name or ID; administrators can also write USER/NAME.")
+    var name: String
+
+    @OptionGroup var logs: LogOptions
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let request = WireWorkspaceShowRequest.with { $0.workspace = name }
+        let workspace = try await options.withConnection(in: context) { try await $0.call(.workspaceShow, request) }
+        guard !workspace.jobID.isEmpty else {
+            throw CommandFailure(.failure, "workspace \(name) has not started; see 'godwit workspace show \(name)'")
+        }
+        try await logs.reader(options, in: context).print(workspace.jobID, in: context)
         return .success
     }
 }
@@ -189,7 +266,7 @@ extension WireWorkspace {
             if ["running", "asleep"].contains(current.state) { throw CommandFailure(.failure, problem) }
             if targetState == "running", current.isFailing {
                 let remedy =
-                    "See 'godwit job logs \(current.jobID)'; 'godwit workspace remove \(name)' ends the attempts"
+                    "See 'godwit workspace logs \(name)'; 'godwit workspace remove \(name)' ends the attempts"
                 throw CommandFailure(.failure, "\(problem) \(remedy)")
             }
             guard .now < deadline else { throw CommandFailure(.timedOut, problem) }

@@ -29,6 +29,10 @@ extension ServiceView {
         wire.state = workspaceState.rawValue
         wire.port = UInt32(clamping: settings.port ?? 0)
         wire.hasHome_p = record.specification.volumes.contains { $0.name == VolumeMount.home }
+        let resources = record.specification.resources
+        wire.vcpus = resources.cpus.rawValue
+        wire.memoryBytes = UInt64(clamping: resources.memory?.rawValue ?? 0)
+        wire.gpus = UInt32(clamping: resources.gpuFallback?.count ?? resources.gpus)
         guard let job = instances.last else {
             if !mayAddInstances { wire.message = record.lockMessage ?? record.message }
             return wire

@@ -67,6 +67,11 @@ struct WorkspaceHandler: Sendable {
                 named: name,
                 datasets: request.datasets,
                 account: request.account.isEmpty ? nil : request.account,
+                size: WorkspaceFile.Size(
+                    cpus: request.hasVcpus ? VCPUCount(request.vcpus) : nil,
+                    memory: request.hasMemoryBytes ? ByteCount.bytes(Int64(clamping: request.memoryBytes)) : nil,
+                    gpus: request.hasGpus ? Int(request.gpus) : nil
+                ),
                 mountsHome: state.volumes.volume(VolumeMount.home, of: call.user) != nil,
                 now: now
             )
@@ -91,7 +96,7 @@ struct WorkspaceHandler: Sendable {
         throw RPCFailure(.notFound, "there is no work space or template \(quoted(name)); \(remedy)")
     }
 
-    /// Refuses a request whose template, data sets or account differ from those of the existing work space.
+    /// Refuses a request whose template, datasets, account or size differ from those of the existing workspace.
     ///
     /// A work space cannot change, because a restore needs the mounts that its checkpoint was taken with.
     private static func requireMatch(_ workspace: ServiceView, _ request: WireWorkspaceOpenRequest) throws {
@@ -103,6 +108,15 @@ struct WorkspaceHandler: Sendable {
                 .conflict,
                 "work space '\(wire.name)' exists with another template or account, or other data sets; remove it "
                     + "first, or choose another name"
+            )
+        }
+        guard !request.hasVcpus || abs(request.vcpus - wire.vcpus) < 0.01,
+            !request.hasMemoryBytes || request.memoryBytes == wire.memoryBytes,
+            !request.hasGpus || request.gpus == wire.gpus
+        else {
+            throw RPCFailure(
+                .conflict,
+                "workspace '\(wire.name)' exists with another size; remove it first, or choose another name"
             )
         }
     }
