@@ -359,6 +359,23 @@ struct UserTests {
         #expect(bench.refusal(.user(.openSession(link: link, keyHash: second, time: Bench.at(4)))) != nil)
     }
 
+    @Test mutating func `A renewable token outlives its first lifetime, until its user is disabled`() {
+        let id = token { $0.isRenewable = true }
+        let plain = token()
+        #expect(bench.state.version == 11)
+        #expect(bench.refusal(.user(.renewKey(id: plain, time: Bench.at(9)))) != nil)
+        #expect(bench.refusal(.user(.renewKey(id: id, time: Bench.at(1e6)))) != nil)
+        let end = Bench.at(9) + UserKey.lifetimeLimit
+        bench.apply(.user(.renewKey(id: id, time: Bench.at(9))))
+        #expect(users.keys(at: Bench.at(2e6)).map(\.id) == [id])
+        #expect(users.effectiveKey(id)?.grantLimit == end)
+        bench.apply(.user(.renewKey(id: id, time: Bench.at(3600))))
+        #expect(users.effectiveKey(id)?.expires == end)
+        disable(true)
+        disable(false)
+        #expect(bench.refusal(.user(.renewKey(id: id, time: Bench.at(1e5)))) != nil)
+    }
+
     @Test mutating func `The oldest login makes room for a new one`() throws {
         let first = logIn(at: 1)
         for _ in 0..<UserTable.keyLimitPerUser { logIn(at: 2) }

@@ -35,6 +35,17 @@ extension Method<WireTokenRevokeRequest, WireTokenReply> {
     )
 }
 
+extension Method<WireTokenRenewRequest, WireTokenReply> {
+    /// Extends the caller's own token, if it is the renewable token of an invitation.
+    package static let tokenRenew = Self(
+        .tokenRenew,
+        routing: .leader,
+        permission: .anyRole,
+        on: .ownResource,
+        idempotentForm: { $0 }
+    )
+}
+
 extension Method<WireSessionOpenRequest, WireTokenReply> {
     /// Exchanges a one-time link for a browser session.
     package static let sessionOpen = Self(

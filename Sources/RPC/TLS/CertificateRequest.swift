@@ -95,6 +95,13 @@ package func publicKey(inRequest pem: [UInt8]) throws -> String {
     return try unsafe withTextBIO("writing a public key") { bio in unsafe PEM_write_bio_PUBKEY(bio, key.pointer) == 1 }
 }
 
+/// The public key of a certificate, in the same form as that of its request; throws `TLSError`.
+package func publicKey(of certificate: Certificate) throws -> String {
+    try unsafe withTextBIO("writing a public key") { bio in
+        unsafe PEM_write_bio_PUBKEY(bio, X509_get0_pubkey(certificate.pointer)) == 1
+    }
+}
+
 /// The URI name that a request for a certificate asks for; throws `TLSError`.
 package func uriName(inRequest pem: [UInt8]) throws -> String { try CertificateRequest(pem: pem).uri }
 

@@ -28,6 +28,10 @@ extension ClusterState {
             revokeKeys(madeWith: .token(id: id), into: &acceptance)
             let message = "Revoked \(key.kind) \(id) of user \(key.user)."
             auditLog.add(message, reason: Reason(.tokenChanged), by: user.rawValue, at: time)
+        case .renewKey(let id, let time):
+            guard let key = try users.renew(id, at: time) else { return }
+            let message = "Renewed token \(id) until \(key.expires)."
+            auditLog.add(message, reason: Reason(.tokenChanged), by: key.user.rawValue, at: time)
         case .openSession(let link, let hash, let time):
             let key = try users.openSession(link: link, keyHash: hash, at: time)
             let message = "Opened session \(key.id) with link \(UserKey.id(of: link))."

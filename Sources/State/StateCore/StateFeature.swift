@@ -151,6 +151,8 @@ package enum StateFeature: Sendable {
     case stacks
     /// Audit entries have a typed action, object and account.
     case activities
+    /// The token of an invitation is extended when it is used.
+    case renewableTokens
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -180,6 +182,7 @@ package enum StateFeature: Sendable {
         case .imageFacts: 11
         case .stacks: 11
         case .activities: 11
+        case .renewableTokens: 11
         }
     }
 

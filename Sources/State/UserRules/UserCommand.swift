@@ -8,6 +8,10 @@ package enum UserCommand: SubsystemCommand {
     /// Registers an API token or a login link, unless it is already registered.
     case createKey(UserKey)
     case revokeKey(id: String, by: UserID, time: Timestamp)
+    /// Extends a renewable token to the longest lifetime, counted from `time`.
+    ///
+    /// Needs state format 11.
+    case renewKey(id: String, time: Timestamp)
     /// Exchanges a one-time login link for a browser session.
     case openSession(link: String, keyHash: String, time: Timestamp)
     /// Replaces the provider of the same name.
@@ -36,14 +40,14 @@ package enum UserCommand: SubsystemCommand {
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case createKey, revokeKey, openSession, setLoginProvider, removeLoginProvider, logIn, lapseMemberships
-        case disableUser, finishSetup, transferData, removeUser, recordRequests
+        case disableUser, finishSetup, transferData, removeUser, recordRequests, renewKey
     }
 
     package var requiredVersion: Int {
         switch self {
-        case .createKey(let key): key.makerSeesAll == nil && key.role != .call ? 10 : 11
+        case .createKey(let key): key.makerSeesAll == nil && key.isRenewable == nil && key.role != .call ? 10 : 11
         case .setLoginProvider(let provider, _, _): provider.requiredVersion
-        case .transferData, .removeUser, .recordRequests: 11
+        case .transferData, .removeUser, .recordRequests, .renewKey: 11
         default: 10
         }
     }
@@ -56,7 +60,7 @@ package enum UserCommand: SubsystemCommand {
         case .recordRequests: nil
         case .revokeKey(_, _, let time), .openSession(_, _, let time), .setLoginProvider(_, _, let time),
             .removeLoginProvider(_, _, let time), .lapseMemberships(let time), .disableUser(_, _, _, let time),
-            .finishSetup(_, _, let time), .transferData(_, _, _, _, let time):
+            .finishSetup(_, _, let time), .transferData(_, _, _, _, let time), .renewKey(_, let time):
             time
         }
     }
@@ -64,7 +68,8 @@ package enum UserCommand: SubsystemCommand {
     /// Whether the command comes from an authenticated user, to whom the audit log attributes it.
     package var isUserRequest: Bool {
         switch self {
-        case .createKey, .revokeKey, .setLoginProvider, .removeLoginProvider, .disableUser, .transferData, .removeUser:
+        case .createKey, .revokeKey, .setLoginProvider, .removeLoginProvider, .disableUser, .transferData, .removeUser,
+            .renewKey:
             true
         case .openSession, .logIn, .lapseMemberships, .finishSetup, .recordRequests: false
         }

@@ -90,6 +90,10 @@ package struct UserKey: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var authenticated: Timestamp?
+    /// Whether the holder may extend this token beyond the certificate that created it.
+    ///
+    /// Stored since state format 11.
+    package var isRenewable: Bool?
 
     /// Does not validate the values; the table does.
     package init(hash: String, kind: Kind, user: UserID, role: UserRole, created: Timestamp, expires: Timestamp) {
@@ -103,6 +107,11 @@ package struct UserKey: Sendable, Codable, Equatable {
 
     /// The key's ID in lists and in the audit log, which is not secret.
     package var id: String { Self.id(of: hash) }
+
+    /// Whether a renewal would gain at least a day, which limits each token to one log entry a day.
+    package func isDueForRenewal(at time: Timestamp) -> Bool {
+        isRenewable == true && expires + .seconds(86_400) <= time + Self.lifetimeLimit
+    }
 
     /// The ID of the key with a hash.
     package static func id(of hash: String) -> String { InvitationID(keyHash: hash).rawValue }

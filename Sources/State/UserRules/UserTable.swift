@@ -283,6 +283,18 @@ package struct UserTable: Sendable, Codable, Equatable {
         return session
     }
 
+    /// Extends a renewable token and returns it; nil if no renewal is due.
+    package mutating func renew(_ id: String, at time: Timestamp) throws(Refusal) -> UserKey? {
+        guard var key = keys[id], key.isRenewable == true, time < key.expires else {
+            throw Refusal(.conflict, "Token \(id) cannot be renewed. Ask an administrator for a new invitation.")
+        }
+        guard key.isDueForRenewal(at: time) else { return nil }
+        key.expires = time + UserKey.lifetimeLimit
+        key.grantLimit = key.expires
+        keys[id] = key
+        return key
+    }
+
     /// Deletes a key and all keys derived from it, and returns the key; nil if it does not exist.
     package mutating func revoke(_ id: String) -> UserKey? {
         guard let key = keys.removeValue(forKey: id) else { return nil }

@@ -1,4 +1,5 @@
 package import ClusterState
+import Digests
 package import JobModel
 package import Replication
 package import TLS
@@ -78,6 +79,15 @@ package struct CallerCredentials: Sendable {
             authenticated: authenticationTime,
             isJobToken: true
         )
+    }
+
+    /// Whether the caller holds the certificate that a stored invitation has granted.
+    package func isInvited(_ call: RPCCall) async throws -> Bool {
+        let own = try certificate(of: call).own
+        guard !own.isSelfIssued else { return false }
+        let key = try RunningDigest.of(text: publicKey(of: own))
+        let invitations = await replica.state.invitations.all
+        return invitations.contains { $0.use(by: call.peer.commonName, key: key) != nil }
     }
 
     /// Creates the token for a job that the caller submits.

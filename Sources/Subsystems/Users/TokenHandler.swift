@@ -8,12 +8,15 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Creates, lists and revokes tokens and one-time login links, and opens sessions.
+/// Creates, lists, renews and revokes tokens and one-time login links, and opens sessions.
 struct TokenHandler: Sendable {
     let store: UserStore
 
     var routes: [Route] {
-        [Route(.tokenCreate, create), Route(.tokenList, list), Route(.tokenRevoke, revoke), Route(.sessionOpen, open)]
+        [
+            Route(.tokenCreate, create), Route(.tokenList, list), Route(.tokenRevoke, revoke),
+            Route(.tokenRenew, renew), Route(.sessionOpen, open),
+        ]
     }
 
     func create(_ request: WireTokenCreateRequest, _ call: RPCCall) async throws -> WireTokenReply {
@@ -48,8 +51,29 @@ struct TokenHandler: Sendable {
             key.grantLimit = creator.limit
             key.expires = min(key.expires, now + UserKey.linkLifetime)
         }
+        if request.isRenewable, !request.isLink, try await mayCreateRenewable(call, for: caller.name) {
+            key.isRenewable = true
+        }
         try await store.commit(.createKey(key))
         return try await store.reply(withKey: key.hash)
+    }
+
+    /// Only an invitation gives lasting access; a certificate that was issued by hand or a login must end on time.
+    private func mayCreateRenewable(_ call: RPCCall, for user: UserID) async throws -> Bool {
+        let state = await store.replica.state
+        guard state.mayUse(.renewableTokens), state.users[user]?.membership == nil else { return false }
+        return try await store.callers.isInvited(call)
+    }
+
+    func renew(_ request: WireTokenRenewRequest, _ call: RPCCall) async throws -> WireTokenReply {
+        _ = try call.requireUser()
+        let hash = try store.callers.certificate(of: call).own.keyHash
+        let now = store.now()
+        guard let key = await store.replica.users.key(hash: hash, at: now), key.isRenewable == true else {
+            throw RPCFailure(.conflict, "only the token of an invitation can be renewed; create a new token instead")
+        }
+        if key.isDueForRenewal(at: now) { try await store.commit(.renewKey(id: key.id, time: now)) }
+        return try await store.reply(withKey: hash)
     }
 
     /// A token's expiry; the default lifetime is shortened to `limit`, and a longer explicit one is refused.

@@ -14,6 +14,7 @@ extension UserKey {
             wire.role = role.rawValue
             wire.createdUnixSeconds = created.seconds
             wire.expiresUnixSeconds = expires.seconds
+            wire.isRenewable = isRenewable == true
         }
     }
 }

@@ -198,6 +198,8 @@ extension RandomCluster {
             expires: now + dice.duration
         )
         key.name = dice.name
+        if key.role == .call { key.isRenewable = true }
+        if let renewable = anyKey, renewable.isDueForRenewal(at: now) { return .renewKey(id: renewable.id, time: now) }
         if let maker = anyKey {
             key.user = maker.user
             key.origins = maker.origins + (maker.kind == .token ? [.token(id: maker.id)] : [])

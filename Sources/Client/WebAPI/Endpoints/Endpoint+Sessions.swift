@@ -4,6 +4,7 @@ import ControlMessages
 import HTTPServer
 import JobClient
 import Joining
+import LinuxSystem
 import Methods
 import NIOHTTP1
 import SwiftProtobuf
@@ -14,7 +15,9 @@ extension Endpoint {
     /// The lifetime of the session cookie.
     ///
     /// The session ends earlier if its token expires.
-    private static let cookieSeconds = 30 * 86400
+    private static let cookieSeconds = 366 * 86400
+    /// A renewable token with less time left is renewed; the leader would not extend it more than once a day.
+    private static let renewalSeconds = 365.0 * 86400
 
     static var sessions: [Endpoint] {
         let output = Output.json([WireSession.self])
@@ -29,9 +32,14 @@ extension Endpoint {
                 handler: signIn
             )
             .withoutCredential(),
-            Endpoint(.GET, "/session", "Show the caller", calls: [], output: output) { (_: WireEmpty, call) in
-                try .json(await session(of: call.credential, through: call.agent, call.server))
-            },
+            Endpoint(
+                .GET,
+                "/session",
+                "Show the caller, and renew the token of an invitation",
+                calls: [Method.userShow.descriptor, Method.tokenRenew.descriptor],
+                output: output,
+                handler: resume
+            ),
             Endpoint(.DELETE, "/session", "Sign out a browser", calls: [], output: .json([]), handler: signOut),
             Endpoint(.GET, "/tokens", .tokenList, "List tokens"),
             Endpoint(
@@ -82,12 +90,24 @@ extension Endpoint {
         let pool = call.server.pool
         let content = try await sessions.signIn(with: request.token, at: pool.cluster)
         let credential = try await sessions.credential(content)
-        var reply = try await session(of: credential, through: PooledConnection(credential, from: pool), call.server)
+        let agent = try await PooledConnection(credential, from: pool)
+        var reply = try await session(of: credential, through: agent, call.server).reply
         let (cookie, key) = try sessions.encrypt(content)
         reply.sessionKey = key
         var response = try Response.json(reply)
         let cookieHeader = sessions.setCookieHeader("session", to: cookie, seconds: cookieSeconds, for: call.request)
         response.headers.add(name: "set-cookie", value: cookieHeader)
+        return response
+    }
+
+    private static func resume(_: WireEmpty, _ call: APICall) async throws -> Response {
+        let sessions = call.server.sessions
+        let (reply, isRenewable) = try await session(of: call.credential, through: call.agent, call.server)
+        var response = try Response.json(reply)
+        if isRenewable, let cookie = sessions.sessionCookie(of: call)?.value {
+            let header = sessions.setCookieHeader("session", to: cookie, seconds: cookieSeconds, for: call.request)
+            response.headers.add(name: "set-cookie", value: header)
+        }
         return response
     }
 
@@ -121,16 +141,23 @@ extension Endpoint {
         return response
     }
 
+    /// Describes the caller, and renews the caller's token if that is possible and due.
     private static func session(
         of credential: Credential,
         through agent: PooledConnection,
         _ server: WebServer
-    ) async throws -> WireSession {
+    ) async throws -> (reply: WireSession, isRenewable: Bool) {
         if credential.token == nil, let owner = server.pool.owner, let role = owner.right {
-            return WireSession(user: agent.user ?? "", role: role.rawValue, cluster: owner.cluster.rawValue)
+            return (WireSession(user: agent.user ?? "", role: role.rawValue, cluster: owner.cluster.rawValue), false)
         }
         let reply = try await agent.call(.userShow)
-        return WireSession(user: reply.user.name, role: reply.user.role, cluster: reply.cluster)
+        let id = credential.token?.id
+        let renewable = reply.tokens.first { $0.isRenewable && $0.id == id }
+        if let renewable, renewable.expiresUnixSeconds - WallClock.now().seconds < renewalSeconds {
+            // This fails without a leader, and the next visit tries again.
+            _ = try? await agent.call(.tokenRenew, WireTokenRenewRequest())
+        }
+        return (WireSession(user: reply.user.name, role: reply.user.role, cluster: reply.cluster), renewable != nil)
     }
 }
 

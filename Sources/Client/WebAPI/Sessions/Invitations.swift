@@ -60,7 +60,7 @@ actor Invitations {
 
     private var activeCount = 0
 
-    /// Uses the invitation, and returns a token that lasts as long as the invited user's certificate would.
+    /// Uses the invitation, and returns a renewable token that first lasts as long as the certificate would.
     func accept(_ request: WireInvitationAcceptRequest, at cluster: ClusterEndpoint) async throws -> WireTokenReply {
         let acceptance = try Acceptance(request, cluster: cluster.cluster)
         guard activeCount < Self.concurrencyLimit else { throw ConnectionPool.busyError }
@@ -92,6 +92,7 @@ actor Invitations {
         let request = WireTokenCreateRequest.with {
             $0.keyHash = acceptance.tokenKey.hash
             $0.name = "invitation"
+            $0.isRenewable = true
             // Zero asks for the default, which the leader shortens to the certificate's remaining time.
             $0.lifetimeSeconds = max(lifetime.inSeconds.rounded(.down), 0)
         }

@@ -150,7 +150,10 @@ actor Sessions {
 
     // MARK: Cookies
 
-    nonisolated func content(of call: APICall) -> CookieContent? {
+    nonisolated func content(of call: APICall) -> CookieContent? { sessionCookie(of: call)?.content }
+
+    /// The cookie that the request's key decrypts.
+    nonisolated func sessionCookie(of call: APICall) -> (value: String, content: CookieContent)? {
         let text =
             call.request.headers.first(name: "godwit-session-key")
             ?? call.query.first { $0.name == Self.keyParameter }?.value
@@ -162,7 +165,8 @@ actor Sessions {
                 cipher.open(&bytes, from: 0, nonce: Self.nonce, additional: []),
                 let kind = bytes.first.flatMap({ CookieContent.Kind(rawValue: Character(Unicode.Scalar($0))) })
             else { continue }
-            return CookieContent(kind: kind, secret: String(decoding: bytes.dropFirst(), as: UTF8.self))
+            let secret = String(decoding: bytes.dropFirst(), as: UTF8.self)
+            return (String(cookie), CookieContent(kind: kind, secret: secret))
         }
         return nil
     }
