@@ -124,6 +124,70 @@ struct DayCommandsTests {
         #expect(sent == [expected])
     }
 
+    private func document(ofRun options: String, agent: ScriptedAgent) async -> String {
+        await check(("run -d \(options)", 0, "bad\n", ""), agent)
+        let content = agent.requests(WireJobSubmitRequest.self).last?.document.content ?? Data()
+        return String(decoding: content, as: UTF8.self)
+    }
+
+    @Test(arguments: [
+        ("--entrypoint sh alpine -c x", #""command":["sh","-c","x"]"#),
+        ("--time-limit 2h alpine", #""timeLimit":"2h""#),
+        ("--account lab alpine", #""account":"lab""#),
+        ("--dataset scans@3 alpine", #""datasets":[{"name":"scans@3","to":"/data/scans"}]"#),
+        ("--dataset scans:/in alpine", #""datasets":[{"name":"scans","to":"/in"}]"#),
+    ])
+    func anOptionOfRunBecomesAKey(options: String, key: String) async {
+        #expect(await document(ofRun: options, agent: agent()).contains(key))
+    }
+
+    @Test func wrongOptionsOfRunGetARemedy() async {
+        await check(("run --time-limit 30 alpine", 2, "", "30min"), agent())
+        await check(("run --dataset scans:in alpine", 2, "", "NAME:/target"), agent())
+        await check(("run --gpus device=0 alpine", 2, "", "a number or all"), agent())
+        await check(("run --gpus all alpine", 1, "", "give a number"), agent())
+    }
+
+    @Test func allGPUsAreTheWorkingOnesOfOneNode() async {
+        func node(_ state: String, faults: [String]) -> WireNode {
+            var node = WireNode()
+            node.state = state
+            node.gpus = faults.map { fault in WireDevice.with { $0.fault = fault } }
+            return node
+        }
+        var list = WireNodeListReply()
+        list.nodes = [
+            node("alive", faults: [""]), node("alive", faults: ["", "", "hot"]), node("lost", faults: ["", "", ""]),
+        ]
+        #expect(await document(ofRun: "--gpus all alpine", agent: agent().answer(list)).contains(#""gpus":2"#))
+    }
+
+    @Test func servicesAndFunctionsAreNeitherListedNorCancelledAsJobs() async {
+        func job(_ name: String, kind: String, parent: String = "") -> WireJobSummary {
+            var job = WireJobSummary()
+            job.id = name
+            job.name = name
+            job.user = "ada"
+            job.state = "running"
+            job.kind = kind
+            job.parentID = parent
+            if kind != "batch", parent.isEmpty { job.counts = WireJobCounts() }
+            return job
+        }
+        var list = WireJobListReply()
+        list.jobs = [
+            job("shop", kind: "service"), job("shop[1]", kind: "service", parent: "shop"),
+            job("tool", kind: "function"), job("tool[1]", kind: "batch", parent: "tool"), job("a", kind: "batch"),
+        ]
+        let agent = agent().answer(list)
+        await check(("job cancel --all --yes", 0, "a is cancelled\n", "not cancelled: shop, tool"), agent)
+        #expect(agent.requests(WireJobCancelRequest.self).map(\.job.nameOrID) == ["a"])
+        let table = await execute("job", "list", agent: agent).output
+        let names: [String] = lines(table).map { line in String(line.prefix { $0 != " " }) }
+        #expect(names == ["NAME", "shop[1]", "tool[1]", "a", ""])
+        #expect(await execute("job", "list", "-o", "json", agent: agent).output.contains(#""name":"tool""#))
+    }
+
     @Test func severalFilesGoOverOneConnectionUntilThatFails() async throws {
         let folder = try TemporaryFolder()
         for name in ["a.yaml", "b.yaml", "c.yaml"] { _ = try folder.write(name, "name: x\n") }

@@ -12,7 +12,7 @@ from unittest import mock
 
 from support import Case, problem, reply
 
-from godwit import APIError, Client, Error, Unreachable, _cli, _settings
+from godwit import APIError, Client, Error, Unreachable, _cli, _run, _settings
 
 JOB = {"id": "1a", "name": "train"}
 TOKEN = {"secret": "godwit_new", "token": {"id": "7", "user": "ada", "role": "submit", "expiresUnixSeconds": 4e9}}
@@ -101,6 +101,26 @@ class RequestTests(Case):
         with self.assertRaisesRegex(Error, "--ca-file"):
             Client(url, "secret").request("GET", "/status")
         self.assertEqual(Client(url, "secret", ca_file=self.folder / "ca").request("GET", "/status"), JOB)
+
+
+class CommandTests(Case):
+    def test_options_of_run_become_keys(self) -> None:
+        words = "run --project . --entrypoint sh --time-limit 2h --account lab --dataset a@3 --dataset b:/in -- x.sh"
+        datasets = [{"name": "a@3", "to": "/data/a"}, {"name": "b", "to": "/in"}]
+        self.assertEqual(
+            _run.document(_cli.parse(words.split())),
+            {"command": ["sh", "x.sh"], "datasets": datasets, "timeLimit": "2h", "account": "lab"},
+        )
+
+    def test_all_gpus_are_the_working_ones_of_one_node(self) -> None:
+        nodes = [{"state": "alive", "gpus": [{}, {}, {"fault": "hot"}]}, {"state": "lost", "gpus": [{}] * 8}]
+        client = Client(self.script({"nodes": nodes}, {}), "secret")
+        self.assertEqual(_run.most_gpus(client), 2)
+        with self.assertRaisesRegex(Error, "give a number"):
+            _run.most_gpus(client)
+
+    def test_the_former_flag_of_fetch_works(self) -> None:
+        self.assertTrue(_cli.parse(["job", "fetch", "a", "--overwrite"]).replace)
 
 
 class LoginTests(Case):

@@ -29,6 +29,8 @@ struct DayCommands: Scenario {
         tar -cf root.tar -C root .
 
         ends 3 "hello /in/jobs" run --rm -e A=hello -v .:/in:ro -w /in/jobs -m 64m ./root sh -c 'echo $A $PWD; exit 3'
+        ends 0 "entered" run --entrypoint sh --time-limit 10min ./root -c 'echo entered'
+        ends 1 "give a number" run --gpus all ./root sh
         ends 2 "name" run --name Wrong ./root sh
         "$godwit" run --name stopped ./root sh -c 'echo up; exec sleep 600' >attached 2>&1 &
         until grep -qs '^up' attached; do kill -0 $!; sleep 0.1; done

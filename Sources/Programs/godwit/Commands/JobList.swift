@@ -13,7 +13,8 @@ struct JobList: GodwitCommand {
         abstract: "List the jobs that have not ended.",
         discussion: """
             Jobs are streamed oldest first; --sort reads them all before printing. -o name prints only names, -o wide \
-            all columns. JSON: JobListReply.
+            all columns. Of services and functions it lists only the instances and calls; see 'godwit service list' and \
+            'godwit function list'. JSON: JobListReply.
 
               godwit job list --user ada --label project=x
               godwit job list --since 2h --state failed -o name
@@ -108,10 +109,11 @@ struct JobList: GodwitCommand {
                     try await filter.page($0, since: start, on: connection)
                 } _: { page in
                     if !page.nextPageToken.isEmpty { layout.isContinued = true }
-                    guard !page.jobs.isEmpty || page.nextPageToken.isEmpty && !hasJobs else { return }
+                    let part = shown(page)
+                    guard !part.jobs.isEmpty || page.nextPageToken.isEmpty && !hasJobs else { return }
                     hasJobs = true
-                    try options.print(withoutStalenessNote(page), in: context) {
-                        lines(page.jobs, or: emptyMessage, $0, &layout)
+                    try options.print(part, in: context) {
+                        lines(part.jobs, or: emptyMessage, $0, &layout)
                     }
                 }
             }
@@ -122,11 +124,11 @@ struct JobList: GodwitCommand {
         let needsAll = !isLiveView || isSorted || !filter.isEmpty || start != nil
         request.pageSize = 250
         try await options.printRepeatedly(every: watching.period, in: context) { connection in
-            guard needsAll else { return try await connection.call(.jobList, request) }
+            guard needsAll else { return shown(try await connection.call(.jobList, request)) }
             var reply = try await request.allPages { try await filter.page($0, since: start, on: connection) }
             if let sort { reply.jobs.sort { sort.key(of: $0) < sort.key(of: $1) } }
             if reverse { reply.jobs.reverse() }
-            return withoutStalenessNote(reply)
+            return shown(reply)
         } table: {
             var layout = Table.Layout()
             return lines($0.jobs, or: emptyMessage, $1, &layout)
@@ -134,9 +136,14 @@ struct JobList: GodwitCommand {
         return .success
     }
 
-    /// Drops the staleness note from a list of names, since other commands would read it as more names.
-    private func withoutStalenessNote(_ reply: WireJobListReply) -> WireJobListReply {
-        format == .name ? .with { $0.jobs = reply.jobs } : reply
+    /// The part of a reply that the format shows.
+    private func shown(_ reply: WireJobListReply) -> WireJobListReply {
+        // Programs written for 0.5.0 find services and functions in the JSON.
+        guard format != .json else { return reply }
+        // A list of names has no staleness note, since other commands would read it as more names.
+        var part = format == .name ? WireJobListReply() : reply
+        part.jobs = reply.jobs.filter { !($0.isServiceOrFunction && $0.hasCounts) }
+        return part
     }
 
     private func lines(
@@ -145,10 +152,7 @@ struct JobList: GodwitCommand {
         _ style: Presentation,
         _ layout: inout Table.Layout
     ) -> [String] {
-        // Omit services and functions, because the names are often piped to `job cancel`.
-        if format == .name {
-            return jobs.filter { !($0.isServiceOrFunction && $0.hasCounts) }.map { printable($0.name) }
-        }
+        if format == .name { return jobs.map { printable($0.name) } }
         if jobs.isEmpty { return emptyMessage }
         var (table, style) = (style.table(of: jobs), style)
         if format == .wide {

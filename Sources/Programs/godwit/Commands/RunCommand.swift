@@ -27,6 +27,7 @@ struct RunCommand: GodwitCommand {
               godwit run debian:12-slim echo hello
               godwit run -it debian:12-slim bash
               godwit run -v ./data:/data:ro -e N=4 -m 2g --cpus 2 python:3.12 python /data/fit.py
+              godwit run --gpus all --time-limit 2h --dataset scans --entrypoint ls pytorch/pytorch /data/scans
               godwit run -d --name fit --deadline 1h --cpu-time 20m ./image.tar
             """
     )
@@ -72,6 +73,9 @@ struct RunCommand: GodwitCommand {
         if project.folder != nil, !arguments.prefix(2).contains("--") || command.isEmpty {
             throw ValidationError("With --project, write the command after --, as in: --project . -- python train.py")
         }
+        if job.entrypoint == "", command.isEmpty {
+            throw ValidationError("With an empty --entrypoint, name a program after the image")
+        }
         if let image, [".yaml", ".yml", ".json", ".sbatch"].contains(where: image.hasSuffix) {
             throw ValidationError("This takes an image; for a job's file use 'godwit job submit \(image)'")
         }
@@ -108,9 +112,11 @@ struct RunCommand: GodwitCommand {
         in context: CommandContext,
         after prepare: () -> Void
     ) async throws -> WireProjectRunReply {
+        let gpuCount = try await job.gpus?.resolved(options, in: context)
         let source = try job.document(
             image: image,
             command: command,
+            gpuCount: gpuCount,
             isInteractive: isInteractive,
             isProject: projectRun != nil,
             in: context

@@ -2,6 +2,8 @@ import JobClient
 import ArgumentParser
 import JobModel
 import ControlMessages
+import Methods
+import SwiftProtobuf
 
 /// The options of `godwit run` that describe its job, named as `docker run` names them.
 struct RunOptions: ParsableArguments {
@@ -13,6 +15,19 @@ struct RunOptions: ParsableArguments {
         help: ArgumentHelp("Mount a volume, or a path on the node; may be repeated.", valueName: "source:target[:ro]")
     )
     var volume: [String] = []
+
+    @Option(
+        help: ArgumentHelp(
+            "Mount a dataset at /data/NAME or the target, read-only; may be repeated.",
+            valueName: "name[@version][:target]"
+        )
+    )
+    var dataset: [String] = []
+
+    @Option(
+        help: ArgumentHelp("Run this program instead of the image's entry point; '' for none.", valueName: "program")
+    )
+    var entrypoint: String?
 
     @Option(
         name: .shortAndLong,
@@ -56,8 +71,14 @@ struct RunOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The maximum number of vCPUs.", valueName: "vcpus"), transform: parseVCPUs)
     var cpus: Double?
 
-    @Option(help: ArgumentHelp("The number of whole GPUs.", valueName: "count"))
-    var gpus: UInt8?
+    @Option(
+        help: ArgumentHelp(
+            "The number of whole GPUs, or all those of the node that has the most.",
+            valueName: "count|all"
+        ),
+        transform: GPUChoice.init
+    )
+    var gpus: GPUChoice?
 
     @Option(
         help: ArgumentHelp("A share of one GPU, by its memory: 8g.", valueName: "amount"),
@@ -109,6 +130,12 @@ struct RunOptions: ParsableArguments {
     @Option(help: ArgumentHelp("How long a job with a deadline runs.", valueName: "duration"))
     var runTime: String?
 
+    @Option(help: ArgumentHelp("End the job after it has run this long.", valueName: "duration"))
+    var timeLimit: String?
+
+    @Option(help: ArgumentHelp("The account that it runs in.", valueName: "name"))
+    var account: String?
+
     func validate() throws {
         if gpuMemory != nil, gpus != nil {
             throw ValidationError("Give --gpus for whole GPUs or --gpu-memory for a share, not both")
@@ -120,6 +147,10 @@ struct RunOptions: ParsableArguments {
             throw ValidationError("Give --run-time with --deadline, and without --cpu-time")
         }
         if cpuTime != nil, deadline == nil { throw ValidationError("Give --cpu-time with --deadline") }
+        // A plain number would be read as seconds, but means minutes to users of Slurm.
+        if let timeLimit, (try? parseDuration(timeLimit)) == nil {
+            throw ValidationError("Give --time-limit a number and a unit, such as 30min or 2h")
+        }
     }
 
     /// Generates a job document from the options, which the agent validates like any job file.
@@ -128,17 +159,19 @@ struct RunOptions: ParsableArguments {
     func document(
         image: String?,
         command: [String],
+        gpuCount: UInt8?,
         isInteractive: Bool,
         isProject: Bool = false,
         in context: CommandContext
     ) throws -> WireDocument {
         var job = Job(name: name, workingDirectory: workdir, user: user)
-        if isProject {
-            job.command = command
-            if !isInteractive { job.checkpoint = nil }
-        } else {
-            job.name = name ?? "run-\(Int.random(in: 100_000...999_999))"
-            job.arguments = command.isEmpty ? nil : command
+        if !isProject { job.name = name ?? "run-\(Int.random(in: 100_000...999_999))" }
+        if isProject, !isInteractive { job.checkpoint = nil }
+        if isProject || entrypoint != nil {
+            let program: String = entrypoint ?? ""
+            job.command = program.isEmpty ? command : [program] + command
+        } else if !command.isEmpty {
+            job.arguments = command
         }
         job.image = image.map { image in
             let isPath = image == "." || ["/", "./", "../"].contains(where: image.hasPrefix)
@@ -150,13 +183,16 @@ struct RunOptions: ParsableArguments {
             Job.Volume(name: $0.source, to: $0.target, readOnly: $0.readOnly)
         }
         if !volumes.isEmpty { job.volumes = volumes }
+        if !dataset.isEmpty { job.datasets = try dataset.map(Job.Dataset.init) }
+        job.timeLimit = timeLimit
+        job.account = account
         let fileVariables = try CommandFailure.translatingErrors {
             try envFile.flatMap { try LocalFiles().variables(in: $0, namedBy: "--env-file") }
         }
         job.env = context.variables(fileVariables + env)
         job.resources = .init(cpus: cpus, cpuLimit: cpus, memory: memory?.rawValue)
         if gpus != nil || gpuMemory != nil {
-            job.resources.gpus = Job.GPUs(count: gpus ?? 1, share: gpuMemory?.rawValue, checkpoint: gpuCheckpoint)
+            job.resources.gpus = Job.GPUs(count: gpuCount ?? 1, share: gpuMemory?.rawValue, checkpoint: gpuCheckpoint)
         }
         job.resources.maxMemory = maxMemory?.rawValue
         job.resources.sharedMemory = shmSize?.rawValue
@@ -179,6 +215,38 @@ struct RunOptions: ParsableArguments {
         if let deadline, let cpuTime { job.objective = ["deadline": deadline, "cpuTime": cpuTime] }
         if let deadline, let runTime { job.objective = ["deadline": deadline, "runTime": runTime] }
         return try .generated("<run>", from: job)
+    }
+}
+
+/// The value of `--gpus`.
+enum GPUChoice: Sendable, Equatable {
+    case count(UInt8)
+    case all
+
+    /// The most GPUs that a job file may ask for.
+    private static let limit = 64
+
+    init(_ text: String) throws {
+        if let count = UInt8(text) {
+            self = .count(count)
+        } else if text == "all" {
+            self = .all
+        } else {
+            throw ArgumentProblem(description: "write a number or all; the cluster chooses the devices")
+        }
+    }
+
+    /// The number to ask for; `all` is that of the working GPUs of the shared node that has the most.
+    func resolved(_ options: ClusterOptions, in context: CommandContext) async throws -> UInt8 {
+        if case .count(let count) = self { return count }
+        let list = try await options.withConnection(in: context) { try await $0.call(.nodeList, WireNodeListRequest()) }
+        let counts: [Int] = list.nodes.filter { $0.state == "alive" && $0.owner.isEmpty }.map { node in
+            node.gpus.filter { $0.fault.isEmpty }.count
+        }
+        guard let most = counts.max(), most > 0 else {
+            throw CommandFailure(.failure, "no available node has a GPU now; to wait for one, give a number: --gpus 1")
+        }
+        return UInt8(min(most, Self.limit))
     }
 }
 
@@ -229,6 +297,22 @@ private struct Job: Encodable {
         let readOnly: Bool
     }
 
+    struct Dataset: Encodable {
+        let name: String
+        let to: String
+
+        init(_ text: String) throws {
+            let reference = String(text.prefix { $0 != ":" })
+            let standardTarget = "/data/" + String(reference.prefix { $0 != "@" })
+            let target = reference == text ? standardTarget : String(text.dropFirst(reference.count + 1))
+            guard DatasetReference(text: reference) != nil, target.hasPrefix("/"), !target.contains(":") else {
+                throw CommandFailure(.usage, "--dataset \(text): write NAME, NAME@VERSION or NAME:/target")
+            }
+            name = reference
+            to = target
+        }
+    }
+
     struct GPUs: Encodable {
         private enum Key: CodingKey { case count, memory, shared, checkpoint }
 
@@ -264,6 +348,9 @@ private struct Job: Encodable {
     var arguments: [String]?
     var mounts: [Mount] = []
     var volumes: [Volume]?
+    var datasets: [Dataset]?
+    var timeLimit: String?
+    var account: String?
     var env: [String: String] = [:]
     var resources = Resources()
     var objective: [String: String]?

@@ -34,6 +34,9 @@ def _client(options: argparse.Namespace) -> Client:
 def _list(options: argparse.Namespace) -> None:
     states = options.state or ([] if options.all else OPEN_STATES.split())
     jobs = list(_client(options).jobs(states=states, user=options.user, sort="submitted"))
+    if options.output != "json":
+        # Services and functions have a record with counts, which `job cancel` would remove.
+        jobs = [job for job in jobs if job.get("kind") not in ("service", "function") or job.get("counts") is None]
     if options.output == "json":
         print(json.dumps({"jobs": jobs}, indent=2))
     elif options.output == "name":
@@ -111,7 +114,11 @@ def _parser() -> argparse.ArgumentParser:
     add("--cpu-time", metavar="DURATION", help="the work that it needs, with --deadline")
     add("--cpus", type=float, metavar="VCPUS", help="the maximum number of vCPUs")
     add("-m", "--memory", type=_run.memory, metavar="AMOUNT", help="the memory limit: 512m, 2g, 2GiB")
-    add("--gpus", type=int, metavar="COUNT", help="the number of whole GPUs")
+    add("--gpus", type=_run.gpus, metavar="COUNT|all", help="whole GPUs; all: those of the node that has the most")
+    add("--time-limit", type=_run.duration, metavar="DURATION", help="end the job after it has run this long")
+    add("--account", metavar="NAME", help="the account that it runs in")
+    add("--entrypoint", metavar="PROGRAM", help="a program that gets the command as its arguments")
+    add("--dataset", action="append", default=[], metavar="NAME[@VERSION][:TARGET]", help="mount it, at /data/NAME")
     add("-e", "--env", action="append", default=[], metavar="NAME[=TEXT]", help="set or pass on a variable")
     add("--secret", action="append", default=[], metavar="[VARIABLE=]NAME", help="provide one of your secrets")
     add("-v", "--volume", action="append", default=[], metavar="VOLUME:TARGET[:ro]", help="mount a volume")

@@ -24,6 +24,26 @@ def memory(text: str) -> str:
     return f"{found[1]}{found[2].upper()}iB" if found else text
 
 
+def gpus(text: str) -> int | str:
+    return text if text == "all" else int(text)
+
+
+def duration(text: str) -> str:
+    """A plain number would be read as seconds, but means minutes to users of Slurm."""
+    if ":" not in text and not text[-1:].isalpha():
+        raise argparse.ArgumentTypeError("write a number and a unit, such as 30min or 2h")
+    return text
+
+
+def most_gpus(client: Client) -> int:
+    """The working GPUs of the shared node that has the most."""
+    nodes = client.request("GET", "/nodes").get("nodes", [])
+    shared = [node for node in nodes if node.get("state") == "alive" and not node.get("owner")]
+    if most := max((sum(not gpu.get("fault") for gpu in node.get("gpus", [])) for node in shared), default=0):
+        return min(most, 64)
+    raise Error("no available node has a GPU now; to wait for one, give a number: --gpus 1")
+
+
 def _given(**values: object) -> JSON:
     return {key: value for key, value in values.items() if value not in (None, {}, [])}
 
@@ -42,13 +62,21 @@ def document(options: argparse.Namespace) -> JSON:
         if not (found := re.fullmatch("([a-z0-9-]+):(/[^:]*)(?::(ro|rw))?", text)):
             raise Error(f"-v {text}: write VOLUME:/target, with :ro to only read")
         volumes.append({"name": found[1], "to": found[2], "readOnly": found[3] == "ro"})
+    datasets = []
+    for text in options.dataset:
+        if not (found := re.fullmatch("(([^@:]+)(?:@[0-9]+)?)(?::(/[^:]*))?", text)):
+            raise Error(f"--dataset {text}: write NAME, NAME@VERSION or NAME:/target")
+        datasets.append({"name": found[1], "to": found[3] or f"/data/{found[2]}"})
     return _given(
         name=options.name,
         image=options.image,
-        command=options.command,
+        command=[options.entrypoint, *options.command] if options.entrypoint else options.command,
         env=_given(**variables),
         secrets=secrets,
         volumes=volumes,
+        datasets=datasets,
+        timeLimit=options.time_limit,
+        account=options.account,
         resources=_given(cpus=options.cpus, cpuLimit=options.cpus, memory=options.memory, gpus=options.gpus),
         objective=_given(deadline=options.deadline, cpuTime=options.cpu_time),
     )
@@ -77,6 +105,8 @@ def run(options: argparse.Namespace) -> int:
         attachments[name := "image" + "".join(Path(options.image).suffixes)] = options.image
         keys["image"] = f"./{name}"
     client, folder = Client(options.url, ca_file=options.ca_file, progress=show_progress), Path(options.project)
+    if options.gpus == "all":
+        keys["resources"]["gpus"] = most_gpus(client)
     project = client.upload_project(folder, fetch=options.fetch)
     before, job = _fetched(folder, project.fetch), None
     try:

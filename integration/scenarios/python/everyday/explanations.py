@@ -61,8 +61,8 @@ def cancel_all(cluster: Cluster) -> None:
     expect_equal("the job", summary(cluster, "idle")["state"], "cancelled")
     expect_equal("the instance", kept.await_ready(1)[0]["name"], "kept[1]")
     expect_equal("the function", cluster.ask("function", "show", "tool")["function"]["state"], "active")
-    states = {words[0]: words[2] for words in map(str.split, cluster.godwit("job", "list").splitlines())}
-    expect_equal("their states", (states["kept"], states["tool"]), ("service", "function"))
+    names = {line.split()[0] for line in cluster.godwit("job", "list").splitlines()}
+    expect_equal("what is listed as a job", names & {"kept", "kept[1]", "tool"}, {"kept[1]"})
     await_explanation(cluster, "function", "tool", "Function tool")
     cluster.godwit("job", "exec", "kept", "--", "/web", "check", "/healthz")
 
