@@ -92,7 +92,7 @@ struct SchedulerTests {
         bench.limit(jobs: 1)
         bench.job(1)
         bench.queued(2, cpus: 1) { $0.scheduling.priority = 1 }
-        bench.expect("Waits for its quota: account 'ada' may have 1 job at once.", "Goes")
+        bench.expect("Waits for its quota: account 'ada' may have 1 job at once. An administrator can raise", "Goes")
     }
 
     @Test mutating func aReservationIsKeptForItsJobs() {

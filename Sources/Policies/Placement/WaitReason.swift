@@ -120,7 +120,9 @@ package indirect enum WaitReason: Sendable {
         case .nodeReserved(_, _, let start?, let end):
             ", at \(end.secondsText). It can start now if it ends before \(start.secondsText): set a `timeLimit`."
         case .queueStopped(let queue): ": '\(queue)' is stopped."
-        case .quota(let account, let limit): ": account '\(account)' may have \(limit) at once."
+        case .quota(let account, let limit):
+            ": account '\(account)' may have \(limit) at once. An administrator can raise that with "
+                + "`godwit account set \(account)`."
         case .siteLimits(let account, let sites, nil): ": account '\(account)' \(sites.limitsText)"
         case .siteLimits(let account, let sites, let elsewhere?):
             "\(elsewhere.explanation) Account '\(account)' \(sites.limitsText)"
