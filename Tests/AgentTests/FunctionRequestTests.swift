@@ -65,6 +65,14 @@ struct FunctionRequestTests {
         }
     }
 
+    @Test func `A plan says what would change, and changes nothing`() async throws {
+        try await with { agent in
+            let plan = try await agent.ask(.functionPlan, file("atOnce: 3"), as: ada)
+            #expect(plan.change == "updated")
+            #expect(try await agent.ask(.functionApply, file(), as: ada).change == "unchanged")
+        }
+    }
+
     @Test func `A caller sees the catalogue and their own calls, and a stranger nothing`() async throws {
         try await with { agent in
             let id = try await agent.ask(.functionCall, call(["YEAR": "2026"]), as: bo).call.id

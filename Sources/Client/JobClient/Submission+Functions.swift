@@ -5,17 +5,22 @@ import SwiftProtobuf
 import Transport
 
 extension Submission {
-    /// Applies each function of the file in order, and passes each reply to `receive`.
+    /// Applies or plans each function of the file in order, and passes each reply to `receive`.
     ///
     /// It stops at the first failure. Running it again is harmless, because an unchanged function stays as it is.
-    package func applyFunctions(allowInfeasible: Bool, receive: (WireFunctionApplyReply) throws -> Void) async throws {
+    package func applyFunctions(
+        isPlan: Bool,
+        allowInfeasible: Bool,
+        receive: (WireFunctionApplyReply) throws -> Void
+    ) async throws {
         let file = try await serviceDocuments()
         guard file.stack == nil else {
             throw SubmissionFailure.usage("\(source.name) describes a stack; use 'godwit service apply'")
         }
-        try await applyEach(of: file.services, attaching: .content, receive: receive) { agent, document in
+        let scope: AttachmentScope = isPlan ? .digests : .content
+        try await applyEach(of: file.services, attaching: scope, receive: receive) { agent, document in
             try await agent.call(
-                .functionApply,
+                isPlan ? .functionPlan : .functionApply,
                 .with {
                     $0.document = document
                     $0.allowInfeasible = allowInfeasible

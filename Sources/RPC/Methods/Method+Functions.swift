@@ -12,6 +12,20 @@ extension Method<WireFunctionApplyRequest, WireFunctionApplyReply> {
         idempotentForm: { $0 },
         timeout: { _ in .seconds(300) }
     )
+
+    /// A dry run of `functionApply`.
+    ///
+    /// It requires the submit role, because comparing the file with the function reveals if secret values match.
+    package static let functionPlan = Self(
+        .functionPlan,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownJob,
+        effect: .read,
+        minimumFormat: 10,
+        idempotentForm: { $0 },
+        timeout: { _ in .seconds(300) }
+    )
 }
 
 extension Method<WireFunctionListRequest, WireFunctionListReply> {

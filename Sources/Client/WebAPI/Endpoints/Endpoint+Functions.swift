@@ -19,7 +19,16 @@ extension Endpoint {
             Endpoint(.GET, "/functions", .functionList, "List functions and job templates"),
             jobFile("/functions", "Create or update functions", [Method.functionApply.descriptor]) { file, _ in
                 var all = WireFunctionResults()
-                try await file.submission.applyFunctions(allowInfeasible: file.options.allowInfeasible) {
+                try await file.submission.applyFunctions(isPlan: false, allowInfeasible: file.options.allowInfeasible) {
+                    all.results.append($0)
+                }
+                return all
+            },
+            jobFile("/function-plan", "Plan functions without applying them", [Method.functionPlan.descriptor]) {
+                file,
+                _ in
+                var all = WireFunctionResults()
+                try await file.submission.applyFunctions(isPlan: true, allowInfeasible: file.options.allowInfeasible) {
                     all.results.append($0)
                 }
                 return all

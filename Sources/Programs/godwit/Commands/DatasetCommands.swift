@@ -221,6 +221,9 @@ struct DatasetWithdraw: GodwitCommand {
     @Flag(help: "Only show what would be affected.")
     var dryRun = false
 
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -230,6 +233,13 @@ struct DatasetWithdraw: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
+        // Scripts for 0.5.0 give no --yes, so only somebody at a terminal is asked.
+        if !yes, !dryRun, context.output.isTerminal,
+            let answer = context.prompt("Withdraw data of \(printable(name)) and all that is derived from it? [y/N] "),
+            !["y", "yes"].contains(trimmed(answer).lowercased())
+        {
+            throw CommandFailure(.failure, "nothing was withdrawn")
+        }
         if !files.isEmpty {
             let found = try await searchFiles(in: context)
             let successor = found.manifest.isEmpty ? [] : ["\(name)@\(found.lastVersion + 1) has the remaining files"]

@@ -14,9 +14,9 @@ struct FunctionGroup: ParsableCommand {
         discussion:
             "Calls are jobs named NAME[N], so 'godwit job' works on them. See using/functions.md in the manual.",
         subcommands: [
-            FunctionApply.self, FunctionList.self, FunctionShow.self, FunctionCallCommand.self, FunctionFetch.self,
-            FunctionLogs.self, FunctionExplain.self, FunctionPause.self, FunctionResume.self, FunctionRetry.self,
-            FunctionRemove.self,
+            FunctionApply.self, FunctionPlan.self, FunctionList.self, FunctionShow.self, FunctionCallCommand.self,
+            FunctionFetch.self, FunctionLogs.self, FunctionExplain.self, FunctionPause.self, FunctionResume.self,
+            FunctionRetry.self, FunctionRemove.self,
         ]
     )
 }
@@ -59,7 +59,7 @@ struct FunctionApply: GodwitCommand {
             """
     )
 
-    @OptionGroup var document: DocumentArgument
+    @OptionGroup var definition: DefinitionArgument
     @OptionGroup var accepted: AcceptedDifferences
 
     @Flag(help: "Accept the function even if a path is missing or its source cannot be listed now.")
@@ -68,16 +68,27 @@ struct FunctionApply: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let source = try document.load(in: context)
-        let submission = document.submission(of: source, accepting: accepted.all, options: options, in: context)
-        var outcome = "nothing was applied"
-        do {
-            try await submission.applyFunctions(allowInfeasible: allowInfeasible) { reply in
-                reply.warnings.forEach(context.warn)
-                outcome = "it and the functions after it were not applied"
-                try options.print(reply, in: context) { [$0.functionApplied(reply)] }
-            }
-        } catch { throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context) }
+        let submission = SubmitOptions(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
+        try await submission.applyFunctions(definition.document, isPlan: false, in: context)
+        return .success
+    }
+}
+
+/// `godwit function plan`.
+struct FunctionPlan: GodwitCommand {
+    static let configuration = CommandConfiguration.ofCommand(
+        commandName: "plan",
+        abstract: "Check a function file and show what applying it would do.",
+        discussion: "Nothing is uploaded or changed. JSON: one FunctionApplyReply for each function."
+    )
+
+    @OptionGroup var definition: DefinitionArgument
+    @OptionGroup var accepted: AcceptedDifferences
+    @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let submission = SubmitOptions(options: options, accepted: accepted.all)
+        try await submission.applyFunctions(definition.document, isPlan: true, in: context)
         return .success
     }
 }

@@ -6,6 +6,48 @@ import ForeignJobs
 import FoundationEssentials
 import Methods
 
+extension ArgumentHelp {
+    fileprivate static var image: Self {
+        Self(
+            "The image for another system's file: python:3.12, ./image.tar, or ./folder with a root file system. Default: the file's, else the cluster's.",
+            valueName: "image"
+        )
+    }
+
+    fileprivate static var volume: Self {
+        Self(
+            "The folder on the nodes to use for a Kubernetes claim, or a Nomad or Compose volume; may be repeated.",
+            valueName: "name=folder"
+        )
+    }
+}
+
+/// The file of a service or function on the command line, which is never a batch script.
+struct DefinitionArgument: ParsableArguments {
+    @Argument(
+        help: "The file; - reads standard input. Relative paths in it are resolved from its folder.",
+        completion: .file(extensions: ["yaml", "yml", "json", "nomad", "hcl"])
+    )
+    var file: String
+
+    @Option(help: .image)
+    var image: String?
+
+    @Option(name: .customLong("volume"), help: .volume, transform: NamedVolume.init)
+    var volumes: [NamedVolume] = []
+
+    @Option(name: .customLong("input"), help: TemplateInput.help, transform: TemplateInput.init)
+    var inputs: [TemplateInput] = []
+
+    var document: DocumentArgument {
+        var document = DocumentArgument.singleFile(file)
+        document.image = image
+        document.volumes = volumes
+        document.inputs = inputs
+        return document
+    }
+}
+
 /// A job document on the command line.
 struct DocumentArgument: ParsableArguments {
     @Argument(
@@ -17,22 +59,10 @@ struct DocumentArgument: ParsableArguments {
     )
     var file: String
 
-    @Option(
-        help: ArgumentHelp(
-            "The image for another system's file: python:3.12, ./image.tar, or ./folder with a root file system. Default: the file's, else the cluster's.",
-            valueName: "image"
-        )
-    )
+    @Option(help: .image)
     var image: String?
 
-    @Option(
-        name: .customLong("volume"),
-        help: ArgumentHelp(
-            "The folder on the nodes to use for a Kubernetes claim, or a Nomad or Compose volume; may be repeated.",
-            valueName: "name=folder"
-        ),
-        transform: NamedVolume.init
-    )
+    @Option(name: .customLong("volume"), help: .volume, transform: NamedVolume.init)
     var volumes: [NamedVolume] = []
 
     @Option(name: .customLong("input"), help: TemplateInput.help, transform: TemplateInput.init)

@@ -68,7 +68,7 @@ struct ServiceApply: GodwitCommand {
             """
     )
 
-    @OptionGroup var document: DocumentArgument
+    @OptionGroup var definition: DefinitionArgument
     @OptionGroup var accepted: AcceptedDifferences
     @OptionGroup var stack: StackOptions
 
@@ -83,7 +83,7 @@ struct ServiceApply: GodwitCommand {
         // With `--wait`, JSON is printed only at the end, so that it shows each service's final state.
         let printsAtOnce = !waitOptions.wait || options.outputOptions.output == .table
         var replies: [WireServiceApplyReply] = []
-        try await submission.applyServices(document, as: stack, isPlan: false, in: context) { reply in
+        try await submission.applyServices(definition.document, as: stack, isPlan: false, in: context) { reply in
             replies.append(reply)
             if printsAtOnce { try options.print(reply, in: context) { $0.serviceApplied(reply, isPlan: false) } }
         }
@@ -121,14 +121,14 @@ struct ServicePlan: GodwitCommand {
         discussion: "Nothing is uploaded or changed. JSON: one ServiceApplyReply for each service, and one for a stack."
     )
 
-    @OptionGroup var document: DocumentArgument
+    @OptionGroup var definition: DefinitionArgument
     @OptionGroup var accepted: AcceptedDifferences
     @OptionGroup var stack: StackOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let submission = SubmitOptions(options: options, accepted: accepted.all)
-        try await submission.applyServices(document, as: stack, isPlan: true, in: context) { reply in
+        try await submission.applyServices(definition.document, as: stack, isPlan: true, in: context) { reply in
             try options.print(reply, in: context) { $0.serviceApplied(reply, isPlan: true) }
         }
         return .success

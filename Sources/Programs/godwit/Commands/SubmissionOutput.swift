@@ -54,6 +54,20 @@ struct SubmitOptions {
             }
         } catch { throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context) }
     }
+
+    /// Applies or plans each function of a file, and prints the results.
+    func applyFunctions(_ document: DocumentArgument, isPlan: Bool, in context: CommandContext) async throws {
+        let source = try document.load(in: context)
+        let submission = document.submission(of: source, accepting: accepted, options: options, in: context)
+        var outcome = isPlan ? "there is nothing to plan" : "nothing was applied"
+        do {
+            try await submission.applyFunctions(isPlan: isPlan, allowInfeasible: allowInfeasible) { reply in
+                reply.warnings.forEach(context.warn)
+                if !isPlan { outcome = "it and the functions after it were not applied" }
+                try options.print(reply, in: context) { [$0.functionApplied(reply, isPlan: isPlan)] }
+            }
+        } catch { throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context) }
+    }
 }
 
 // Passes command-line options to JobClient, and renders its events and failures as text.

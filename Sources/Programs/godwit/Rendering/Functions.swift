@@ -8,11 +8,12 @@ extension WireFunction.Trigger {
 }
 
 extension Presentation {
-    /// The result message of `function apply`.
-    func functionApplied(_ reply: WireFunctionApplyReply) -> String {
-        let text = "function \(reply.function.name) is \(reply.change)"
+    /// The result message of `function apply` or `function plan`.
+    func functionApplied(_ reply: WireFunctionApplyReply, isPlan: Bool) -> String {
+        let text = "function \(reply.function.name) \(isPlan ? "would be" : "is") \(reply.change)"
         guard reply.existingFiles > 0 else { return printable(text) }
         let files = count(reply.existingFiles, "existing \(reply.function.trigger.noun)")
+        if isPlan { return printable("\(text); it would \(reply.skipsExisting ? "skip" : "process") \(files)") }
         return printable("\(text); it \(reply.skipsExisting ? "skips" : "will process") \(files)")
     }
 

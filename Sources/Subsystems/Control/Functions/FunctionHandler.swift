@@ -34,7 +34,8 @@ struct FunctionHandler: Sendable {
 
     var routes: [Route] {
         [
-            Route(.functionApply, apply), Route(.functionList, list), Route(.functionShow, show),
+            Route(.functionApply, apply), Route(.functionPlan, plan),
+            Route(.functionList, list), Route(.functionShow, show),
             Route(.functionChange, change), Route(.functionNotify, notify),
         ] + CallHandler(submitHandler: submitHandler, shareUpload: dependencies.shareUpload).routes
     }
@@ -42,16 +43,23 @@ struct FunctionHandler: Sendable {
     // MARK: Applying
 
     func apply(_ request: WireFunctionApplyRequest, _ call: RPCCall) async throws -> WireFunctionApplyReply {
-        try await retryingIfStale { try await applyOnce(request, call) }
+        try await retryingIfStale { try await applyOnce(request, call, isPlan: false) }
     }
 
-    private func applyOnce(_ request: WireFunctionApplyRequest, _ call: RPCCall) async throws -> WireFunctionApplyReply
-    {
+    func plan(_ request: WireFunctionApplyRequest, _ call: RPCCall) async throws -> WireFunctionApplyReply {
+        try await applyOnce(request, call, isPlan: true)
+    }
+
+    private func applyOnce(
+        _ request: WireFunctionApplyRequest,
+        _ call: RPCCall,
+        isPlan: Bool
+    ) async throws -> WireFunctionApplyReply {
         let parsedFile = try DocumentReader().function(request.document)
         let state = await replica.state
         let existing = state.function(named: parsedFile.name, of: call.user)
         let file = state.withDeliveredImage(parsedFile, replacing: existing)
-        let (specification, account) = try await submitHandler.checks.admit(file, .submission, call)
+        let (specification, account) = try await submitHandler.checks.admit(file, isPlan ? .plan : .submission, call)
         if let folder = specification.files.samples?.first(where: \.unpacks) {
             throw RPCFailure(.invalid, "the sample \(quoted(folder.target)) is a folder; name files in `samples`")
         }
@@ -101,8 +109,14 @@ struct FunctionHandler: Sendable {
             )
         }
         let version = existing?.function?.version ?? 0
-        _ = try await replica.commit(.function(.applyFunction(submission, skipped: skipped, replacing: version)))
-        let after = await replica.state
+        let command = Command.function(.applyFunction(submission, skipped: skipped, replacing: version))
+        var after = state
+        if isPlan {
+            if let refusal = after.apply(command).refusal { throw refusal }
+        } else {
+            _ = try await replica.commit(command)
+            after = await replica.state
+        }
         reply.function = await wire(try after.function(parsedFile.name, for: call), for: call, after)
         reply.change = existing == nil ? "created" : "updated"
         return reply

@@ -40,7 +40,7 @@ def gang_beside_services(cluster: Cluster) -> None:
 
 
 def crash_loop(cluster: Cluster) -> None:
-    """A new service that crashes is failing and is not told to roll back; the cluster stays healthy."""
+    """A new service that crashes is failing and is not told to roll back; the cluster stays healthy; a fix runs."""
     broken = cluster.service("broken")
     broken.apply(MODE="crash", status=1)
     text = await_explanation(cluster, "service", "broken", "service broken is failing")
@@ -49,13 +49,15 @@ def crash_loop(cluster: Cluster) -> None:
     expect("broken" in cluster.admin("status", "--check"), "the administrator does not see it")
     expect_equal("the health", cluster.ask("status", user=ADMINISTRATOR)["verdict"], "healthy")
     expect_equal("another user's problems", cluster.ask("status", user="ada")["problems"], [])
+    broken.begin()
 
 
 def cancel_all(cluster: Cluster) -> None:
     """`job cancel --all` leaves services and functions alone, and other job commands call them what they are."""
     kept = cluster.service("kept").begin()
     function = {"function": "tool", "image": cluster.image(), "command": ["/web", "measure"]}
-    cluster.godwit("function", "apply", "-", text=json.dumps(function))
+    for verb, words in (("plan", "would be created"), ("apply", "is created")):
+        expect(words in (said := cluster.godwit("function", verb, "-", text=json.dumps(function))), said)
     cluster.submit("idle", "serve", hold=True)
     cluster.godwit("job", "cancel", "--all", "--yes")
     expect_equal("the job", summary(cluster, "idle")["state"], "cancelled")

@@ -21,6 +21,7 @@ struct RoutePermissions {
     /// Bodies for the routes that check theirs before the caller's role; none of them can start a job.
     private static let bodies = [
         "POST /api/v1/checkpoints": "none",
+        "POST /api/v1/function-plan": "kind: function",
         "POST /api/v1/functions": "kind: function",
         "POST /api/v1/graph": "name: none",
         "POST /api/v1/jobs": "name: none",
