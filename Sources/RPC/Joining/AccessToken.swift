@@ -1,6 +1,7 @@
 package import ClusterModel
 package import ControlMessages
 import FoundationEssentials
+import LinuxSystem
 import SwiftProtobuf
 package import TLS
 import Transport
@@ -14,20 +15,37 @@ package struct AccessToken: Sendable {
     ///
     /// An agent refuses the token if its key is registered to a different user.
     package let user: UserID?
+    /// When the token expires, or 0 if that is unknown; the cluster forgets an expired token, and so cannot say.
+    private let expiresUnixSeconds: UInt32
 
     /// The public ID under which the token is listed.
     package var id: String { InvitationID(keyHash: key.hash).rawValue }
 
     /// The secret text; it needs no escaping in URLs, headers and cookies.
     package var text: String {
-        let wire = WireTokenSecret.with { ($0.secret, $0.user) = (Data(key.secret), user?.rawValue ?? "") }
+        var wire = WireTokenSecret()
+        wire.secret = Data(key.secret)
+        wire.user = user?.rawValue ?? ""
+        wire.expiresUnixSeconds = expiresUnixSeconds
         return Self.prefix + TokenText.encode((try? wire.serializedBytes()) ?? [])
+    }
+
+    /// The cause and the remedy, for when the cluster refuses the token.
+    package var refusalMessage: String {
+        let expiry = Timestamp(seconds: Double(expiresUnixSeconds))
+        let cause =
+            if expiresUnixSeconds == 0 { "is unknown, has expired or was revoked" } else if expiry <= WallClock.now() {
+                "expired at \(expiry.secondsText)"
+            } else { "was revoked, has ended with its owner's access, or belongs to another cluster" }
+        return "the token \(cause); sign in again, or create another with `godwit token create`"
     }
 
     /// The token for a key that the cluster has registered.
     package init(_ key: TokenKey, registered token: WireToken) {
         self.key = key
         user = token.kind == "link" ? nil : UserID(rawValue: token.user)
+        // A renewal does not change the text.
+        expiresUnixSeconds = token.isRenewable ? 0 : UInt32(saturating: token.expiresUnixSeconds)
     }
 
     /// Reads a token's text.
@@ -46,6 +64,7 @@ package struct AccessToken: Sendable {
         }
         key = try TokenKey(secret: [UInt8](wire.secret))
         user = wire.user.isEmpty ? nil : UserID(rawValue: wire.user)
+        expiresUnixSeconds = wire.expiresUnixSeconds
     }
 
     /// Generates a key, registers its hash through `call`, and returns the reply with the token's text added.
