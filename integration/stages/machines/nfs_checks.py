@@ -194,7 +194,7 @@ def failed_automount(setting: Setting) -> None:
 
 
 def mistyped_automount(setting: Setting) -> None:
-    """A job with a wrong name below an automounted folder is told of that possibility, and runs once it is corrected."""
+    """A job with a wrong name below an automounted folder is told that it may be mistyped; a corrected one runs."""
     project, served = private_home(setting)
     mistyped = with_homes(setting, "mistyped", "touch ran", workingDirectory=project.replace("/home-", "/hoem-"))
 

@@ -149,11 +149,13 @@ def agent_restart(cluster: Cluster, aws: AWS) -> None:
 
 @with_aws
 def budget(cluster: Cluster, aws: AWS) -> None:
-    """A call that could cost more than the budget has left waits, and says why."""
+    """A call that could cost more than the budget has left waits and says why; one with a lower time limit runs."""
     call = Function(cluster, "costly", "true", runOn=["batch"], timeLimit="100h").begin()
     eventually("the reason", lambda: "aws.monthBudget" in " ".join(cluster.godwit("job", "show", call).split()))
     expect_equal("the submissions", aws.requests("submitjob"), 0)
     cluster.godwit("job", "cancel", call)
+    Function(cluster, "costly", "true", runOn=["batch"], timeLimit="60s").call()
+    expect_equal("the submissions with a lower time limit", aws.requests("submitjob"), 1)
 
 
 @with_aws

@@ -40,7 +40,7 @@ def earlier_runs(cluster: Cluster) -> None:
     expect("from 1 earlier run" in reply["admission"]["reason"], str(reply))
     expect(not plan(cluster, text, ADMINISTRATOR).get("work"), "another user gets the estimate")
     refusal = cluster.godwit("job", "submit", "-", text=document(cluster, "fit", 4, deadline="3s"), status=4)
-    expect("1 earlier run" in refusal, refusal)
+    expect("1 earlier run" in refusal and "Allow more time" in refusal, refusal)
     warned = cluster.attempt("job", "plan", "-", text=document(cluster, "fit", 4, deadline="5m", cpuTime="1s"))
     expect("objective.cpuTime" in warned.stderr, f"there is no warning: {warned.stderr}")
     cluster.submit("greedy", "burn", 8, weight=100)

@@ -41,6 +41,7 @@ def whole(cluster: Cluster) -> None:
     process(function, "blank", " ")
     for words in (("function", "show", "split"), ("function", "explain", "split"), ("job", "explain", "split[3]")):
         expect("TMP_OUTPUT_DIR" in cluster.godwit(*words), f"{words} has no warning about the empty result")
+    expect_equal("the warning once it writes there", process(function, "blank", "word"), "")
 
     other = Function(cluster, "other", SPLIT, output={"to": str(function.results)})
     other.apply()

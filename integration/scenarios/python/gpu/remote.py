@@ -78,10 +78,12 @@ class Client(GPUJob):
 
 
 def without_a_profile(cluster: Cluster) -> None:
-    """A job that allows a remote GPU is refused until an administrator has set a profile."""
+    """A job that allows a remote GPU is refused while the cluster has no profile, and runs without that key."""
     document = {"name": "early", "image": cluster.image(), "command": ["/web"], "resources": {"gpus": REMOTE}}
     refused = cluster.attempt("job", "submit", "-", text=json.dumps(document))
     expect(refused.returncode != 0 and "gpus.remoteProfiles" in refused.stderr, refused.stdout + refused.stderr)
+    expect_on(job := GPUJob(cluster, "local", share(6)), 0)
+    end(job)
 
 
 def optional(cluster: Cluster) -> None:

@@ -172,7 +172,8 @@ def rules(cluster: Cluster) -> None:
     image = word_image(cluster, "ruled", "ruled")
     held = Job(cluster, image, hold=True)
     with rule(cluster, "docker.io/library"), rule(cluster, "builds"):
-        expect_in("matches no image rule", refusal(cluster, "ruled"))
+        for words in ("matches no image rule", "godwit access images add"):
+            expect_in(words, refusal(cluster, "ruled"))
         held.do("release")
         held.expect_failure("matches no image rule")
         with rule(cluster, "dataset://ruled"):
@@ -242,7 +243,8 @@ def scans(cluster: Cluster) -> None:
         Job(cluster, image).output()
         expect_equal("the findings", scanned(cluster, "scanned")["counts"], {"medium": 1})
         publish_advisories(cluster, PyPI={"foo": CRITICAL}, Debian={"other": CRITICAL})
-        expect_in("TEST-foo (critical)", refusal(cluster, "scanned"))
+        for words in ("TEST-foo (critical)", "Build it with newer packages"):
+            expect_in(words, refusal(cluster, "scanned"))
         note(cluster.godwit("image", "scan", "scanned", status=1))
         report = cluster.godwit("job", "logs", scanned(cluster, "scanned")["job"])
         expect_in("TEST-foo", report)

@@ -116,6 +116,25 @@ def lost_database(cluster: Cluster) -> None:
     await_whole(cluster)
 
 
+def returned_quorum(cluster: Cluster) -> None:
+    """Without a quorum, `status` names the agents to start, and `service show` warns until they are back."""
+    await_whole(cluster)
+    cluster.service("unknown").apply()
+    _, *others = cluster.nodes.values()
+    for node in others:
+        node.kill()
+
+    def advice() -> str:
+        return " ".join(cluster.attempt("status").stdout.split()).partition("Start the agents of")[2].partition(".")[0]
+
+    eventually("the agents to start", lambda: all(node.name in advice() for node in others))
+    eventually("a warning", lambda: STALE in cluster.attempt("service", "show", "unknown").stderr)
+    for node in others:
+        node.start()
+    await_whole(cluster)
+    eventually("the end of the warning", lambda: STALE not in cluster.attempt("service", "show", "unknown").stderr)
+
+
 def lost_quorum(cluster: Cluster) -> None:
     """Without a quorum reading commands warn. After `godwitd recover`, nodes join without a refusal."""
     await_whole(cluster)
@@ -205,6 +224,7 @@ CHECKS = [
     all_addresses,
     reinstalled_voters,
     lost_database,
+    returned_quorum,
     lost_quorum,
     disk_grows,
     workers_follow,

@@ -51,7 +51,7 @@ def refusals(cluster: Cluster) -> None:
     for site in ("north,south", "north,cpus=many", "north,preference=101", "north,memory=1GiB", ""):
         cluster.admin("account", "set", USER, f"--site={site}", status=2)
     cluster.godwit("account", "set", USER, "--all-sites", status=6)
-    cluster.admin("account", "set", USER, "--all-sites")
+    agree(cluster, "north,cpus=1", "south")
     submit(cluster, "anywhere", "true", None, constraints={"site": "south"})
     await_state(cluster, "anywhere")
 

@@ -75,6 +75,7 @@ def wrong_address(cluster: Cluster) -> None:
     cause = "astray.example.org has no certificate: the CA answered connection"
     eventually("the cause in `service show`", lambda: cause in astray.show().get("message", ""), 60)
     failed = time.monotonic()
+    expect("the name must lead to port 80" in astray.show()["message"], f"no remedy: {astray.show()}")
     expect(cause in problems(cluster, "tester"), f"`status` does not give the cause: {problems(cluster, 'tester')}")
     expect("astray" not in problems(cluster, "ada"), "another user sees the host name")
     pebble.point("astray.example.org", cluster.ingress.address)

@@ -69,6 +69,8 @@ def wrong_port(cluster: Cluster) -> None:
     lost = cluster.service("lost", health={"http": "/", "port": 8000})
     lost.apply(wait=False)
     eventually("the reason", lambda: "the program listens on 8080" in lost.show().get("message", ""))
+    lost.document["health"]["port"] = 8080
+    lost.begin()
 
 
 def blocked_proxy(cluster: Cluster) -> None:
@@ -92,6 +94,7 @@ def no_ingress(cluster: Cluster) -> None:
         cluster.ingress.start(f"ingress.http={http}", f"ingress.https={https}")
         for ask in (door.show, lambda: cluster.ask("status")):
             eventually("a true report", lambda ask=ask, http=http: ("ingress.http" in str(ask())) == (http == 0))
+    eventually("an answer", door.endpoint.get)
 
 
 CHECKS = [
