@@ -15,6 +15,10 @@ struct FormerSpellingsTests {
         ("job update a --longest-run 1h", "job update a --time-limit 1h"),
         ("account set lab --longest-run=1h", "account set lab --time-limit 1h"),
         ("queue set short --longest-run none", "queue set short --time-limit none"),
+        ("-o json cluster unknown delete logs -y", "cluster unknown remove logs -y -o json"),
+        ("function result f[1] --to /absent", "function fetch f[1] /absent"),
+        ("job migrate a --no-wait", "job migrate a -d"), ("secret list --all", "secret list --all-users"),
+        ("scale explain --last=3", "scale explain -n 3"), ("output discard a", "output remove a"),
     ])
     func bothSpellingsSendTheSameRequest(former: String, current: String) async {
         var sent: [[String]] = []

@@ -25,6 +25,7 @@ enum FormerSpellings {
         "job fetch": ["--overwrite": "--replace"], "cluster backup": ["--force": "--replace"],
         "checkpoint export": ["--force": "--replace", "--file": "--out", "-f": "--out"],
         "function call": ["--no-wait": "--detach"], "job migrate": ["--no-wait": "--detach"],
+        "cluster events": ["--watch": "--follow", "-w": "-f"],
     ]
 
     /// Replaces former names with current ones.

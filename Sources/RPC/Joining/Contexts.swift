@@ -48,6 +48,11 @@ package struct Contexts: Sendable {
         return lines.flatMap { $0.prefix { $0 != "#" }.split { $0 == "," || $0.isWhitespace } }.map(String.init)
     }
 
+    /// The folder of the cluster's CA on this machine, if `godwitd init` has made the context.
+    package func authorityFolder(of name: String) -> String? { try? FileSystem.readLine(authorityFile(of: name)) }
+
+    private func authorityFile(of name: String) -> String { folder(of: name) + "/ca-folder" }
+
     private func folder(of name: String) -> String { name == Self.defaultName ? folder : "\(folder)/contexts/\(name)" }
 
     /// Throws `RPCFailure` unless a context exists.
@@ -63,10 +68,16 @@ package struct Contexts: Sendable {
     }
 
     /// Creates or replaces a context, and makes it the current one.
-    package func save(_ name: String, identity: IdentityBundle, agents: [String]) throws {
+    package func save(_ name: String, identity: IdentityBundle, agents: [String], authorityFolder: String? = nil) throws
+    {
         try Self.check(name: name)
         try FileSystem.createFolder(folder(of: name), mode: 0o700)
         try FileSystem.writeAtomically(agents.map { $0 + "\n" }.joined(), to: agentFile(of: name))
+        if let authorityFolder {
+            try FileSystem.writeAtomically(authorityFolder + "\n", to: authorityFile(of: name))
+        } else {
+            try FileSystem.removeAll(authorityFile(of: name))
+        }
         // Write the identity last, because its presence is what makes the context exist.
         try FileSystem.writeAtomically(identity.pem, to: identityFile(of: name), mode: 0o600)
         try use(name)

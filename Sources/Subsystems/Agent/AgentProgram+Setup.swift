@@ -60,7 +60,9 @@ extension AgentProgram {
         try await setup.withFolders {
             do {
                 if !hasAuthority { try saveAtomically(authority, to: issuer) }
-                try asOwner(of: home, contexts) { try contexts.save(name, identity: user, agents: [agent]) }
+                try asOwner(of: home, contexts) {
+                    try contexts.save(name, identity: user, agents: [agent], authorityFolder: issuer)
+                }
                 try setup.write(node)
             } catch {
                 if !hasAuthority { bestEffort("remove the new CA") { try FileSystem.removeAll(issuer) } }

@@ -28,10 +28,20 @@ struct UserHandler: Sendable {
         for account in state.shares.accounts {
             for user in Self.users(of: account) { accounts[user, default: []].append(account.name.rawValue) }
         }
-        let names = Set(state.users.records.values.map(\.name)).union(keys.keys).sorted()
-        return .with { reply in
-            reply.users = names.map { wire($0, accounts: accounts[$0] ?? [], keyCount: keys[$0]?.count ?? 0, state) }
+        var known = Set(state.users.records.values.map(\.name)).union(keys.keys)
+        var invited = Set<UserID>()
+        for invitation in state.invitations.all {
+            guard case .user(let name, _) = invitation.grant else { continue }
+            if !invitation.uses.isEmpty { known.insert(name) }
+            if state.condition(of: invitation, at: store.now()) == .open { invited.insert(name) }
         }
+        var reply = WireUserListReply()
+        for name in known.union(invited).sorted() {
+            var user = wire(name, accounts: accounts[name] ?? [], keyCount: keys[name]?.count ?? 0, state)
+            if !known.contains(name) { user.state = "invited" }
+            reply.users.append(user)
+        }
+        return reply
     }
 
     func show(_ request: WireUserShowRequest, _ call: RPCCall) async throws -> WireUserReply {

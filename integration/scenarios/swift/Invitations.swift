@@ -20,6 +20,7 @@ struct Invitations: Scenario {
         try await addWorkers(lab)
         try await refuseEnded(lab)
         let user = try await lab.invite("user invite ada")
+        try await lab.expect("godwit user list", says: "invited")
         let gateway = try await lab.invite("node invite --site west --role gateway")
         try await changeLeader(lab, stopping: first)
         try await addUser(lab, token: user)
@@ -30,6 +31,10 @@ struct Invitations: Scenario {
         let (identity, authority) = (lab.run.folder + "/n1/node.pem", lab.run.folder + "/n1/ca/ca.key")
         try await lab.done(command)
         let key = try FileSystem.read(authority)
+        let issued = lab.run.folder + "/by-hand"
+        for line in ["issue --user bo --out \(issued).pem", "renew \(issued).pem", "intermediate --out \(issued)"] {
+            try await lab.done("godwit ca \(line)")
+        }
         // What a kill before the last write leaves.
         try FileSystem.removeAll(identity)
         try await lab.done(command)

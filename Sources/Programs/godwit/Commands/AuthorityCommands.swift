@@ -2,6 +2,7 @@ import Reports
 import ArgumentParser
 import JobModel
 import Joining
+import LinuxSystem
 import TLS
 
 /// `godwit ca`.
@@ -25,15 +26,28 @@ struct AuthorityGroup: ParsableCommand {
 struct AuthorityFolder: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The folder that holds ca.crt and ca.key. Default: ~/.config/godwit/ca.",
+            "The folder that holds ca.crt and ca.key. Default: ~/.config/godwit/ca; if that is missing, commands that sign use the CA of 'godwitd init'.",
             valueName: "folder"
         ),
         completion: .directory
     )
     var folder: String?
 
-    /// The folder's path.
-    func path(in context: CommandContext) throws -> String { try folder ?? context.contexts().folder + "/ca" }
+    /// The folder for a new CA.
+    func newPath(in context: CommandContext) throws -> String { try folder ?? context.contexts().folder + "/ca" }
+
+    /// The folder of an existing CA: that of `godwit ca init`, or else that of `godwitd init`.
+    func path(in context: CommandContext) throws -> String {
+        if let folder { return folder }
+        let contexts = try context.contexts()
+        let own = try newPath(in: context)
+        // The standard folders of `godwitd init` serve other contexts, and those of 0.5.0, which name no folder.
+        let candidates: [String?] = [
+            own, contexts.authorityFolder(of: contexts.current), FileSystem.parent(of: contexts.folder) + "/godwitd/ca",
+            "/etc/godwit/ca",
+        ]
+        return candidates.compactMap { $0 }.first { FileSystem.exists($0) } ?? own
+    }
 }
 
 /// Runs `body`, and converts a `TLSError` to a `CommandFailure`.
@@ -56,7 +70,7 @@ struct AuthorityInit: GodwitCommand {
     @OptionGroup(title: "Global options") var options: OutputOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let folder = try caFolder.path(in: context)
+        let folder = try caFolder.newPath(in: context)
         let now = Timestamp(seconds: context.now())
         let authority = try mappingTLSErrors {
             let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: cluster), now: now)

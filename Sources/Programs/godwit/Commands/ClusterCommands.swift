@@ -113,8 +113,8 @@ struct ClusterEvents: GodwitCommand {
         discussion: "Shows recent entries; 'godwit audit search' finds older ones. JSON: one ClusterEvent on each line."
     )
 
-    @Flag(name: [.customShort("w"), .long], help: "Keep printing new events.")
-    var watch = false
+    @Flag(name: [.customShort("f"), .long], help: "Keep printing new events.")
+    var follow = false
 
     @Option(
         name: [.customShort("n"), .long],
@@ -146,13 +146,13 @@ struct ClusterEvents: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if limit == 0, !watch { throw ValidationError("--limit 0 without --watch would print nothing") }
+        if limit == 0, !follow { throw ValidationError("--limit 0 without --follow would print nothing") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireClusterEventsRequest()
         request.limit = max(1, limit)
-        request.follow = watch
+        request.follow = follow
         request.node = node ?? ""
         request.user = user ?? ""
         request.job = job ?? ""
@@ -164,7 +164,7 @@ struct ClusterEvents: GodwitCommand {
         }
         request.sinceUnixSeconds = since?.seconds(in: context) ?? 0
         request.untilUnixSeconds = until?.seconds(in: context) ?? 0
-        if watch { context.onInterrupt("") }
+        if follow { context.onInterrupt("") }
         let style = options.outputOptions.presentation(on: context.output, in: context)
         // After a reconnect, the agent sends recent events again. Recognize the duplicates by index, because event
         // timestamps come from the clocks of different nodes.
@@ -191,7 +191,7 @@ struct ClusterEvents: GodwitCommand {
                     }
                 }
                 return .success
-            } catch let failure as CommandFailure where watch && failure.status == .unreachable && wasAnswered {
+            } catch let failure as CommandFailure where follow && failure.status == .unreachable && wasAnswered {
                 if attempts == 0 {
                     context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }

@@ -21,8 +21,9 @@ struct UserGroup: ParsableCommand {
 struct UserList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the users who have logged in, have a token, or are disabled.",
-        discussion: "Users who have only a certificate are not listed. Requires the admin role. JSON: UserListReply."
+        abstract: "List the users who are invited, have logged in, have a token, or are disabled.",
+        discussion:
+            "A user with only a certificate is listed until the invitation is forgotten. Requires the admin role. JSON: UserListReply."
     )
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -17,7 +17,7 @@ extension Presentation {
     }
 
     func users(_ users: [WireUser]) -> [String] {
-        guard !users.isEmpty else { return ["no user has logged in; 'godwit access login' configures a provider"] }
+        guard !users.isEmpty else { return ["no users; 'godwit user invite NAME' invites one"] }
         return table(
             ["NAME", "STATE", "ROLE", "ACCOUNTS", "EMAIL", "TOKENS", "LAST LOGIN"],
             users.map { user in
