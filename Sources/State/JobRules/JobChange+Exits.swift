@@ -42,6 +42,9 @@ extension JobChange {
         let keptOutput = record.keptOutput.take()
         // If the job runs again, its next container stores the output anew, so the old warning no longer applies.
         defer { if !record.state.isFinal { record.outputWarning = nil } }
+        defer {
+            if !record.state.isFinal, record.call?.failureMessage != nil { record.flow?.call?.failureMessage = nil }
+        }
         record.lastExit = exit
         record.openCheckpoint = nil
         if case .checkpoint = record.request { record.request = nil }

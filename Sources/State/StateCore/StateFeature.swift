@@ -153,6 +153,8 @@ package enum StateFeature: Sendable {
     case activities
     /// The token of an invitation is extended when it is used.
     case renewableTokens
+    /// The program of a failed call can leave a message for its caller.
+    case failureMessages
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -182,7 +184,7 @@ package enum StateFeature: Sendable {
         case .imageFacts: 11
         case .stacks: 11
         case .activities: 11
-        case .renewableTokens: 11
+        case .renewableTokens, .failureMessages: 11
         }
     }
 

@@ -226,6 +226,7 @@ extension FileService {
         savingTo part: String
     ) async throws -> String {
         let type = Shared("")
+        let message = Shared("")
         let status = try await serviceCaller.send(job.id) { [self] endpoint in
             var request = HTTPRequest("POST", "http://\(endpoint)\(path)", body: input == nil ? "" : nil)
             // Suppress `Expect`, because libcurl waits a second for a server that ignores it.
@@ -247,11 +248,16 @@ extension FileService {
             do { response = try await serviceHTTP.send(request) } catch { throw failure.value.withLock { $0 } ?? error }
             let mediaType = response.headers["content-type"]?.prefix { $0 != ";" && $0 != " " }.lowercased()
             type.value.withLock { $0 = mediaType ?? "" }
+            let header = response.headers["godwit-failure-message"] ?? ""
+            message.value.withLock { $0 = percentDecoded(header) ?? header }
             return response.status
         }
         guard (200..<300).contains(status) else {
             let name = job.specification.function?.service ?? ""
-            throw FileProblem("service '\(name)' answered with status \(status); see `godwit service logs \(name)`")
+            throw ServiceCallFailure(
+                "service '\(name)' answered with status \(status); see `godwit service logs \(name)`",
+                messageForCaller: message.value.withLock { $0 }
+            )
         }
         return type.value.withLock { $0 }
     }

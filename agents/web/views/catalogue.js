@@ -1,9 +1,9 @@
 // Functions and job templates, for people who only have files to process.
 
-import {asProblem, downloadAddress, idempotencyKey, path, postTo, queryText, request, send} from "../api.js";
+import {asProblem, downloadAddress, idempotencyKey, path, postTo, queryText, request, send, session} from "../api.js";
 import {actButton, removeButton} from "../dialog.js";
 import {h, redraw} from "../dom.js";
-import {bytes, capitalized, count, duration, fullMoment, moment, none, number, sentence} from "../format.js";
+import {bytes, capitalized, count, duration, fullMoment, moment, none, now, number, sentence} from "../format.js";
 import {keep, read} from "../live.js";
 import {
   badge,
@@ -45,7 +45,9 @@ export function catalogue() {
     );
   const nothing = empty(
     "The catalogue is empty",
-    "It lists the functions and job templates that you own or may call. Add one with 'godwit function apply FILE'.",
+    session.role === "call"
+      ? "No tool is offered to you yet. Ask the owner of a tool to add you to its callers."
+      : "It lists the functions and job templates that you own or may call. Add one with 'godwit function apply FILE'.",
   );
   return {
     title: "Catalogue",
@@ -175,67 +177,27 @@ function runCard(tool) {
   );
 }
 
-/**
- * Shows small pictures and texts. A result is never interpreted as a document.
- * @param {string} resource
- * @param {string} name
- * @param {number} size
- */
-function preview(resource, name, size) {
-  const format = /\.(png|jpe?g|gif|webp)$/i.exec(name)?.[1];
-  if (format ? size > imageLimit : size > textLimit || !/\.(json|txt|csv|tsv|log|md|ya?ml|xml)$/i.test(name)) return;
-  const shown = keep(`preview ${resource}`, (signal) => {
-    const state = {content: /** @type {Child} */ (h("small", null, "Loading…"))};
-    const load = async () => {
-      const blob = await (await request(resource, {signal})).blob();
-      if (!format) return h("pre", {tabindex: 0}, await blob.text());
-      const src = URL.createObjectURL(new Blob([blob], {type: `image/${format.toLowerCase().replace("jpg", "jpeg")}`}));
-      signal.addEventListener("abort", () => URL.revokeObjectURL(src));
-      return h("img", {src, alt: name});
-    };
-    load()
-      .catch((error) => h("small", null, asProblem(error).message))
-      .then((content) => Object.assign(state, {content}))
-      .then(redraw);
-    return state;
-  });
-  return shown.content;
-}
-
 /** @param {Wire.FunctionCall} call */
 function results(call) {
   if (call.output) return notice("good", "The results are stored", h("code", null, call.output));
+  const expiry = call.resultsExpireUnixSeconds;
+  if (expiry && expiry < now()) return notice("plain", "The results have expired", "Run the tool again to get them.");
+  const reminder = expiry && h("p.muted", null, "Download what you need. The results expire ", fullMoment(expiry), ".");
   const resource = path`functions/${call.function}/calls/${call.id}/results`;
-  return loaded(read(resource), (/** @type {Wire.FunctionResultListReply} */ {files}) => {
-    const items = files?.slice(0, fileLimit).map(({path: name = "", sizeBytes = "0"}, index) => {
-      const file = `${resource}/${name.split("/").map(encodeURIComponent).join("/")}`;
-      const download = h(
-        "a.button",
-        {href: downloadAddress(file), download: "", "aria-label": `Download ${name}`},
-        "Download",
-      );
-      const title = h(
-        "div",
-        null,
-        h("span", null, h("strong", null, name), h("small", null, ` ${bytes(sizeBytes)}`)),
-        download,
-      );
-      return h("li", {key: name}, title, index < previewCount && preview(file, name, Number(sizeBytes)));
-    });
-    const rest =
-      files &&
-      files.length > fileLimit &&
-      notice("plain", `Only the first ${fileLimit} of ${number(files.length)} files are listed.`);
-    const all =
-      (files?.length ?? 0) > 1 &&
-      h("a.button", {href: downloadAddress(resource.replace(/s$/, "")), download: ""}, "Download all");
-    return items ? [h("ul.results", null, items), rest, all] : empty("The run has made no files");
-  });
+  /** @param {string} folder */
+  const archive = (folder) => (folder ? undefined : downloadAddress(resource.replace(/s$/, "")));
+  return fileBrowser({name: "Results", resource, archive, isResult: true});
 }
 
 /** @param {Wire.FunctionCall} call */
 const inputsOf = ({inputs, inputCount = 0, name}) =>
   inputs ? inputs[0] + (inputCount > 1 ? ` and ${count(inputCount - 1, "other")}` : "") : name;
+
+/**
+ * The tool's own words are shown as they are.
+ * @param {Wire.FunctionCall} call
+ */
+const noteOf = (call) => (call.failureMessage ? call.message : sentence(call.message));
 
 /**
  * @param {Wire.Function} tool
@@ -254,7 +216,7 @@ function resultCard(tool, id) {
         notice(
           hasEnded(call) ? "bad" : "notice",
           hasEnded(call) ? "This run did not complete" : "Working on it",
-          sentence(call.message),
+          noteOf(call),
         ),
       tool.mayManage && link("jobs", call.id, "Show the job and its log"),
     );
@@ -276,7 +238,7 @@ const callColumns = [
     cell: (call) => (call.endedUnixSeconds ? duration(call.endedUnixSeconds - (call.arrivedUnixSeconds ?? 0)) : none),
   },
   {title: "Started by", minor: true, cell: (call) => call.caller ?? "The trigger"},
-  {title: "Note", kind: "text", minor: true, cell: (call) => call.state !== "completed" && sentence(call.message)},
+  {title: "Note", kind: "text", minor: true, cell: (call) => call.state !== "completed" && noteOf(call)},
 ];
 
 /** @param {Wire.Function} tool */
@@ -290,32 +252,6 @@ function ownerActions({id, name, state, counts}) {
     removeButton(name, path`functions/${id}`, `${name} is being removed.`, {list: "catalogue"}),
   ];
 }
-
-/**
- * What only the owner and administrators see.
- * @param {Wire.Function} tool
- */
-const ownerDetails = ({counts = {}, trigger, ...tool}) => [
-  tiles(
-    tile("Running", number(counts.running)),
-    tile("Waiting", number((counts.waiting ?? 0) + Number(trigger?.backlog ?? 0))),
-    tile("Completed", number(counts.completed)),
-    tile("Failed", number(counts.failed)),
-  ),
-  card(
-    "Details",
-    facts({
-      Name: tool.name,
-      Version: tool.version,
-      Trigger: trigger?.source,
-      "Last listing": fullMoment(trigger?.lastListingUnixSeconds),
-      Output: tool.output,
-      Service: link("services", tool.service),
-      "At once": tool.atOnce,
-      Callers: tool.callers?.join(", "),
-    }),
-  ),
-];
 
 /** @type {RoutedView} */
 export function functionView({name, query}) {

@@ -1,3 +1,5 @@
+import ClusterModel
+
 /// The files that one call of a function works on.
 package struct FunctionCall: Sendable, Codable, Equatable {
     /// One input file.
@@ -35,6 +37,10 @@ package struct FunctionCall: Sendable, Codable, Equatable {
     package static let inputFolder = "/godwit/input"
     /// The folder of the container that `TMP_OUTPUT_DIR` names.
     package static let outputFolder = "/godwit/output"
+    /// The file in which a program that fails may tell its caller why.
+    package static let failureMessageFile = outputFolder + "/failure-message"
+    /// The maximum length of a failure message, in Unicode scalars.
+    package static let failureMessageLimit = 500
     /// The maximum number of inputs of one call.
     package static let inputLimit = 500
 
@@ -49,6 +55,14 @@ package struct FunctionCall: Sendable, Codable, Equatable {
 
     /// Whether the inputs are messages from a queue.
     package var holdsMessages: Bool { inputs.first?.content != nil }
+
+    /// Makes a program's text one bounded line without control characters; nil if nothing is left.
+    package static func failureMessage(from text: String) -> String? {
+        let words = text.unicodeScalars.split { $0.isControl || $0 == " " }
+        let line = words.map { String($0) }.joined(separator: " ")
+        guard line.unicodeScalars.count > failureMessageLimit else { return line.isEmpty ? nil : line }
+        return String(line.unicodeScalars.prefix(failureMessageLimit - 3)) + "..."
+    }
 
     package init(inputs: [Input], caller: UserID? = nil) {
         self.inputs = inputs

@@ -37,6 +37,7 @@ extension Command {
         case .steer(.frozen(let job, _, _, _)), .flow(.keepOutput(let job, _, _, _)): .job(job)
         case .flow(.warnOfOutput(let job, _, _, _)), .flow(.mirror(let job, _, _, _)): .job(job)
         case .service(.reportHealth(let job, _, _, _)): .job(job)
+        case .function(.explainFailure(let job, _, _, _)): .job(job)
         case .gang(.memberReady(let job, _, _, _)): .job(job)
         case .memory(.reportMemoryShortage(let job, _, _, _)): .job(job)
         case .migration(let command): command.senderRequirement

@@ -40,7 +40,7 @@ extension Command {
         case .steer(.changeObjective(let update)): .onJob(update.job, "Updated the objective of")
         case .steer: nil
         case .service(let command): command.auditAction
-        case .function(.sendCall): nil
+        case .function(.sendCall), .function(.explainFailure): nil
         case .function(.applyFunction): .onParent(nil, "Applied")
         case .function(.callFunction(let function, _)): .onParent(function, "Called")
         case .function(.retryOrDiscardCalls(let function, _, let retries, _, _)):

@@ -35,16 +35,19 @@ package enum FunctionCommand: SubsystemCommand {
     case setBacklog(function: JobID, backlog: Int, time: Timestamp)
     /// Begins a waiting call in AWS; `node` relays its files, and `reason` completes a sentence after "because".
     case sendCall(job: JobID, place: CallPlace, node: NodeID, attempt: RemoteAttempt, reason: String, time: Timestamp)
+    /// Records why a call's program says that it has failed; the exit is reported next.
+    case explainFailure(job: JobID, incarnation: Incarnation, message: String, time: Timestamp)
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case applyFunction, callFunction, addCall, setBacklog
         case retryOrDiscardCalls = "settleCalls"
-        case sendCall
+        case sendCall, explainFailure
     }
 
     package var requiredVersion: Int {
         if case .sendCall = self { return 11 }
+        if case .explainFailure = self { return 11 }
         if case .applyFunction(let submission, _, _) = self { return max(10, submission.specification.requiredVersion) }
         if case .setBacklog = self { return 11 }
         return 10
@@ -55,7 +58,7 @@ package enum FunctionCommand: SubsystemCommand {
         case .applyFunction(let submission, _, _), .callFunction(_, let submission): submission.time
         case .sendCall(_, _, _, _, _, let time): time
         case .retryOrDiscardCalls(_, _, _, _, let time), .addCall(_, _, _, _, let time): time
-        case .setBacklog(_, _, let time): time
+        case .setBacklog(_, _, let time), .explainFailure(_, _, _, let time): time
         }
     }
 }

@@ -57,6 +57,10 @@ package struct CallStatus: Sendable, Codable, Equatable {
     /// Stored since state format 11, like the next.
     package var abandonedPlaces: [CallPlace]?
     package var lastRemoteRun: RemoteRun?
+    /// What the program of the last attempt has told its caller.
+    ///
+    /// Stored since state format 11.
+    package var failureMessage: String?
 }
 
 extension JobRecord {
@@ -66,6 +70,9 @@ extension JobRecord {
     package var call: CallStatus? { flow?.call }
     /// The user who made this direct call.
     package var caller: UserID? { specification.files.call?.caller }
+
+    /// Whether this is a call that its function's `atOnce` keeps out of the queue.
+    package var isWaitingForOtherCalls: Bool { call != nil && isThrottled }
 
     /// Whether this is a call with the only copy of a queue's messages.
     package var holdsMessages: Bool { specification.files.call?.holdsMessages == true }

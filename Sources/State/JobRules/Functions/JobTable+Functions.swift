@@ -12,6 +12,12 @@ extension JobTable {
             try change(id, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.send(to: place, through: node, attempt, because: reason)
             }
+        case .explainFailure(let id, let incarnation, let message, let time):
+            try change(id, at: time, in: cluster) { (change) throws(Refusal) in
+                try change.require(incarnation)
+                guard change.record.state.mayHaveContainer else { throw Refusal(.stale, "Job \(id) has no container.") }
+                change.record.flow?.call?.failureMessage = FunctionCall.failureMessage(from: message)
+            }
         case .callFunction(let id, let call): try addDirectCall(call, of: id, in: cluster)
         case .retryOrDiscardCalls(let id, let calls, let retries, let user, let time):
             try retryOrDiscardCalls(calls, of: id, retries: retries, by: user, at: time, in: cluster)

@@ -205,7 +205,8 @@ struct CallHandler: Sendable {
             }
             let wire = visibleCalls[position].wireCall(for: call, decrypted: opened)
             // A call's other fields take about 300 bytes.
-            byteCount += 300 + (wire.inputs + [wire.message, wire.output]).map(\.utf8.count).reduce(0, +)
+            byteCount +=
+                300 + (wire.inputs + [wire.message, wire.failureMessage, wire.output]).map(\.utf8.count).reduce(0, +)
             guard byteCount < Self.listLimitBytes else { break }
             reply.calls.append(wire)
         }

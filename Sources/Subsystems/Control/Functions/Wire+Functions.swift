@@ -2,6 +2,7 @@ import ClusterState
 import ControlMessages
 import Functions
 import JobModel
+import Jobs
 import SwiftProtobuf
 import TLS
 import Transport
@@ -75,12 +76,17 @@ extension JobRecord {
         wire.endedUnixSeconds = ended?.seconds ?? 0
         wire.deadlineUnixSeconds = deadline?.seconds ?? 0
         if specification.mayRunRemotely { wire.place = callPlace?.rawValue ?? "" }
+        if state == .completed, caller != nil, let ended {
+            wire.resultsExpireUnixSeconds = (ended + KeptOutputs.resultRetention).seconds
+        }
+        let published: String? = state == .failed ? self.call?.failureMessage : nil
+        wire.failureMessage = published ?? ""
         guard call.manages(self) else {
-            wire.message = messageForCaller
+            wire.message = published ?? messageForCaller
             return wire
         }
         wire.warning = outputWarning ?? ""
-        wire.message = message
+        wire.message = published.map { "\($0) (\(message))" } ?? message
         wire.node = node?.rawValue ?? ""
         wire.output = specification.files.output?.destination.appending(decrypted?.resultFolder ?? "").description ?? ""
         return wire
@@ -88,6 +94,11 @@ extension JobRecord {
 
     /// A generic message for the caller, because the job's message may reveal the owner's paths, images and secrets.
     private var messageForCaller: String {
+        if state == .queued {
+            if retriesUsed > 0 { return "An attempt has failed, and it is tried again." }
+            if isWaitingForOtherCalls { return "It waits for other calls of this function to end." }
+            return "It waits for the cluster to start it. The function's owner, \(submitter), can see why."
+        }
         guard state == .failed else {
             return state == .cancelled ? "It was cancelled by its owner or an administrator." : ""
         }

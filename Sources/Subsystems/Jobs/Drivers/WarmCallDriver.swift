@@ -47,7 +47,8 @@ import class Containers.WritePermit
             case .failure(let error):
                 let hasTimedOut = (try? await timer.value) != nil
                 let reason = callTask.isCancelled ? "it was being stopped" : "\(error)"
-                commands = []
+                let text = (error as? ServiceCallFailure)?.messageForCaller ?? ""
+                commands = Command.failureMessage(text, of: key, in: await newestState, at: now())
                 exit = .notStarted(
                     reason: hasTimedOut ? "there was none within \(limit.text); raise `timeLimit`" : reason
                 )

@@ -5,6 +5,8 @@ import ResourceSamples
 import class Containers.WritePermit
 
 /// Stores the result of a successful function call; if storing fails, the attempt fails.
+///
+/// For a failed call, it reports the message that the program has left for its caller.
 struct CallHook: JobHook {
     let host: (any CallHost)?
 
@@ -14,9 +16,12 @@ struct CallHook: JobHook {
         lastSample: CgroupSample?,
         in context: HookContext
     ) async -> [Command] {
-        guard exit.isSuccess, let host,
-            let record = await call(of: key, in: context)
-        else { return [] }
+        guard !exit.isInterruption, let host, let record = await call(of: key, in: context) else { return [] }
+        guard exit.isSuccess else {
+            // The call fails anyway, so a message that cannot be read is left out.
+            let text = (try? await host.failureMessage(of: key, for: record)) ?? ""
+            return Command.failureMessage(text, of: key, in: await context.newestState, at: context.now())
+        }
         let permit = context.writePermit(for: key)
         let storeTask = Task(name: "call.result") {
             try await permit.run {
@@ -55,6 +60,17 @@ struct CallHook: JobHook {
 }
 
 extension Command {
+    /// The command that records a program's message for its caller, if there is one and all agents know the command.
+    static func failureMessage(
+        _ text: String,
+        of key: ContainerKey,
+        in state: ClusterState,
+        at time: Timestamp
+    ) -> [Command] {
+        guard state.mayUse(.failureMessages), let message = FunctionCall.failureMessage(from: text) else { return [] }
+        return [.function(.explainFailure(job: key.job, incarnation: key.incarnation, message: message, time: time))]
+    }
+
     /// The command that records the warnings about a call's result, if there are any.
     static func resultWarnings(_ warnings: [String], of key: ContainerKey, at time: Timestamp) -> [Command] {
         guard !warnings.isEmpty else { return [] }

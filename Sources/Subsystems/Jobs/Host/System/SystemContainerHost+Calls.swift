@@ -1,5 +1,6 @@
 package import ClusterState
 import Containers
+import Glibc
 package import JobModel
 import LinuxSystem
 
@@ -26,6 +27,17 @@ extension SystemContainerHost: CallHost {
         var report = OutputReport()
         report.warnings = plan.warnings
         return try await report.redactingPaths.warnings + supplier.storeResult(result, of: call.id)
+    }
+
+    package func failureMessage(of key: ContainerKey, for call: JobRecord) async throws -> String {
+        let folder = outputFolder(of: key)
+        try FileSystem.createFolder(folder, mode: 0o700)
+        _ = try await extractFiles([FunctionCall.failureMessageFile], of: key, for: call)
+        let file = "\(folder)/\(FunctionCall.failureMessageFile.split(separator: "/").last ?? "")"
+        guard FileSystem.status(file)?.kind == .file else { return "" }
+        let descriptor = try OwnedDescriptor(opening: file, O_RDONLY | O_NOFOLLOW)
+        let bytes = try descriptor.read(upTo: 4096)
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     package func callService(for call: JobRecord) async throws -> [String] {
