@@ -8,6 +8,7 @@ import {read} from "../live.js";
 import {badge, button, empty, input, loaded} from "../parts.js";
 import {address} from "../route.js";
 import {actionColumn, filters, tableCard} from "../table.js";
+import {linkTo} from "./sign-in.js";
 
 const freshness = {topics: ["audit"]};
 
@@ -15,33 +16,54 @@ const freshness = {topics: ["audit"]};
  * @param {string} label
  * @param {string} text
  * @param {number | undefined} expiry
+ * @param {Child} [more]
  */
-const showSecret = (label, text, expiry) =>
+const showSecret = (label, text, expiry, more) =>
   show(`Copy the ${label.toLowerCase()} now`, [
     h("p.muted", null, "It is not shown again. It expires ", moment(expiry), "."),
     input({name: "secret", label, value: text}, {readonly: true}),
     navigator.clipboard && button("Copy", () => navigator.clipboard.writeText(text).then(() => toast("Copied."))),
+    more,
   ]);
+
+/** @type {Record<string, string>} */
+const roleLabels = {
+  call: "call: only uses the tools of the catalogue",
+  read: "read: only looks",
+  submit: "submit: runs jobs and uses tools",
+  admin: "admin: does everything",
+};
+/** @type {(roles: string[]) => [string, string][]} */
+const roleOptions = (roles) => roles.map((role) => [role, roleLabels[role] ?? role]);
 
 /** @param {"user" | "node"} kind */
 export function inviteButton(kind) {
-  const roles = kind === "user" ? ["submit", "read", "admin"] : isAdmin() ? ["worker", "gateway", "owned"] : ["owned"];
+  const roles =
+    kind === "user" ? ["submit", "call", "read", "admin"] : isAdmin() ? ["worker", "gateway", "owned"] : ["owned"];
   /** @type {Field[]} */
   const fields = [
     kind === "user"
       ? {name: "user", label: "Name", required: true}
       : {name: "site", label: "Site", hint: "Empty means the leader's."},
-    {name: "role", label: "Role", options: roles.map((role) => [role, role])},
+    {name: "role", label: "Role", options: roleOptions(roles)},
   ];
+  if (kind === "user") fields.push({name: "existing", label: "This person is a user already", type: "checkbox"});
   const title = `Invite a ${kind}`;
   const text =
     kind === "user"
-      ? "You get a command to run as that person."
+      ? "You get a link to send to that person. It works once, within a day."
       : "You get a command to run on the new machine. An owned node runs only your jobs, and needs no root.";
-  return askButton(title, {title, text, fields, verb: "Invite"}, async (values) => {
+  return askButton(title, {title, text, fields, verb: "Invite"}, async ({existing, ...values}) => {
     /** @type {Wire.InviteReply} */
-    const {token, invitation} = await send("POST", "invitations", values);
-    showSecret("Command", `${kind === "user" ? "godwit" : "godwitd"} join ${token}`, invitation?.expiresUnixSeconds);
+    const {token = "", invitation} = await send("POST", "invitations", {...values, isExistingUser: !!existing});
+    const expiry = invitation?.expiresUnixSeconds;
+    if (kind === "node") return showSecret("Command", `godwitd join ${token}`, expiry);
+    showSecret("Link", linkTo(token), expiry, [
+      location.hostname === "127.0.0.1" &&
+        h("small", null, "This address works only on this computer. The link can be pasted into a shared page."),
+      h("p.muted", null, "For the command line, send this in place of the link."),
+      input({name: "command", label: "Command", value: `godwit join ${token}`}, {readonly: true}),
+    ]);
   });
 }
 
@@ -69,7 +91,7 @@ export function users() {
     {title: "Name", cell: (user) => h("a", {href: address("jobs", "", {user: user.name})}, user.name)},
     {title: "State", cell: (user) => badge(user.state)},
     {title: "Role", cell: (user) => user.role ?? none},
-    {title: "Signs in with", minor: true, cell: (user) => user.provider ?? "Certificate"},
+    {title: "Signs in with", minor: true, cell: (user) => user.provider ?? "Link or certificate"},
     {title: "Email", minor: true, cell: (user) => user.email ?? none},
     {title: "Accounts", kind: "text", minor: true, cell: (user) => user.accounts?.join(", ") ?? none},
     {title: "Last login", minor: true, cell: (user) => moment(user.confirmedUnixSeconds)},
@@ -89,11 +111,11 @@ export function users() {
 }
 
 function newTokenButton() {
-  const roles = ["read", "submit", "admin"];
+  const lesser = {submit: ["read", "call"], admin: ["read", "call", "submit"]}[session.role] ?? [];
   /** @type {Field[]} */
   const fields = [
     {name: "name", label: "What is it for?", required: true},
-    {name: "role", label: "Role", options: roles.slice(0, roles.indexOf(session.role) + 1).map((role) => [role, role])},
+    {name: "role", label: "Role", options: roleOptions([...lesser, session.role])},
     {
       name: "lifetime",
       label: "Lifetime",
@@ -110,10 +132,12 @@ function newTokenButton() {
 /** @type {RoutedView} */
 export function tokens({query}) {
   /** @param {Wire.Token} token */
-  const revoke = ({id, name, kind}) =>
+  const revoke = ({id, name, kind, isRenewable}) =>
     removeButton(`the ${kind} ${name ?? id}`, path`tokens/${id}`, `The ${kind} is revoked.`, {
       verb: "Revoke",
-      text: "It stops working at once.",
+      text: isRenewable
+        ? "This is a personal link. It stops working at once, and its user then needs a new invitation."
+        : "It stops working at once.",
     });
   /** @type {Column<Wire.Token>[]} */
   const columns = [

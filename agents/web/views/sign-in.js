@@ -1,21 +1,123 @@
 // What a visitor without a session sees.
 
-import {asProblem, path, session, signIn} from "../api.js";
+import {asProblem, path, resumeSession, send, session, signIn} from "../api.js";
 import {h, redraw} from "../dom.js";
 import {message, sentence} from "../format.js";
 import {read} from "../live.js";
-import {input, notice} from "../parts.js";
+import {button, input, notice} from "../parts.js";
 
-/** @param {SubmitEvent} event */
-async function onsubmit(event) {
-  event.preventDefault();
-  const text = String(new FormData(/** @type {HTMLFormElement} */ (event.target)).get("token"));
+/**
+ * The invitation that is being accepted, and then the token that it has given.
+ * @type {{invitation: string, isBusy?: boolean, reply?: Wire.TokenReply} | undefined}
+ */
+let joining;
+
+/**
+ * The address that signs in with a token or opens an invitation. Browsers do not send its fragment to the server.
+ * @param {string} token
+ */
+export const linkTo = (token) => `${location.origin}${location.pathname}#token=${token}`;
+
+/**
+ * The checksum at an invitation's end, which identifies it without being a secret.
+ * @param {string} invitation
+ */
+const checksum = (invitation) => invitation.slice(-5);
+
+/**
+ * Signs in with a link or token. An invitation only waits for a click, because mail scanners run scripts too.
+ * @param {string} text
+ */
+export async function enter(text) {
+  const token = text.replace(/^.*#token=/s, "").trim();
+  const invitation = /godwit1-[\w-]+$/.exec(token.replace(/\s/g, ""))?.[0];
+  joining = undefined;
+  if (token.startsWith("godwit_") || !invitation) return signIn(token);
+  // People come back through the mail that invited them.
+  if (localStorage.getItem("godwit.accepted") === checksum(invitation)) {
+    return resumeSession("You have accepted this invitation already. Open your personal link.");
+  }
+  joining = {invitation};
+  Object.assign(session, {state: "out", note: ""});
+  redraw();
+}
+
+/**
+ * Runs a step of signing in, and shows its failure.
+ * @param {() => Promise<void>} step
+ */
+async function attempt(step) {
+  session.note = "";
   try {
-    await signIn(text.trim().replace(/^.*#token=/, ""));
+    await step();
   } catch (error) {
     session.note = asProblem(error).message;
-    redraw();
   }
+  redraw();
+}
+
+/** @param {NonNullable<typeof joining>} current */
+async function accept(current) {
+  if (current.isBusy) return;
+  // With the same secret, this browser gets the same token again if it is closed before the last step.
+  const retrySecret = localStorage.getItem("godwit.retry") ?? crypto.getRandomValues(new BigUint64Array(4)).join("-");
+  localStorage.setItem("godwit.retry", retrySecret);
+  current.isBusy = true;
+  redraw();
+  try {
+    current.reply = await send("POST", "join", {invitation: current.invitation, retrySecret});
+  } finally {
+    current.isBusy = false;
+  }
+}
+
+/**
+ * @param {string} invitation
+ * @param {string} token
+ */
+async function finish(invitation, token) {
+  await signIn(token);
+  joining = undefined;
+  localStorage.removeItem("godwit.retry");
+  localStorage.setItem("godwit.accepted", checksum(invitation));
+}
+
+/**
+ * The title and the content of the invitation's current step.
+ * @param {NonNullable<typeof joining>} current
+ * @returns {[string, Child]}
+ */
+function joiningStep(current) {
+  const {secret, token} = current.reply ?? {};
+  if (!secret) {
+    const text = "The invitation works once. Accept it on a computer of your own, to sign in without a password.";
+    const label = current.isBusy ? "Working…" : "Accept the invitation";
+    return [
+      "Welcome to Godwit",
+      [h("p.muted", null, text), button(label, () => attempt(() => accept(current)), "primary")],
+    ];
+  }
+  const link = linkTo(secret);
+  const advice =
+    "This browser keeps you signed in. The link below signs you in on another computer, or after you have signed " +
+    "out. It is shown only now. Keep it like a password, because anybody who has it can act as you.";
+  return [
+    "Save your personal link",
+    [
+      h("p", null, "You are ", h("strong", null, token?.user), "."),
+      h("p.muted", null, advice),
+      input({name: "link", label: "Personal link", value: link}, {readonly: true}),
+      navigator.clipboard && button("Copy", () => attempt(() => navigator.clipboard.writeText(link))),
+      button("Continue", () => attempt(() => finish(current.invitation, secret)), "primary"),
+    ],
+  ];
+}
+
+/** @param {SubmitEvent} event */
+function onsubmit(event) {
+  event.preventDefault();
+  const text = String(new FormData(/** @type {HTMLFormElement} */ (event.target)).get("token"));
+  attempt(() => enter(text));
 }
 
 export function signInView() {
@@ -24,6 +126,11 @@ export function signInView() {
   if (session.state === "loading")
     return h("main.entrance", null, session.note && [logo, h("h1", null, "Connecting…"), problem]);
   document.title = "Sign in · Godwit";
+  if (joining) {
+    const [title, content] = joiningStep(joining);
+    const step = h("form.card", {onsubmit: (/** @type {SubmitEvent} */ event) => event.preventDefault()}, content);
+    return h("main.entrance", {key: title}, logo, h("h1", null, title), problem, step);
+  }
   /** @type {{name: string}[]} */
   const providers = read("login").data?.providers ?? [];
   // The view that was asked for is shown after the provider has sent the browser back.
@@ -39,7 +146,7 @@ export function signInView() {
       "p.muted",
       null,
       message(
-        `${buttons.length ? "Or get" : "Get"} a one-time link with 'godwit web --link ${location.href.split("#")[0]}', or paste a token.`,
+        `${buttons.length ? "Or paste" : "Paste"} your invitation, your personal link or a token. If you have lost your link, ask your administrator for a new invitation. With the command line, run 'godwit web --link ${location.href.split("#")[0]}'.`,
       ),
     ),
     input({name: "token", label: "Link or token", type: "password", required: true}),

@@ -44,6 +44,15 @@ struct WebButtons: BrowserScenario {
     static let isLong = true
 }
 
+/// A person who has only a browser is invited to use a tool.
+struct WebInvitation: BrowserScenario {
+    static let name = "WebInvitation"
+    static let promise =
+        "an invitation signs a caller in for good, who sees only tools and their own runs, and why a run has failed"
+    static let module = "page_invited"
+    static let nodes = ["north3"]
+}
+
 /// Programs use the HTTP API.
 struct WebRequests: PythonScenario {
     static let name = "WebRequests"

@@ -19,10 +19,11 @@ struct InviteOptions: ParsableArguments {
     )
     var address: [String] = []
 
-    /// Creates the invitation, and prints the command that redeems it with `program`.
+    /// Creates the invitation, and prints the command that redeems it with `program`, or a link to the page at `link`.
     func invite(
         _ request: WireInviteRequest,
         program: String,
+        link: String? = nil,
         options: ClusterOptions,
         in context: CommandContext
     ) async throws -> ExitStatus {
@@ -41,13 +42,16 @@ struct InviteOptions: ParsableArguments {
         reply.warnings.forEach(context.warn)
         reply.token = try InvitationToken.text(of: reply, key: key)
         try options.print(reply, in: context) { style in
-            for note in Self.notes(reply, style) { context.diagnostics.write(printable(note) + "\n") }
-            return ["\(program) join \(reply.token)"]
+            for note in Self.notes(reply, isLink: link != nil, style) {
+                context.diagnostics.write(printable(note) + "\n")
+            }
+            guard let link else { return ["\(program) join \(reply.token)"] }
+            return [printable(link) + (link.hasSuffix("/") ? "" : "/") + "#token=\(reply.token)"]
         }
         return .success
     }
 
-    private static func notes(_ reply: WireInviteReply, _ style: Presentation) -> [String] {
+    private static func notes(_ reply: WireInviteReply, isLink: Bool, _ style: Presentation) -> [String] {
         let invitation = reply.invitation
         let isOwned = invitation.role == PeerIdentity.ownedUnit
         let (kind, rootHint) = isOwned ? ("owned node", "") : (invitation.role, " as root")
@@ -55,14 +59,17 @@ struct InviteOptions: ParsableArguments {
             invitation.user.isEmpty
             ? "\(invitation.useLimit) \(kind)\(invitation.useLimit == 1 ? "" : "s") at site \(invitation.site)"
             : "user \(invitation.user) with the role \(invitation.role)"
+        let summary =
+            "Invitation \(invitation.id) admits \(invitee) until \(style.timeText(invitation.expiresUnixSeconds))."
+        if isLink { return [summary, "The link is a secret and is shown only now. The user opens it in a browser:"] }
         return [
-            "Invitation \(invitation.id) admits \(invitee) until \(style.timeText(invitation.expiresUnixSeconds)).",
+            summary,
             reply.isNewSite ? "Site \(invitation.site) is new: it has no node yet." : nil,
             "Its holder must reach one of \(reply.addresses.joined(separator: ", ")); --address names others.",
             invitation.user.isEmpty
                 ? nil
-                : "On macOS or Windows, the user first installs Godwit's Python package with pip (using/python.md in "
-                    + "the manual), and adds --url with the address of the cluster's web page.",
+                : "Without Linux, the user pastes the line into the cluster's web page (--link prints a link instead), "
+                    + "or runs it with Godwit's Python package (using/python.md in the manual).",
             "The token is a secret and is shown only now. "
                 + (invitation.user.isEmpty ? "Run this\(rootHint) on the new machine:" : "The user runs this:"),
         ].compactMap(\.self)
@@ -128,12 +135,13 @@ struct NodeInvite: GodwitCommand {
 struct UserInvite: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "invite",
-        abstract: "Print the command with which a person gets a certificate.",
+        abstract: "Print the command or link with which a person joins.",
         discussion: """
             The token works once, for this name and role. Some agent must have the root CA as its identity.issuer, as the \
             first node has after 'godwitd init'. JSON: InviteReply.
 
               godwit user invite ada
+              godwit user invite bo --role call --link https://godwit.example.org
               godwit user invite grace --role admin --for 2h
             """
     )
@@ -153,14 +161,20 @@ struct UserInvite: GodwitCommand {
     )
     var lifetime: Duration?
 
-    @Flag(help: "Allow a user who exists already, for a second computer or a certificate that expires.")
+    @Flag(help: "Allow a user who exists already, for a second computer, a lost link or an expiring certificate.")
     var existing = false
+
+    @Option(help: ArgumentHelp("Print a link that opens the invitation at this web server.", valueName: "url"))
+    var link: String?
 
     @OptionGroup var common: InviteOptions
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
         if AccessRole(role: role) == nil { throw ValidationError("The role of a user is read, call, submit or admin") }
+        if let link, URLParts(link)?.isHTTP != true || link.contains("#") {
+            throw ValidationError("Write --link as https://HOST[:PORT][/PATH]")
+        }
         if !isDNSLabel(name) {
             throw ValidationError("\(quoted(name)) cannot name a user: use 1 to 63 of a-z, 0-9 and -")
         }
@@ -174,7 +188,7 @@ struct UserInvite: GodwitCommand {
             $0.isExistingUser = existing
             $0.lifetimeSeconds = lifetime?.inSeconds ?? 86_400
         }
-        return try await common.invite(request, program: "godwit", options: options, in: context)
+        return try await common.invite(request, program: "godwit", link: link, options: options, in: context)
     }
 }
 

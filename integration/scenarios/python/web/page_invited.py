@@ -1,0 +1,126 @@
+"""A clinician who has only a browser: the invitation, the way back, the role `call`, and a tool that fails."""
+
+import json
+import time
+import urllib.request
+
+from cluster import Cluster
+from expectations import eventually, expect
+from playwright.sync_api import Page
+from web.server import Client, create_token, free_port, shared_server
+from web.tabs import expect_accessible, photograph, script, visit, web
+
+ADVICE = "Please upload a <b>PNG</b> image"
+DAY = 86400
+
+
+def add_tool(cluster: Cluster) -> None:
+    text = f"""
+        echo "only for the owner" >&2
+        case $INPUT_FILE_PATH in
+            *.png) echo fine >"$TMP_OUTPUT_DIR/report.txt" ;;
+            *) echo "{ADVICE}" >"$TMP_OUTPUT_DIR/failure-message"; exit 2 ;;
+        esac
+    """
+    for name, callers in ("segment", ["cleo"]), ("private", ["nobody"]):
+        document = script(cluster, text, function=name, callers=callers, retries={"finalExitCodes": [2]})
+        cluster.godwit("function", "apply", "-", text=json.dumps(document))
+
+
+def run(page: Page, name: str) -> None:
+    page.get_by_label("Choose files").set_input_files([{"name": name, "mimeType": "", "buffer": b"x"}])
+    page.get_by_role("button", name="Run", exact=True).click()
+
+
+def await_sign_in(page: Page) -> None:
+    page.get_by_role("button", name="Sign out").wait_for()
+
+
+def use_tool(page: Page) -> None:
+    visit(page, "catalogue/segment")
+    run(page, "scan.pdf")
+    page.locator(".callout").get_by_text(ADVICE).wait_for()
+    photograph(page, "light-failed-run")
+    run(page, "scan.png")
+    page.get_by_text("The results expire").wait_for()
+    shown = page.locator("main").inner_text()
+    expect("only for the owner" not in shown, "the caller sees the log")
+    expect("out of date" not in shown, "the page waits for a stream that the role does not get")
+
+
+def only_calls(cluster: Cluster, api: Client) -> None:
+    expect(api.ask("GET", "session")["permissions"] == ["call"], "the session has other permissions")
+    expect([one["name"] for one in api.ask("GET", "functions")["functions"]] == ["segment"], "a wrong catalogue")
+    failed = api.ask("GET", "functions/segment/calls/1")["call"]
+    expect(failed["failureMessage"] == ADVICE, f"the API lacks the tool's message: {failed}")
+    for path in "status", "jobs", "nodes", "audit", f"jobs/{failed['id']}/logs":
+        api.ask("GET", path, status=403)
+    for role in "read", "submit":
+        api.ask("POST", "tokens", {"role": role}, status=403)
+    expect(ADVICE in cluster.godwit("function", "result", "segment[1]", status=1), "the CLI lacks the tool's message")
+
+
+def invited(cluster: Cluster) -> None:
+    """An invitation signs a caller in, who comes back with the browser or the personal link until she is disabled."""
+    port = free_port()
+    with web(cluster) as browser:
+        add_tool(cluster)
+        with shared_server(cluster, port=port) as stranger:
+            url = stranger.url
+            invitation = cluster.admin("user", "invite", "cleo", "--role", "call", "--link", url).strip()
+            # A preview fetches the address, and a mail scanner also runs its scripts.
+            urllib.request.build_opener(urllib.request.ProxyHandler({})).open(invitation, timeout=30).close()
+            browser.window(url).open(invitation).get_by_role("button", name="Accept the invitation").wait_for()
+            states = [one["state"] for one in json.loads(cluster.admin("invite", "list", "-o", "json"))["invitations"]]
+            expect(states[-1] == "open", "looking at the invitation has used it")
+
+            window = browser.window(url)
+            page = window.open(invitation)
+            page.get_by_role("button", name="Accept the invitation").click()
+            link = page.get_by_label("Personal link").input_value()
+            expect_accessible(page)
+            photograph(page, "light-personal-link")
+            page.get_by_role("button", name="Continue").click()
+            await_sign_in(page)
+            use_tool(page)
+            api = stranger.with_token(link.partition("#token=")[2])
+            only_calls(cluster, api)
+            (token,) = api.ask("GET", "tokens")["tokens"]
+            expect(token["expiresUnixSeconds"] > time.time() + 365.5 * DAY, "the token ends with its certificate")
+            # A browser that is closed keeps only the cookies that have a lifetime.
+            saved = window.context.storage_state()
+            saved["cookies"] = [cookie for cookie in saved["cookies"] if cookie["expires"] > time.time() + 300 * DAY]
+            page.close()
+
+        with shared_server(cluster, port=port):
+            page = browser.window(url, storage_state=saved).open(invitation)
+            await_sign_in(page)
+            page.get_by_role("button", name="Sign out").click()
+            page.get_by_label("Link or token").fill(link)
+            page.keyboard.press("Enter")
+            await_sign_in(page)
+
+            other = browser.window(url).open(invitation)
+            other.get_by_role("button", name="Accept the invitation").click()
+            other.get_by_text("used up").wait_for()
+            other.goto(link)
+            await_sign_in(other)
+
+            cluster.admin("user", "disable", "cleo")
+            eventually("the end of the link", lambda: api.request("GET", "session").status == 401)
+            browser.window(url).open(link).get_by_role("heading", name="Sign in").wait_for()
+
+
+def other_tokens_end(cluster: Cluster) -> None:
+    """An ordinary token is not renewed, and cannot create a token that is."""
+    with shared_server(cluster) as stranger:
+        api = stranger.with_token(create_token(cluster)["secret"])
+        eventually("the token's arrival", lambda: api.ask("GET", "session"))
+        made = api.ask("POST", "tokens", {"isRenewable": True}, status=201)
+        expect(not made["token"].get("isRenewable"), "a token has created a renewable token")
+        stranger.with_token(made["secret"]).ask("GET", "session")
+        latest = max(token["expiresUnixSeconds"] for token in api.ask("GET", "tokens")["tokens"])
+        expect(latest < time.time() + 31 * DAY, "an ordinary token was renewed")
+
+
+CHECKS = [invited, other_tokens_end]
