@@ -24,15 +24,18 @@ export class Problem extends Error {
 export const asProblem = (error) =>
   error instanceof Problem ? error : new Problem(400, {detail: error instanceof Error ? error.message : `${error}`});
 
-/** @type {{user: string, role: string, cluster: string, state: "loading" | "in" | "out", note: string}} */
-export const session = {user: "", role: "", cluster: "", state: "loading", note: ""};
+/** @type {{user: string, role: string, permissions: string[], cluster: string, state: "loading" | "in" | "out", note: string}} */
+export const session = {user: "", role: "", permissions: [], cluster: "", state: "loading", note: ""};
 
 // Browsers send a cookie to every port of a host, but keep this second half of the credential for one origin.
 const keyName = `godwit.sessionKey ${location.pathname}`;
 const sessionKey = () => localStorage.getItem(keyName) ?? "";
 
-export const isAdmin = () => session.role === "admin";
-export const maySubmit = () => isAdmin() || session.role === "submit";
+export const isAdmin = () => session.permissions.includes("administer");
+export const maySubmit = () => session.permissions.includes("run");
+export const mayCall = () => session.permissions.includes("call");
+/** Whether the user may see the cluster and jobs. */
+export const mayView = () => session.permissions.includes("view");
 /** @param {{user?: string}} work */
 export const mayChange = (work) => isAdmin() || (maySubmit() && work.user === session.user);
 
@@ -111,6 +114,18 @@ async function reply(response) {
 export const get = (resource, query = {}) => request(resource + queryText(query), {signal: timeout(30)}).then(reply);
 
 /**
+ * The text of a file that is installed on the web server, such as a page of the manual.
+ * @param {string} file
+ */
+export async function installedFile(file) {
+  const response = await fetch(file, {signal: timeout(30)}).catch(() => {
+    throw noAnswer();
+  });
+  if (!response.ok) throw new Problem(response.status, await reply(response).catch(() => ({})));
+  return response.text();
+}
+
+/**
  * Sends JSON, or a form or file as it is.
  * @param {string} method
  * @param {string} resource
@@ -155,7 +170,7 @@ export const idempotencyKey = () => crypto.getRandomValues(new BigUint64Array(2)
 
 /** @param {string} note */
 function leave(note) {
-  Object.assign(session, {user: "", role: "", state: "out", note});
+  Object.assign(session, {user: "", role: "", permissions: [], state: "out", note});
   redraw();
 }
 

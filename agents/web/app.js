@@ -1,14 +1,14 @@
 // The frame around all views: navigation, the session, and drawing.
 
-import {asProblem, isAdmin, maySubmit, resumeSession, session, signIn, signOut} from "./api.js";
+import {asProblem, isAdmin, mayCall, maySubmit, mayView, resumeSession, session, signOut} from "./api.js";
 import {attempt, closeDialog} from "./dialog.js";
 import {byId, h, redraw, render} from "./dom.js";
 import {capitalized} from "./format.js";
 import {icon} from "./icons.js";
-import {outage, settle} from "./live.js";
+import {outage, read, settle} from "./live.js";
 import {empty, loaded, notice} from "./parts.js";
 import {address, route} from "./route.js";
-import {signInView} from "./views/sign-in.js";
+import {enter, signInView} from "./views/sign-in.js";
 
 /** @typedef {(route: Route) => View} Draw */
 /** @typedef {() => Promise<Draw>} Load */
@@ -23,34 +23,99 @@ const from =
   () =>
     import(`./views/${file}.js`).then((module) => module[name]);
 
-/** @type {Record<string, {label: string, group?: string, all: Load, one?: Load, isOffered?: () => boolean}>} */
+/**
+ * Whether a list has anything for this user.
+ * @param {string} resource
+ * @param {string[]} fields
+ */
+const offers = (resource, ...fields) => {
+  const {data} = read(resource);
+  return fields.some((field) => data?.[field]);
+};
+
+/**
+ * @typedef {object} Section
+ * @property {string} label
+ * @property {string} [group] Its place in the menu.
+ * @property {() => boolean} [isOffered] Whether the menu has it; by default, if the user may see the cluster.
+ * @property {string} [help] Its page of the manual.
+ * @property {Load} all
+ * @property {Load} [one]
+ */
+
+/** @type {Record<string, Section>} */
 const sections = {
-  overview: {label: "Overview", group: "Work", all: from("overview")},
-  jobs: {label: "Jobs", group: "Work", all: from("jobs"), one: from("job")},
-  queue: {label: "Queue", group: "Work", all: from("queue")},
-  services: {label: "Services", group: "Work", all: from("services"), one: from("services", "service")},
-  catalogue: {label: "Catalogue", group: "Work", all: from("catalogue"), one: from("catalogue", "functionView")},
-  workspaces: {
-    label: "Work spaces",
+  home: {label: "Home", group: "Work", isOffered: mayCall, help: "using/web", all: from("home")},
+  catalogue: {
+    label: "Catalogue",
     group: "Work",
+    isOffered: () => true,
+    help: "using/functions",
+    all: from("catalogue"),
+    one: from("catalogue", "functionView"),
+  },
+  jobs: {label: "Jobs", group: "Work", help: "using/jobs", all: from("jobs"), one: from("job")},
+  services: {
+    label: "Services",
+    group: "Work",
+    help: "using/services",
+    all: from("services"),
+    one: from("services", "service"),
+  },
+  workspaces: {
+    label: "Workspaces",
+    group: "Work",
+    isOffered: () => isAdmin() || (maySubmit() && offers("workspaces", "templates", "workspaces")),
+    help: "using/workspaces",
     all: from("workspaces"),
     one: from("workspaces", "enter"),
-    isOffered: maySubmit,
   },
-  datasets: {label: "Data sets", group: "Work", all: from("datasets"), one: from("datasets", "dataset")},
-  volumes: {label: "Volumes", group: "Work", all: from("volumes"), isOffered: maySubmit},
-  courses: {label: "Courses", group: "Work", all: from("courses"), one: from("courses", "course")},
-  nodes: {label: "Nodes", group: "Cluster", all: from("nodes"), one: from("nodes", "node")},
-  sites: {label: "Sites", group: "Cluster", all: from("sites"), one: from("sites", "site")},
-  machines: {label: "Machines", group: "Cluster", all: from("machines")},
-  accounts: {label: "Accounts", group: "Cluster", all: from("queue", "accounts")},
-  usage: {label: "Usage", group: "Cluster", all: from("usage")},
-  audit: {label: "Audit log", group: "Access", all: from("audit")},
-  users: {label: "Users", group: "Access", all: from("access", "users"), isOffered: isAdmin},
-  tokens: {label: "Tokens", group: "Access", all: from("access", "tokens")},
-  secrets: {label: "Secrets", group: "Access", all: from("access", "secrets"), isOffered: maySubmit},
-  submit: {label: "Submit", all: from("submit")},
+  datasets: {
+    label: "Datasets",
+    group: "Work",
+    help: "using/datasets",
+    all: from("datasets"),
+    one: from("datasets", "dataset"),
+  },
+  volumes: {
+    label: "Volumes",
+    group: "Work",
+    isOffered: () => isAdmin() || (maySubmit() && offers("volumes", "storages")),
+    help: "using/volumes",
+    all: from("volumes"),
+    one: from("volumes", "volume"),
+  },
+  courses: {
+    label: "Courses",
+    group: "Work",
+    isOffered: () => mayView() && offers("courses", "courses"),
+    help: "using/courses",
+    all: from("courses"),
+    one: from("courses", "course"),
+  },
+  overview: {label: "Overview", group: "Cluster", help: "using/web", all: from("overview")},
+  queue: {label: "Queue", group: "Cluster", help: "using/queue", all: from("queue")},
+  nodes: {label: "Nodes", group: "Cluster", help: "operating/cluster", all: from("nodes"), one: from("nodes", "node")},
+  sites: {label: "Sites", group: "Cluster", help: "operating/sites", all: from("sites"), one: from("sites", "site")},
+  machines: {label: "Machines", group: "Cluster", help: "operating/autoscaling", all: from("machines")},
+  accounts: {label: "Accounts", group: "Cluster", help: "operating/accounts", all: from("queue", "accounts")},
+  usage: {label: "Usage", group: "Cluster", help: "operating/usage", all: from("usage")},
+  audit: {label: "Audit log", group: "Cluster", help: "operating/audit", all: from("audit")},
+  users: {label: "Users", group: "Access", isOffered: isAdmin, help: "operating/users", all: from("access", "users")},
+  tokens: {label: "Tokens", group: "Access", isOffered: () => true, help: "using/api", all: from("access", "tokens")},
+  secrets: {
+    label: "Secrets",
+    group: "Access",
+    isOffered: maySubmit,
+    help: "using/files",
+    all: from("access", "secrets"),
+  },
+  submit: {label: "Submit", help: "reference/job-file", all: from("submit")},
+  manual: {label: "Manual", all: from("manual"), one: from("manual")},
 };
+
+/** Administrators and screens on the wall start at the cluster, and everybody else at their own work. */
+const startSection = () => (mayCall() && !isAdmin() ? "home" : "overview");
 
 /** @type {Map<Load, Draw | undefined>} */
 const views = new Map();
@@ -82,11 +147,6 @@ let shownUser = "";
 let isResuming = false;
 let isFirstViewShown = false;
 
-/** The other views follow the first, so that they work during an outage and are of the same version. */
-function importAll() {
-  for (const {all, one = all} of Object.values(sections)) for (const load of [all, one]) imported(load);
-}
-
 /** @param {string} theme `light`, `dark`, or `system`. */
 function setTheme(theme) {
   root.dataset.theme = theme;
@@ -96,12 +156,19 @@ function setTheme(theme) {
 
 /** @param {string} current */
 function sidebar(current) {
+  /** @param {string} id */
+  const item = (id) => {
+    const props = {key: id, href: address(id), "aria-current": id === current && "page", onclick: () => setMenu(false)};
+    return h("a", props, icon(/** @type {import("./icons.js").IconName} */ (id)), sections[id].label);
+  };
   const groups = ["Work", "Cluster", "Access"].map((group) => {
-    const offered = Object.entries(sections).filter(([, one]) => one.group === group && (one.isOffered?.() ?? true));
-    const items = offered.map(([id, {label}]) => {
-      const props = {href: address(id), "aria-current": id === current && "page", onclick: () => setMenu(false)};
-      return h("a", props, icon(/** @type {import("./icons.js").IconName} */ (id)), label);
-    });
+    const offered = Object.entries(sections).filter(([, one]) => one.group === group && (one.isOffered ?? mayView)());
+    const items = offered.map(([id]) => item(id));
+    if (!items.length) return false;
+    if (group === "Cluster" && startSection() === "home") {
+      const open = offered.some(([id]) => id === current);
+      return h("details", {open}, h("summary", null, h("small", null, group), icon("chevron")), items);
+    }
     return h("div", {role: "group", "aria-label": group}, h("small", {"aria-hidden": "true"}, group), items);
   });
   const theme = root.dataset.theme ?? "system";
@@ -121,11 +188,11 @@ function sidebar(current) {
     h(
       "div.brand",
       null,
-      h("a", {href: address("overview")}, h("img", {src: "icon.svg", alt: ""}), cluster),
+      h("a", {href: address("")}, h("img", {src: "icon.svg", alt: ""}), cluster),
       tool("menu", "Menu", () => setMenu(!isMenuOpen), {"aria-expanded": `${isMenuOpen}`}),
     ),
     maySubmit() && h("a.button.primary", {href: address("submit")}, icon("plus"), "Submit"),
-    h("nav", {"aria-label": "Views"}, groups),
+    h("nav", {"aria-label": "Views"}, groups, item("manual")),
     h(
       "div.who",
       null,
@@ -149,7 +216,7 @@ function setMenu(isOpen) {
 function viewAt(place) {
   const section = Object.hasOwn(sections, place.section) ? sections[place.section] : undefined;
   const load = place.name ? section?.one : section?.all;
-  const home = h("a.button", {href: address("overview")}, "Go to the overview");
+  const home = h("a.button", {href: address("")}, "Go to the start");
   if (!load) return {title: "No such view", body: h("div.card", null, empty("This address leads nowhere", "", home))};
   try {
     return imported(load)?.(place) ?? {title: place.name || (section?.label ?? ""), body: loaded({}, () => "")};
@@ -159,11 +226,15 @@ function viewAt(place) {
   }
 }
 
-const currentPlace = () => ({...route(), section: route().section || "overview"});
+const currentPlace = () => ({...route(), section: route().section || startSection()});
 
 function frame() {
   const place = currentPlace();
+  // First, so that the view decides how often a list is read that both use.
+  const menu = sidebar(place.section);
   const {title, status, note, actions, body} = viewAt(place);
+  const page = sections[place.section]?.help;
+  const help = page && h("a.button.quiet", {href: address("manual", `${page}.md`)}, icon("manual"), "Help");
   document.title = `${title} · Godwit`;
   const parent = place.name && sections[place.section]?.label;
   const heading = h(
@@ -176,7 +247,7 @@ function frame() {
       h("div.title", null, h("h1", {id: "title", tabindex: -1}, title), status),
       note && h("p.muted", null, note),
     ),
-    h("div.actions", null, actions),
+    h("div.actions", null, actions, help),
   );
   const reason = outage();
   const warning = reason && notice("warning", "What you see may be out of date. Reconnecting…", capitalized(reason));
@@ -187,7 +258,7 @@ function frame() {
     heading,
     body,
   );
-  return h("div.frame", null, sidebar(place.section), main);
+  return h("div.frame", null, menu, main);
 }
 
 function draw() {
@@ -196,13 +267,10 @@ function draw() {
   if (session.user && shownUser && session.user !== shownUser) return location.reload();
   shownUser ||= session.user;
   // The view names its data, which is then read while the session is being checked.
-  if (session.state === "loading" && isResuming) viewAt(currentPlace());
+  if (session.state === "loading" && isResuming && route().section) viewAt(currentPlace());
   render(byId("app"), session.state === "in" ? frame() : signInView());
   settle();
-  if (!isFirstViewShown && session.state === "in" && !document.querySelector("[aria-busy=true]")) {
-    isFirstViewShown = true;
-    setTimeout(importAll, 500);
-  }
+  isFirstViewShown ||= session.state === "in" && !document.querySelector("[aria-busy=true]");
   const view = `${route().section}/${route().name}`;
   if (shownView && shownView !== view) {
     // A screen reader then announces the new view.
@@ -235,10 +303,10 @@ async function followLink() {
   if (!kind) return false;
   const {text = "", workspace} = Object.fromEntries(new URLSearchParams(`text=${value}`));
   const wanted = workspace ? address("workspaces", workspace) : sessionStorage.getItem("godwit.wanted");
-  history.replaceState(null, "", wanted || address("overview"));
+  history.replaceState(null, "", wanted || address(""));
   sessionStorage.removeItem("godwit.wanted");
   if (kind === "error") await resumeSession(text);
-  else await signIn(text).catch((error) => resumeSession(asProblem(error).message));
+  else await enter(text).catch((error) => resumeSession(asProblem(error).message));
   return true;
 }
 

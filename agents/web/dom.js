@@ -5,7 +5,8 @@ const drawn = new WeakMap();
 
 /**
  * Describes an element. `selector` is a tag with classes, such as `p.muted`. The property `key` identifies an element
- * among its siblings, `css` sets styles, and `after` is called with the element whenever it has been drawn.
+ * among its siblings, `css` sets styles, `after` is called with the element whenever it has been drawn, and
+ * `mount` is an element of other code, which becomes its only child.
  * @param {string} selector
  * @param {Record<string, any> | null} [props]
  * @param {Child[]} children
@@ -47,7 +48,7 @@ function update(element, next) {
   drawn.set(element, next);
   for (const name of Object.keys({...before, ...next.props})) {
     const value = next.props[name];
-    if (value === before[name] || name === "key" || name === "after") continue;
+    if (value === before[name] || ["key", "after", "mount"].includes(name)) continue;
     if (name.startsWith("on")) Object.assign(element, {[name]: value});
     else if (name === "css") Object.assign(/** @type {HTMLElement} */ (element).style, value);
     else if (value === false || value === null || value === undefined) element.removeAttribute(name);
@@ -57,7 +58,8 @@ function update(element, next) {
       Object.assign(element, {value: value ?? ""});
     }
   }
-  render(element, next.children);
+  if (!next.props.mount) render(element, next.children);
+  else if (element.firstChild !== next.props.mount) element.replaceChildren(next.props.mount);
   next.props.after?.(element);
 }
 

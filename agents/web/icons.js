@@ -2,6 +2,8 @@ import {h} from "./dom.js";
 
 // Strokes on a grid of 16 by 16.
 const paths = {
+  home: "M2 7.5L8 2l6 5.5M3.5 6.5V14h9V6.5M6.5 14v-4h3v4",
+  manual: "M8 4C6.5 2.5 4 2.5 1.5 3v9.5c2.5-.5 5-.5 6.5 1 1.5-1.5 4-1.5 6.5-1V3C12 2.5 9.5 2.5 8 4v9.5",
   overview: "M2 2h5v6H2zM2 11h5v3H2zM10 2h4v3h-4zM10 8h4v6h-4z",
   jobs: "M8 1.5l6 3v7l-6 3-6-3v-7zM2 4.5l6 3 6-3M8 7.5v7",
   queue: "M2 3.5h12M2 8h9M2 12.5h6",

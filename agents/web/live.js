@@ -1,6 +1,6 @@
 // Keeps what the current view reads up to date. A view names its data while it is drawn; the rest is forgotten.
 
-import {asProblem, get, queryText, session, stream} from "./api.js";
+import {asProblem, get, mayView, queryText, session, stream} from "./api.js";
 import {redraw} from "./dom.js";
 
 /**
@@ -58,7 +58,7 @@ export function keep(name, start) {
 
 /** Ends what the last drawing did not ask for, and loads what is new. */
 export function settle() {
-  if (session.state === "in" && !document.hidden) keep("changes", shareChanges);
+  if (mayView() && !document.hidden) keep("changes", shareChanges);
   for (const address of resources.keys()) if (!used.has(address)) resources.delete(address);
   for (const [name, task] of tasks) if (!used.has(name) && tasks.delete(name)) task.end.abort();
   used.clear();
@@ -76,6 +76,8 @@ function loadDue() {
 async function load(entry) {
   Object.assign(entry, {isLoading: true, due: Infinity});
   let seconds = entry.freshness.seconds ?? 60;
+  // Such a user is not told of changes.
+  if (session.state === "in" && !mayView() && entry.freshness.topics) seconds = Math.min(seconds, 3);
   try {
     Object.assign(entry, {data: await get(entry.address), problem: undefined});
   } catch (error) {

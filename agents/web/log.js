@@ -1,6 +1,6 @@
 // A log that is followed, filtered and downloaded.
 
-import {asProblem, queryText, stream} from "./api.js";
+import {asProblem, downloadAddress, path, queryText, stream} from "./api.js";
 import {h, redraw} from "./dom.js";
 import {capitalized, count, dateTime, decoded, number} from "./format.js";
 import {icon} from "./icons.js";
@@ -63,17 +63,19 @@ function withStream(work, slot = 0) {
 /**
  * Reads the end of the log anew after each interruption.
  * @param {Log} log
- * @param {string} resource
+ * @param {string} resource It may have a query.
  * @param {boolean} isGrowing
  * @param {AbortSignal} signal
  */
 async function follow(log, resource, isGrowing, signal) {
+  /** @param {Query} query */
+  const withQuery = (query) => resource + queryText(query).replace("?", resource.includes("?") ? "&" : "?");
   for (let mayChange = true; mayChange && !signal.aborted; ) {
     mayChange = isGrowing;
     let isFirst = true;
     try {
       await withStream((hasStream) =>
-        stream(resource + queryText({tailLines: keptLines, follow: hasStream && isGrowing}), signal, ({lines = []}) => {
+        stream(withQuery({tailLines: keptLines, follow: hasStream && isGrowing}), signal, ({lines = []}) => {
           if (isFirst) Object.assign(log, {lines: [], total: 0, isLoaded: true, failure: ""});
           isFirst = false;
           for (const line of lines) append(log, line);
@@ -180,4 +182,28 @@ export function logCard(resource, isGrowing, download, choices = []) {
     ],
     [toggle, saver],
   );
+}
+
+/**
+ * The chosen container of a job, and a filter for it if the job has init containers or sidecars.
+ * @param {Wire.JobShowReply} reply
+ * @returns {[string | undefined, Field[]]}
+ */
+export function containerChoice({specificationJson}) {
+  const {init = [], sidecars = []} = JSON.parse(specificationJson || "{}");
+  /** @type {[string, string][]} */
+  const others = [...init, ...sidecars].map(({name}) => [name, name]);
+  const chosen = others.find(([name]) => name === route().query.container)?.[0];
+  return [chosen, others.length ? [{name: "container", label: "Container", options: [["", "Main"], ...others]}] : []];
+}
+
+/**
+ * @param {Wire.JobShowReply} reply
+ * @param {boolean} isGrowing
+ * @param {Field[]} choices Further filters.
+ */
+export function jobLogCard(reply, isGrowing, choices = []) {
+  const [[container, fields], job] = [containerChoice(reply), path`jobs/${reply.job?.id}`];
+  const download = downloadAddress(`${job}/log`, {container});
+  return logCard(`${job}/logs${queryText({container})}`, isGrowing, download, [...choices, ...fields]);
 }

@@ -170,17 +170,23 @@ export function input({name, label, type = "text", value, hint, options, ...limi
 }
 
 /**
- * A place to drop or choose files.
+ * A button that chooses files, or all files of a folder.
  * @param {string} label
  * @param {(files: File[]) => void} receive
  */
-export function filePicker(label, receive, multiple = true) {
+export function filePicker(label, receive, multiple = true, webkitdirectory = false) {
   /** @param {{target: HTMLInputElement}} event */
   const onchange = ({target}) => {
     receive([...(target.files ?? [])]);
     target.value = "";
   };
-  return h("label.button.picker", null, icon("upload"), label, h("input.unseen", {type: "file", multiple, onchange}));
+  return h(
+    "label.button.picker",
+    null,
+    icon("upload"),
+    label,
+    h("input.unseen", {type: "file", multiple, webkitdirectory, onchange}),
+  );
 }
 
 /**

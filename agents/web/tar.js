@@ -1,28 +1,41 @@
-// Packs a file as a tar archive, which is how the API copies files into a container.
+// Packs files as a tar archive, which is how the API takes them for a container or a dataset.
 
-const blockBytes = 512;
+const [blockBytes, nameBytes] = [512, 100];
 
-/** @param {File} file */
-function header({name, size, lastModified}) {
+/**
+ * A header, and the content in whole blocks.
+ * @param {Uint8Array} name
+ * @param {Blob} content
+ * @param {string} type
+ */
+function member(name, content, type, time = 0) {
   const [block, encoder] = [new Uint8Array(blockBytes), new TextEncoder()];
-  if (encoder.encode(name).length > 100) throw new Error(`The name ${name} is longer than 100 bytes. Rename the file.`);
-  if (size >= 8 ** 11) throw new Error(`${name} has 8 GiB or more. Copy it with 'godwit job cp'.`);
   /**
    * @param {number} value
    * @param {number} width
    */
   const octal = (value, width) => `${value.toString(8).padStart(width - 1, "0")}\0`;
-  const time = Math.max(0, Math.floor(lastModified / 1000));
-  // Mode, owner, group, size and time; then blanks for the checksum, and the type of a regular file.
-  const fields = `${octal(0o644, 8)}${octal(0, 8).repeat(2)}${octal(size, 12)}${octal(time, 12)}${" ".repeat(8)}0`;
-  block.set(encoder.encode(name));
-  block.set(encoder.encode(fields), 100);
+  // Mode, owner, group, size and time; then blanks for the checksum.
+  const fields = `${octal(0o644, 8)}${octal(0, 8).repeat(2)}${octal(content.size, 12)}${octal(time, 12)}${" ".repeat(8)}`;
+  block.set(name.subarray(0, nameBytes));
+  block.set(encoder.encode(fields + type), nameBytes);
   block.set(encoder.encode("ustar\x0000"), 257);
   const checksum = block.reduce((sum, byte) => sum + byte, 0);
   block.set(encoder.encode(octal(checksum, 7)), 148);
-  return block;
+  return [block, content, new Uint8Array(-content.size & (blockBytes - 1))];
 }
 
-/** @param {File} file */
-export const tarOf = (file) =>
-  new Blob([header(file), file, new Uint8Array((-file.size & (blockBytes - 1)) + 2 * blockBytes)]);
+/**
+ * The files of a chosen folder keep their paths below it.
+ * @param {File[]} files
+ */
+export function tarOf(files) {
+  const parts = files.flatMap((file) => {
+    if (file.size >= 8 ** 11) throw new Error(`${file.name} has 8 GiB or more. Upload it with the command line.`);
+    const name = new TextEncoder().encode(file.webkitRelativePath?.replace(/^[^/]*\//, "") || file.name);
+    // As in GNU tar, a member of type L has the long name of the next one.
+    const longName = name.length > nameBytes ? member(name, new Blob([name, "\0"]), "L") : [];
+    return [...longName, ...member(name, file, "0", Math.max(0, Math.floor(file.lastModified / 1000)))];
+  });
+  return new Blob([...parts, new Uint8Array(2 * blockBytes)]);
+}

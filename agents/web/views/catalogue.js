@@ -1,31 +1,19 @@
 // Functions and job templates, for people who only have files to process.
 
-import {asProblem, downloadAddress, idempotencyKey, path, postTo, queryText, request, send, session} from "../api.js";
+import {asProblem, downloadAddress, idempotencyKey, path, postTo, queryText, send, session} from "../api.js";
 import {actButton, removeButton} from "../dialog.js";
 import {h, redraw} from "../dom.js";
-import {bytes, capitalized, count, duration, fullMoment, moment, none, now, number, sentence} from "../format.js";
+import {fileBrowser} from "../files.js";
+import {bytes, capitalized, count, duration, fullMoment, moment, none, now, sentence} from "../format.js";
 import {keep, read} from "../live.js";
-import {
-  badge,
-  button,
-  card,
-  dropTarget,
-  empty,
-  facts,
-  filePicker,
-  input,
-  link,
-  loaded,
-  notice,
-  tile,
-  tiles,
-} from "../parts.js";
+import {badge, button, card, dropTarget, empty, filePicker, input, link, loaded, notice} from "../parts.js";
 import {address, addressWith, setQuery} from "../route.js";
 import {tableCard} from "../table.js";
+import {ownerDetails} from "./function-details.js";
 import {hasEnded} from "./job-parts.js";
 
 const freshness = {topics: ["jobs"], seconds: 15};
-const [fileLimit, previewCount, imageLimit, textLimit] = [100, 6, 16 << 20, 64 << 10];
+const fileLimit = 100;
 
 /** @returns {View} */
 export function catalogue() {
@@ -186,7 +174,7 @@ function results(call) {
   const resource = path`functions/${call.function}/calls/${call.id}/results`;
   /** @param {string} folder */
   const archive = (folder) => (folder ? undefined : downloadAddress(resource.replace(/s$/, "")));
-  return fileBrowser({name: "Results", resource, archive, isResult: true});
+  return [fileBrowser({name: "Results", resource, archive, isResult: true}), reminder];
 }
 
 /** @param {Wire.FunctionCall} call */
@@ -210,7 +198,14 @@ function resultCard(tool, id) {
     h(
       "div.fields.padded",
       null,
-      h("div.actions", {role: "status"}, badge(call.state), inputsOf(call)),
+      h(
+        "div.actions",
+        {role: "status"},
+        badge(call.state),
+        inputsOf(call),
+        call.place && h("small", null, `Place: ${call.place}`),
+      ),
+      call.warning && notice("warning", sentence(call.warning)),
       call.state === "completed" && results(call),
       call.state !== "completed" &&
         notice(

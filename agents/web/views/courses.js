@@ -115,7 +115,7 @@ function studentCards(course, student) {
  * @param {Wire.CourseStopRequest} request
  */
 function stopButton(course, label, title, request) {
-  const text = "Jobs are cancelled, and services and functions are removed. Work spaces go to sleep.";
+  const text = "Jobs are cancelled, and services and functions are removed. Workspaces go to sleep.";
   const question = {title, text, danger: true, style: "quiet"};
   return askButton(label, question, async () => {
     /** @type {Wire.CourseStopReply} */
@@ -176,7 +176,7 @@ function seats({seats: taken, sessions, warnings}, course) {
   const past = sessions?.map((one) => ({...one, id: `${one.student} ${one.name} ${one.untilUnixSeconds}`}));
   return [
     notices(warnings),
-    tableCard("Seats", workColumns(course), taken, empty("Nobody has a work space open")),
+    tableCard("Seats", workColumns(course), taken, empty("Nobody has a workspace open")),
     tableCard("Past sessions", workColumns(), past),
   ];
 }

@@ -1,12 +1,16 @@
-// Data sets, with their versions and grants.
+// Datasets, with their versions, files and grants.
 
-import {mayChange, maySubmit, path, send} from "../api.js";
-import {actButton, ask, askButton, removeButton} from "../dialog.js";
+import {mayChange, maySubmit, path, queryText, send} from "../api.js";
+import {actButton, ask, askButton, nameField, removeButton} from "../dialog.js";
 import {h} from "../dom.js";
-import {bytes, capitalized, count, fullMoment, message, moment, none, number} from "../format.js";
+import {datasetFiles} from "../files.js";
+import {bytes, capitalized, count, fullMoment, message, moment, none, number, parseList} from "../format.js";
 import {read} from "../live.js";
-import {badge, card, empty, facts, link, links, loaded, notice, tabs} from "../parts.js";
+import {badge, card, empty, facts, filePicker, link, links, loaded, notice, tabs} from "../parts.js";
+import {address, route} from "../route.js";
 import {actionColumn, tableCard} from "../table.js";
+import {tarOf} from "../tar.js";
+import {imageCards, imageList} from "./images.js";
 import {lineage, versionBadge} from "./lineage.js";
 
 const freshness = {topics: ["audit"], seconds: 15};
@@ -20,8 +24,37 @@ const newest = ({versions, sites}) => versions?.[0] ?? {sites};
 /** @param {Wire.Dataset} dataset */
 const mayManage = ({owner, removed}) => !removed && mayChange({user: owner});
 
-/** @returns {View} */
-export function datasets() {
+/**
+ * Buttons that upload files or a folder as a version.
+ * @param {import("../dialog.js").Question} question
+ * @param {(values: Record<string, string>) => Query & {name: string}} target
+ */
+function uploadButtons(question, target) {
+  /** @param {File[]} files */
+  const receive = (files) => {
+    const size = bytes(files.reduce((sum, file) => sum + file.size, 0));
+    const text = `It gets ${count(files.length, "file")} of ${size}. ${question.text ?? ""}`;
+    ask({...question, text, verb: "Upload"}, async (values) => {
+      const {name, ...query} = target(values);
+      await send("POST", path`datasets/${name}/versions` + queryText(query), tarOf(files));
+      location.hash = address("datasets", name, {tab: "files"});
+      return `The files are stored in ${name}.`;
+    });
+  };
+  return [filePicker("Upload files", receive), filePicker("Upload a folder", receive, true, true)];
+}
+
+/** @param {Wire.Dataset[]} existing */
+function createButtons(existing = []) {
+  const sites = {name: "sites", label: "Restrict it to sites", hint: "Separated by commas. Empty means any site."};
+  return uploadButtons({title: "New dataset", fields: [nameField, sites]}, ({name, sites}) => {
+    if (existing.some((one) => one.name === name)) throw new Error(`${name} exists. Open it to upload a new version.`);
+    return {name, create: true, sites: parseList(sites)};
+  });
+}
+
+/** @type {RoutedView} */
+export function datasets({query: {tab}}) {
   /** @type {Column<Wire.Dataset>[]} */
   const columns = [
     {title: "Name", cell: (one) => link("datasets", one.name)},
@@ -33,14 +66,28 @@ export function datasets() {
     {title: "Owner", minor: true, cell: (one) => one.owner},
     {title: "Your access", minor: true, cell: (one) => capitalized(one.access ?? "none")},
   ];
-  const nothing = empty("No data sets", "Create one with 'godwit dataset create NAME FOLDER'.");
+  const personal = tab === "personal";
+  const advice = personal
+    ? "They hold the code and the results of 'godwit run --project'."
+    : "Upload files here, or with 'godwit dataset create NAME FOLDER'.";
+  /** @param {Wire.DatasetListReply} reply */
+  const list = (reply) => [
+    reply.notices && notice("warning", "Data was withdrawn", ...reply.notices.map((text) => message(text))),
+    tableCard(
+      personal ? "Personal datasets" : "All datasets",
+      columns,
+      reply.datasets,
+      empty("No datasets", advice),
+      !personal && maySubmit() && createButtons(reply.datasets),
+    ),
+  ];
   return {
-    title: "Data sets",
+    title: "Datasets",
     note: "Versioned, read-only folders, with a record of what was made from them.",
-    body: loaded(read("datasets", {}, freshness), (/** @type {Wire.DatasetListReply} */ reply) => [
-      reply.notices && notice("warning", "Data was withdrawn", ...reply.notices.map((text) => message(text))),
-      tableCard("All data sets", columns, reply.datasets, nothing),
-    ]),
+    body: [
+      tabs({"": "Named", personal: "Personal", images: "Images"}),
+      tab === "images" ? imageList() : loaded(read("datasets", {personal}, freshness), list),
+    ],
   };
 }
 
@@ -96,7 +143,7 @@ async function askToWithdraw(id) {
 
 /**
  * @param {Wire.Dataset} dataset
- * @param {Wire.DatasetVersion} [version] Absent for the whole data set.
+ * @param {Wire.DatasetVersion} [version] Absent for the whole dataset.
  */
 function actions(dataset, version) {
   const name = version?.id ?? dataset.name ?? "";
@@ -122,13 +169,36 @@ function actions(dataset, version) {
 const storedAt = ({source, holders}) => source ?? links("nodes", holders) ?? none;
 
 /** @param {Wire.Dataset} dataset */
+const mayRead = ({access}) => !!access && maySubmit();
+
+/**
+ * @param {Wire.DatasetVersion} version
+ * @param {Wire.Dataset} dataset
+ */
+const fileCount = ({id, state, fileCount}, dataset) =>
+  mayRead(dataset) && state === "valid"
+    ? h("a", {href: address("datasets", id, {tab: "files"})}, number(fileCount))
+    : number(fileCount);
+
+/**
+ * The files of the newest usable version in a reply.
+ * @param {Wire.Dataset} dataset
+ */
+function files({name = "", access, versions}) {
+  const id = versions?.find(({state}) => state === "valid")?.id;
+  const question = {title: `New version of ${name}`, text: "Files of earlier versions are not carried over."};
+  const uploads = access === "write" && !route().name.includes("@") && uploadButtons(question, () => ({name}));
+  return card("Files", id ? datasetFiles(id) : empty("No usable version"), uploads);
+}
+
+/** @param {Wire.Dataset} dataset */
 function summary(dataset) {
   /** @type {Column<Wire.DatasetVersion>[]} */
   const columns = [
     {title: "Version", cell: (one) => link("datasets", one.id)},
     {title: "State", cell: versionBadge},
     {title: "Size", kind: "number", cell: (one) => bytes(one.sizeBytes)},
-    {title: "Files", kind: "number", minor: true, cell: (one) => number(one.fileCount)},
+    {title: "Files", kind: "number", minor: true, cell: (one) => fileCount(one, dataset)},
     {title: "Created", minor: true, cell: (one) => moment(one.createdUnixSeconds)},
     {title: "By", minor: true, cell: (one) => one.creator},
     {title: "Sites", minor: true, cell: sitesOf},
@@ -149,7 +219,7 @@ function summary(dataset) {
 /** @param {Wire.DatasetVersion} version */
 const versionDetails = (version) =>
   facts({
-    "Data set": link("datasets", version.id?.split("@")[0]),
+    Dataset: link("datasets", version.id?.split("@")[0]),
     Size: `${bytes(version.sizeBytes)} in ${count(Number(version.fileCount ?? 0), "file")}`,
     Created: fullMoment(version.createdUnixSeconds),
     By: version.creator,
@@ -158,11 +228,12 @@ const versionDetails = (version) =>
     Sites: sitesOf(version),
     "Restricted by": links("datasets", version.restrictedBy),
     "Stored at": storedAt(version),
+    Copies: version.copies?.map(({site, state}) => `${site} (${state})`).join(", "),
     "SHA-256 of the manifest": h("code", null, version.manifest),
   });
 
 /**
- * A data set, or one version of it if the name is `NAME@VERSION`.
+ * A dataset, or one version of it if the name is `NAME@VERSION`.
  * @type {RoutedView}
  */
 export function dataset({name, query: {tab = ""}}) {
@@ -176,10 +247,13 @@ export function dataset({name, query: {tab = ""}}) {
     actions: one && actions(one, version),
     body: [
       version?.message && notice("bad", message(version.message)),
-      tabs({"": "Summary", lineage: "Lineage"}),
+      tabs({"": "Summary", ...(one && mayRead(one) && {files: "Files"}), lineage: "Lineage"}),
       tab === "lineage"
         ? lineage({name})
-        : loaded(shown, (reply) => (version ? card("Details", versionDetails(version)) : summary(reply.dataset))),
+        : loaded(shown, (reply) => {
+            if (tab === "files") return files(reply.dataset);
+            return version ? [imageCards(version), card("Details", versionDetails(version))] : summary(reply.dataset);
+          }),
     ],
   };
 }

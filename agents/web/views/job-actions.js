@@ -112,7 +112,7 @@ function uploadButton({id, name}) {
     {title: `Copy a file into ${name}`, text, fields, verb: "Upload"},
     async (values) => {
       const file = /** @type {File} */ (/** @type {unknown} */ (values.file));
-      await send("PUT", path`jobs/${id}/files` + queryText({folder: values.folder}), tarOf(file));
+      await send("PUT", path`jobs/${id}/files` + queryText({folder: values.folder}), tarOf([file]));
       return `${file.name} is copied.`;
     },
   );

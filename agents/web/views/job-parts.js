@@ -1,7 +1,7 @@
 // How jobs appear in several views.
 
 import {h} from "../dom.js";
-import {capitalized, duration, message, moment, none, now, number, words} from "../format.js";
+import {capitalized, duration, message, moment, none, now, number, sentence, words} from "../format.js";
 import {badge, gauge, link} from "../parts.js";
 
 /** @param {{state?: string}} job */
@@ -58,6 +58,38 @@ export const sectionOf = (job) =>
  */
 export const jobLink = (job) => link(sectionOf(job), job.id, job.name);
 
+/** @param {Wire.JobSummary} job */
+export const isJob = ({kind}) => kind !== "service" && kind !== "function";
+
+/**
+ * What it is, unless it is a plain job.
+ * @param {Wire.JobSummary} job
+ */
+export function kindOf(job) {
+  if (!isJob(job)) return job.parentId ? "" : `${job.kind}`;
+  return job.counts?.nextTurnUnixSeconds ? "schedule" : "";
+}
+
+/**
+ * Why it waits, has failed or has a warning.
+ * @param {Wire.JobSummary} job
+ */
+export function reasonOf(job) {
+  const isStuck =
+    ["failed", "queued", "suspended", "unknown"].includes(job.state ?? "") && stateOf(job) !== "scheduled";
+  return (!hasEnded(job) && job.waitsFor) || (isStuck && job.message) || job.warnings?.[0] || "";
+}
+
+/** @param {Wire.JobSummary} job */
+export const explainedName = (job) =>
+  h(
+    "span",
+    null,
+    jobLink(job),
+    kindOf(job) && h("small", null, ` ${kindOf(job)}`),
+    reasonOf(job) && h("small.reason", {title: reasonOf(job)}, sentence(reasonOf(job))),
+  );
+
 /** @param {Wire.JobCounts} counts */
 export function countsText({done = 0, failed = 0, skipped = 0, left = 0}) {
   const parts = Object.entries({done, failed, skipped, left}).filter(([, amount]) => amount);
@@ -66,7 +98,7 @@ export function countsText({done = 0, failed = 0, skipped = 0, left = 0}) {
 
 /** @param {Wire.JobSummary} job */
 export function progress(job) {
-  if (job.kind === "service" || job.kind === "function") return none;
+  if (!isJob(job)) return none;
   if (job.counts) {
     const {done = 0, failed = 0, skipped = 0, left = 0, nextTurnUnixSeconds: next} = job.counts;
     const all = done + failed + skipped + left;

@@ -1,9 +1,10 @@
 // One job.
 
-import {downloadAddress, mayChange, path, send, stream, timeout} from "../api.js";
+import {downloadAddress, mayChange, maySubmit, path, send, stream, timeout} from "../api.js";
 import {lineChart} from "../charts.js";
 import {actButton, askButton, removeButton} from "../dialog.js";
 import {h} from "../dom.js";
+import {datasetFiles} from "../files.js";
 import {
   bytes,
   capitalized,
@@ -22,10 +23,11 @@ import {
 } from "../format.js";
 import {graph} from "../graph.js";
 import {read} from "../live.js";
-import {logCard} from "../log.js";
+import {containerChoice, jobLogCard} from "../log.js";
 import {badge, card, empty, facts, link, links, loaded, meter, notice, tabs, tile, tiles} from "../parts.js";
 import {address} from "../route.js";
-import {actionColumn, tableCard} from "../table.js";
+import {actionColumn, filters, tableCard} from "../table.js";
+import {terminalCard} from "../terminal.js";
 import {jobActions} from "./job-actions.js";
 import {
   column,
@@ -216,10 +218,11 @@ function dependencies({jobs = [], isCut}) {
  * @param {Wire.JobShowReply} reply
  * @param {Wire.JobExplainReply | undefined} history
  */
-function details({job = {}, exit, admission, checkpoints, used}, history) {
+function details({job = {}, exit, admission, checkpoints, used, steps, specificationJson}, history) {
   const moves = history?.decisions?.filter(isMigration) ?? [];
   return facts({
     ID: h("code", null, job.id),
+    Number: job.number,
     "Part of": link("jobs", job.parentId),
     User: job.user,
     Account: job.account,
@@ -239,6 +242,7 @@ function details({job = {}, exit, admission, checkpoints, used}, history) {
     Progress: job.counts && !job.counts.nextTurnUnixSeconds && progress(job),
     "Time limit": job.longestRunSeconds && duration(job.longestRunSeconds),
     Iterations: job.totalIterations && `${job.completedIterations ?? 0} of ${job.totalIterations}`,
+    Step: steps && `${steps.length} of ${JSON.parse(specificationJson || "{}").steps?.length ?? steps.length}`,
     Retries: job.retries,
     Checkpoints: checkpoints?.length,
     Migrations: moves.length && [`${moves.length}, the last `, moment(moves.at(-1)?.timeUnixSeconds)],
@@ -323,7 +327,16 @@ function part(reply, tab, freshness) {
   const history = () => read(path`jobs/${job.id}/explain`, {}, {...freshness, seconds: hasEnded(job) ? 60 : 5});
   switch (tab) {
     case "log":
-      return logCard(path`jobs/${job.id}/logs`, !hasEnded(job), downloadAddress(path`jobs/${job.id}/log`));
+      return jobLogCard(reply, !hasEnded(job));
+    case "terminal": {
+      const [container, fields] = containerChoice(reply);
+      return terminalCard(job.id, container, fields.length > 0 && filters(fields));
+    }
+    case "results":
+      if (!hasEnded(job)) return card("Results", empty("No results yet", "They are stored when the job ends."));
+      return loaded(read(path`jobs/${job.id}/results`, {}, freshness), ({version}) =>
+        card("Results", datasetFiles(version), link("datasets", version, "Show the dataset")),
+      );
     case "children":
       return jobList("Children", job.id);
     case "history":
@@ -391,11 +404,14 @@ export function job({name, query: {tab = ""}}) {
     seconds: isRunning ? 3 : summary && hasEnded(summary) ? 60 : 10,
   };
   const {datasets, output} = JSON.parse(shown.data?.specificationJson || "{}");
+  const hasShell = isRunning && mayChange(summary) && !isMirrored(shown.data);
   const parts = summary?.counts
     ? {"": "Summary", children: "Children", history: "History", file: "Job file"}
     : {
         "": "Summary",
         log: "Log",
+        ...(output?.dataset && maySubmit() && {results: "Results"}),
+        ...((hasShell || tab === "terminal") && {terminal: "Terminal"}),
         history: "History",
         ...(!isMirrored(shown.data ?? {}) && {checkpoints: "Checkpoints"}),
         ...((datasets || output?.dataset) && {lineage: "Lineage"}),

@@ -9,7 +9,7 @@ import {card, empty, loaded} from "../parts.js";
 import {address, route, setQuery} from "../route.js";
 import {allPages, csvButton, filters, pager, table} from "../table.js";
 import {importButton, listActions} from "./job-actions.js";
-import {column, jobLink} from "./job-parts.js";
+import {column, explainedName, isJob, kindOf, reasonOf} from "./job-parts.js";
 
 const unfoldedCount = 10;
 const live = ["queued", "starting", "restoring", "running", "checkpointing", "migrating", "suspended", "stopping"];
@@ -45,14 +45,12 @@ function foldingColumns(open) {
     const onclick = () => setQuery({open: (isOpen ? open.filter((id) => id !== row.id) : [...open, row.id]).join(",")});
     const props = {onclick, "aria-expanded": `${isOpen}`, "aria-label": `Children of ${row.name}`};
     const fold =
-      row.counts || (["service", "function"].includes(row.kind ?? "") && !row.parentId)
-        ? h("button.fold", props, icon("chevron"))
-        : h("span.fold");
+      row.counts || (!isJob(row) && !row.parentId) ? h("button.fold", props, icon("chevron")) : h("span.fold");
     return h(
       "span.tree",
       {css: {paddingLeft: `${(row.depth ?? 0) * 1.25}rem`}},
       fold,
-      row.remark ? h("span.muted", null, row.remark) : jobLink(row),
+      row.remark ? h("span.muted", null, row.remark) : explainedName(row),
     );
   };
   const others = [
@@ -65,7 +63,7 @@ function foldingColumns(open) {
     {...column.submitted, minor: true},
   ];
   return [
-    {...column.name, cell: name},
+    {...column.name, cell: name, csv: (row) => row.name},
     ...others.map((one) => ({...one, cell: (/** @type {Row} */ row) => !row.remark && one.cell(row)})),
   ];
 }
@@ -104,11 +102,17 @@ export function jobList(title, parent) {
     const action = maySubmit() && h("a.button.primary", {href: address("submit")}, "Submit a job");
     return empty("No jobs yet", "Submit a job file here, or with 'godwit job submit FILE'.", action);
   });
-  const id = {title: "ID", cell: (/** @type {Row} */ job) => job.id};
+  /** @type {Column<Row>[]} */
+  const saved = [
+    ...columns,
+    {title: "ID", cell: (job) => job.id},
+    {title: "Kind", cell: kindOf},
+    {title: "Reason", cell: reasonOf},
+  ];
   return card(
     title,
     [filters(fields), list],
-    [listActions(found.data?.jobs ?? []), csvButton(title, [...columns, id], () => allPages("jobs", query, "jobs"))],
+    [listActions(found.data?.jobs ?? []), csvButton(title, saved, () => allPages("jobs", query, "jobs"))],
   );
 }
 

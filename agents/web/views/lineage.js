@@ -1,4 +1,4 @@
-// Which jobs made which versions of data sets, from which others.
+// Which jobs made which versions of datasets, from which others.
 
 import {h} from "../dom.js";
 import {message, moment, none} from "../format.js";
@@ -56,12 +56,7 @@ function drawing(reply) {
       version ? "a.step.data" : "a.step",
       {key: id, css, href, title: name, "aria-current": reply.roots?.includes(id) && "true"},
       h("strong", null, name),
-      h(
-        "span",
-        null,
-        version ? versionBadge(version) : jobBadge(job ?? {}),
-        h("small", null, job ? "job" : "data set"),
-      ),
+      h("span", null, version ? versionBadge(version) : jobBadge(job ?? {}), h("small", null, job ? "job" : "dataset")),
     );
   });
 }
@@ -109,7 +104,7 @@ const directionField = {
   ],
 };
 
-/** @param {{name: string} | {job: string | undefined}} root A data set, one of its versions, or a job. */
+/** @param {{name: string} | {job: string | undefined}} root A dataset, one of its versions, or a job. */
 export function lineage(root) {
   const {direction, page: pageToken} = route().query;
   const shown = read("lineage", {...root, direction, pageToken, pageSize: 100}, {seconds: 10});

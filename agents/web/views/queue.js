@@ -26,6 +26,13 @@ import {column, expectedStart} from "./job-parts.js";
 const waitingLimit = 200;
 const readShares = () => read("shares", {}, {topics: ["jobs", "audit"], seconds: 15});
 
+/** @type {Column<Wire.Licence>[]} */
+const licenceColumns = [
+  {title: "Name", cell: (one) => one.name},
+  {title: "In use", cell: ({used = 0, total = 0}) => gauge(used / total, `${used} of ${total}`)},
+  {title: "Waiting jobs", kind: "number", cell: (one) => one.waitingJobs ?? 0},
+];
+
 /** @param {number | undefined} seconds */
 const limitText = (seconds) => (seconds ? duration(seconds) : "");
 /**
@@ -150,6 +157,7 @@ export function queue() {
           empty("No queues", "Without queues, a job may run on any node."),
           isAdmin() && queueButton(),
         ),
+        tableCard("Licences", licenceColumns, reply.licences),
         tableCard(
           "Reservations",
           reservationColumns,

@@ -1,15 +1,29 @@
-// Services, with their rollouts, instances, versions and load.
+// Services and stacks, with their rollouts, instances, versions and load.
 
-import {downloadAddress, mayChange, path, postTo} from "../api.js";
+import {mayChange, maySubmit, path, postTo, session} from "../api.js";
 import {lineChart} from "../charts.js";
 import {actButton, askButton, removeButton} from "../dialog.js";
 import {h} from "../dom.js";
-import {capitalized, dateTime, duration, message, moment, none, now, number, sentence, words} from "../format.js";
+import {
+  bytes,
+  capitalized,
+  dateTime,
+  duration,
+  message,
+  moment,
+  none,
+  now,
+  number,
+  sentence,
+  words,
+} from "../format.js";
 import {keep, read} from "../live.js";
-import {logCard} from "../log.js";
-import {badge, card, empty, facts, gauge, link, loaded, meter, notice, tabs, tile, tiles} from "../parts.js";
-import {tableCard} from "../table.js";
+import {jobLogCard} from "../log.js";
+import {badge, button, card, empty, facts, gauge, link, loaded, meter, notice, tabs, tile, tiles} from "../parts.js";
+import {filters, tableCard} from "../table.js";
+import {deliveryCard, shortCommit} from "./delivery.js";
 import {decisionColumns} from "./job-parts.js";
+import {editAsNew} from "./submit.js";
 
 const freshness = {topics: ["services", "jobs"], seconds: 5};
 
@@ -35,31 +49,34 @@ const bounds = ({everyNode, minimum = 0, maximum = 0}) =>
   everyNode ? "on every node" : minimum === maximum ? `${minimum}` : `${minimum} to ${maximum}`;
 
 /** @param {Wire.Service} service */
-const routes = ({routes: all = []}) =>
+const routes = ({routes: all = [], protections = {}}) =>
   all.map((one, index) => [
     index ? ", " : "",
     /^https?:\/\/[^*]+$/.test(one) ? h("a", {href: one, rel: "noreferrer"}, one) : one,
+    protections[one] && ` (${protections[one].replace("allow", "listed addresses")})`,
   ]);
+
+/** @type {Column<Wire.Service>[]} */
+const columns = [
+  {title: "Name", cell: (one) => link("services", one.id, one.name)},
+  {title: "State", cell: stateBadge},
+  {title: "Ready", cell: ({ready = 0, desired = 0}) => gauge(ready / desired, `${ready} of ${desired}`, 0, "good")},
+  {title: "Instances", minor: true, cell: (one) => (one.isStack ? none : bounds(one))},
+  {title: "Version", minor: true, cell: version},
+  {title: "User", minor: true, cell: (one) => one.user},
+  {title: "Routes", kind: "text", minor: true, cell: routes},
+];
 
 /** @returns {View} */
 export function services() {
-  /** @type {Column<Wire.Service>[]} */
-  const columns = [
-    {title: "Name", cell: (one) => link("services", one.id, one.name)},
-    {title: "State", cell: stateBadge},
-    {title: "Ready", cell: ({ready = 0, desired = 0}) => gauge(ready / desired, `${ready} of ${desired}`, 0, "good")},
-    {title: "Instances", minor: true, cell: bounds},
-    {title: "Version", minor: true, cell: version},
-    {title: "User", minor: true, cell: (one) => one.user},
-    {title: "Routes", kind: "text", minor: true, cell: routes},
-  ];
   const nothing = empty("No services", "Submit a service file here, or with 'godwit service apply FILE'.");
   return {
     title: "Services",
     note: "Programs that are kept running, updated without downtime, and scaled to their load.",
-    body: loaded(read("services", {}, {...freshness, seconds: 15}), (reply) =>
+    body: loaded(read("services", {}, {...freshness, seconds: 15}), (reply) => [
+      tableCard("Stacks", columns, reply.stacks),
       tableCard("All services", columns, reply.services, nothing),
-    ),
+    ]),
   };
 }
 
@@ -73,6 +90,7 @@ function actions(service) {
     {name: "maximum", label: "At most", type: "number", min: 0, required: true, value: maximum},
     {name: "everyNode", label: "One instance on every node instead", type: "checkbox", value: service.everyNode},
   ];
+  const factor = {name: "times", label: "Multiple of the counts in its file", type: "number", min: 0, required: true};
   /** @type {[string, string][]} */
   const earlier = versions
     .filter((one) => one.number !== targetVersion)
@@ -80,8 +98,13 @@ function actions(service) {
     .map((one) => [`${one.number}`, `Version ${one.number}${one.failure ? " (failed)" : ""}`]);
   return [
     service.state === "canary" && actButton("Promote", () => post("promote", `${name} is promoted.`), "primary"),
-    askButton("Scale", {title: `Instances of ${name}`, fields: limits}, (values) =>
-      post("scale", `${name} is being scaled.`, {scale: values.everyNode ? {everyNode: true} : values}),
+    askButton(
+      "Scale",
+      {title: `Instances of ${name}`, fields: service.isStack ? [factor] : limits},
+      ({times, ...values}) => {
+        const scale = times ? {minimum: times, maximum: times} : values.everyNode ? {everyNode: true} : values;
+        return post("scale", `${name} is being scaled.`, {scale});
+      },
     ),
     askButton("Restart", {title: `Restart ${name}?`, text: "All instances are replaced in a rolling update."}, () =>
       post("restart", `${name} is being restarted.`),
@@ -105,7 +128,9 @@ function rollout(service) {
   const ready = instances.filter((one) => one.version === targetVersion && one.state === "ready").length;
   const text = `${ready} of ${desired} instances are ready with version ${targetVersion}`;
   return (
-    isRollingOut(service) && notice("notice", `Rollout: version ${version(service)}`, text, meter(ready / desired))
+    isRollingOut(service) &&
+    !service.isStack &&
+    notice("notice", `Rollout: version ${version(service)}`, text, meter(ready / desired))
   );
 }
 
@@ -148,23 +173,8 @@ function loadCharts({id, load}) {
 const rate = (load, amount) => Number(amount ?? 0) / (load.seconds || 1);
 
 /** @param {Wire.Service} service */
-function summary(service) {
-  const {ready = 0, desired = 0, load = {}, stableVersion, targetVersion} = service;
-  /** @type {Column<Wire.Service.Instance>[]} */
-  const instances = [
-    {title: "Instance", cell: (one) => link("jobs", one.id, one.name)},
-    {title: "State", cell: (one) => badge(one.state)},
-    {title: "Version", kind: "number", cell: (one) => one.version},
-    {title: "Node", minor: true, cell: (one) => link("nodes", one.node) || none},
-    {title: "Address", minor: true, cell: (one) => one.address ?? none},
-    {title: "Restarts", kind: "number", minor: true, cell: (one) => one.restarts ?? 0},
-    {
-      title: "Note",
-      kind: "text",
-      minor: true,
-      cell: (one) => message(one.lastFailure ?? (one.state === "queued" ? one.message : "")),
-    },
-  ];
+function versionsCard(service) {
+  const {stableVersion, targetVersion} = service;
   /** @type {Column<Wire.Service.Version>[]} */
   const versions = [
     {title: "Version", cell: (one) => one.number},
@@ -189,10 +199,47 @@ function summary(service) {
       cell: (one) => (one.secret ? `Secret ${one.secret} changed` : capitalized(words(one.cause))),
     },
     {
-      title: "Image",
+      title: service.isStack ? "Services" : "Image",
       kind: "text",
       minor: true,
-      cell: (one) => [one.image, one.failure && h("div.tone.bad", null, " ", message(one.failure))],
+      cell: (one) => [
+        one.services?.join(", ") ?? one.image,
+        " ",
+        shortCommit(one.commit),
+        one.failure && h("div.tone.bad", null, " ", message(one.failure)),
+      ],
+    },
+  ];
+  return tableCard("Versions", versions, [...(service.versions ?? [])].reverse());
+}
+
+/** @param {Wire.Service} stack */
+function stackSummary(stack) {
+  /** @type {Column<Wire.Service.Step>[]} */
+  const steps = [
+    {title: "Step", cell: (one) => link("jobs", one.id, one.name)},
+    {title: "State", cell: (one) => badge(one.state)},
+    {title: "Note", kind: "text", minor: true, cell: (one) => sentence(one.message)},
+  ];
+  return [tableCard("Services", columns, stack.services), tableCard("Steps", steps, stack.steps), versionsCard(stack)];
+}
+
+/** @param {Wire.Service} service */
+function summary(service) {
+  const {ready = 0, desired = 0, load = {}} = service;
+  /** @type {Column<Wire.Service.Instance>[]} */
+  const instances = [
+    {title: "Instance", cell: (one) => link("jobs", one.id, one.name)},
+    {title: "State", cell: (one) => badge(one.state)},
+    {title: "Version", kind: "number", cell: (one) => one.version},
+    {title: "Node", minor: true, cell: (one) => link("nodes", one.node) || none},
+    {title: "Address", minor: true, cell: (one) => one.address ?? none},
+    {title: "Restarts", kind: "number", minor: true, cell: (one) => one.restarts ?? 0},
+    {
+      title: "Note",
+      kind: "text",
+      minor: true,
+      cell: (one) => message(one.lastFailure ?? (one.state === "queued" ? one.message : "")),
     },
   ];
   return [
@@ -212,12 +259,15 @@ function summary(service) {
     ),
     loadCharts(service),
     tableCard("Instances", instances, service.instances, empty("No instances")),
-    tableCard("Versions", versions, [...(service.versions ?? [])].reverse()),
+    deliveryCard(service.delivery),
+    versionsCard(service),
     card(
       "Details",
       facts({
         ID: h("code", null, service.id),
         User: service.user,
+        Stack: link("services", service.stack && `${service.stack}@stack`, service.stack),
+        Address: service.address,
         Routes: routes(service),
         Guarantee: service.guaranteeVcpus && `${number(service.guaranteeVcpus)} vCPUs for each instance`,
       }),
@@ -234,13 +284,54 @@ function instanceLog({instances = []}, chosen) {
   if (!id) return card("Log", empty("No instances"));
   /** @type {[string, string][]} */
   const options = instances.map((one) => [one.id ?? "", one.name ?? ""]);
-  return logCard(path`jobs/${id}/logs`, true, downloadAddress(path`jobs/${id}/log`), [
-    {name: "instance", label: "Instance", value: id, options},
-  ]);
+  return loaded(read(path`jobs/${id}`), (reply) =>
+    jobLogCard(reply, true, [{name: "instance", label: "Instance", value: id, options}]),
+  );
+}
+
+/**
+ * Each ingress node keeps the requests that it has served.
+ * @param {Wire.Service} service
+ * @param {string} [chosen]
+ */
+function accessLog({id, ingressNodes = []}, chosen) {
+  const node = ingressNodes.find((one) => one === chosen) ?? ingressNodes[0];
+  if (!node) return card("Requests", empty("No ingress node serves its routes"));
+  /** @type {Column<Wire.AccessLogEntry>[]} */
+  const entryColumns = [
+    {title: "Time", cell: (one) => moment(one.timeUnixSeconds, dateTime)},
+    {title: "Client", minor: true, cell: (one) => [one.client, one.user && ` (${one.user})`]},
+    {title: "Request", kind: "text", cell: (one) => `${one.method} ${one.path ?? ""}`},
+    {title: "Status", kind: "number", cell: (one) => one.status ?? none},
+    {title: "Sent", kind: "number", minor: true, cell: (one) => bytes(one.bytes)},
+    {title: "Took", kind: "number", minor: true, cell: (one) => duration(one.seconds)},
+  ];
+  return [
+    ingressNodes.length > 1 &&
+      filters([{name: "node", label: "Ingress node", value: node, options: ingressNodes.map((one) => [one, one])}]),
+    loaded(read(path`services/${id}/access-log`, {node, tailLines: 500}, {seconds: 10}), ({entries = []}) =>
+      tableCard("Requests", entryColumns, [...entries].reverse(), empty("No requests yet")),
+    ),
+  ];
+}
+
+/** @param {Wire.Service} service */
+function fileCard({id, user, stack}) {
+  // A stack's file or a template decides what such a service runs.
+  const isWorkspace = () =>
+    read("workspaces").data?.workspaces?.some((/** @type {Wire.Workspace} */ one) => one.id === id);
+  const mayEdit = maySubmit() && user === session.user && !stack && !isWorkspace();
+  return loaded(read(path`jobs/${id}`, {}, freshness), ({specificationJson: json = "{}"}) =>
+    card(
+      "Service file",
+      h("pre.padded", null, JSON.stringify(JSON.parse(json), null, 2)),
+      mayEdit && button("Edit", () => editAsNew(json)),
+    ),
+  );
 }
 
 /** @type {RoutedView} */
-export function service({name, query: {tab = "", instance}}) {
+export function service({name, query: {tab = "", instance, node}}) {
   const shown = read(path`services/${name}`, {}, freshness);
   /** @type {Wire.Service | undefined} */
   const one = shown.data?.service;
@@ -249,6 +340,25 @@ export function service({name, query: {tab = "", instance}}) {
     loaded(read(path`jobs/${id}/explain`, {}, freshness), ({decisions = []}) =>
       tableCard("History", decisionColumns(dateTime), [...decisions].reverse(), empty("Nothing has happened yet")),
     );
+  /** @param {Wire.Service} service */
+  const parts = (service) =>
+    service.isStack
+      ? {"": "Summary", history: "History"}
+      : {
+          "": "Summary",
+          log: "Log",
+          ...(service.routes && mayChange(service) && {requests: "Requests"}),
+          history: "History",
+          file: "File",
+        };
+  /** @param {Wire.Service} service */
+  const part = (service) => {
+    if (tab === "history") return history(service);
+    if (service.isStack) return stackSummary(service);
+    if (tab === "log") return instanceLog(service, instance);
+    if (tab === "requests") return accessLog(service, node);
+    return tab === "file" ? fileCard(service) : summary(service);
+  };
   return {
     title: one?.name ?? name,
     status: one && stateBadge(one),
@@ -258,8 +368,9 @@ export function service({name, query: {tab = "", instance}}) {
       service.message && notice(service.state === "paused" ? "bad" : "notice", sentence(service.message)),
       service.scalingLimit && notice("warning", scalingLimits[service.scalingLimit] ?? words(service.scalingLimit)),
       rollout(service),
-      tabs({"": "Summary", log: "Log", history: "History"}),
-      tab === "log" ? instanceLog(service, instance) : tab === "history" ? history(service) : summary(service),
+      service.protectionWarning && notice("warning", sentence(service.protectionWarning)),
+      tabs(parts(service)),
+      part(service),
     ]),
   };
 }

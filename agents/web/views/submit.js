@@ -3,7 +3,7 @@
 import {asProblem, idempotencyKey, maySubmit, queryText, request, send} from "../api.js";
 import {actButton, toast} from "../dialog.js";
 import {byId, h, redraw} from "../dom.js";
-import {bytes, capitalized, fullMoment, message, number, sentence} from "../format.js";
+import {bytes, capitalized, count, duration, fullMoment, message, number, sentence} from "../format.js";
 import {keep} from "../live.js";
 import {button, card, dropTarget, empty, facts, filePicker, input, link, notice} from "../parts.js";
 import {address} from "../route.js";
@@ -49,7 +49,9 @@ let planning = new AbortController();
 function kindOf({kind, text} = draft) {
   if (kind) return kind;
   if (/^(\{\s*| *)"function"\s*:|^functions?\s*:/m.test(text)) return "function";
-  return /^(\{\s*| *)"service"\s*:|^service\s*:|^kind:\s*Deployment|^\s*type\s*=\s*"service"/m.test(text)
+  return /^(\{\s*| *)"(service|stack)"\s*:|^(services?|stack)\s*:|^kind:\s*Deployment|^\s*type\s*=\s*"service"/m.test(
+    text,
+  )
     ? "service"
     : "job";
 }
@@ -142,12 +144,15 @@ async function onsubmit(event) {
     const headers = {"Idempotency-Key": draft.key};
     const reply = await send("POST", ...withDraft(kinds[kind].resource, draft.force), {headers});
     const results = reply.results ?? [reply];
-    const made = results[0].service ?? results[0].function ?? results[0];
+    // A stack follows its services.
+    const isStack = !!results.at(-1).service?.isStack;
+    const result = results.at(isStack ? -1 : 0);
+    const made = result.service ?? result.function ?? result;
     const section = {service: "services", function: "catalogue"}[kind] ?? "jobs";
-    toast(`${capitalized(kind)} ${made.name} is ${kind === "job" ? "submitted" : results[0].change}.`);
+    toast(`${isStack ? "Stack" : capitalized(kind)} ${made.name} is ${kind === "job" ? "submitted" : result.change}.`);
     for (const text of warningsOf(reply)) toast(text, "warning");
     draft = blank();
-    location.hash = address(section, results.length > 1 ? "" : made.id);
+    location.hash = address(section, results.length > 1 && !isStack ? "" : made.id);
   } catch (error) {
     Object.assign(draft, {answer: {problem: asProblem(error)}, isSending: false});
   }
@@ -187,8 +192,12 @@ function refusal({message: text, body}) {
   );
 }
 
+/** @param {Wire.WorkEstimate} estimate */
+const estimateText = ({job, runs, cpuSeconds: {low, expected, high} = {}}) =>
+  h("div", null, `${job}: ${duration(expected)} (${duration(low)} to ${duration(high)}), from ${count(runs, "run")}`);
+
 /** @param {Wire.JobPlanReply} reply */
-function jobPlan({name, admission = {}, node, estimate}) {
+function jobPlan({name, admission = {}, node, estimate, work}) {
   /** @type {Record<string, [Tone, string]>} */
   const verdicts = {
     VERDICT_FEASIBLE: ["good", "The deadline can be met"],
@@ -207,17 +216,19 @@ function jobPlan({name, admission = {}, node, estimate}) {
       vCPUs:
         admission.requiredVcpus &&
         `${number(admission.requiredVcpus)} required, ${number(admission.availableVcpus)} available`,
+      "Estimated CPU time": work?.map(estimateText),
     }),
   ];
 }
 
 /** @param {Wire.ServiceApplyReply} reply */
-const servicePlan = ({service, change: result, version, changedKeys}) =>
+const servicePlan = ({service, change: result, version, changedKeys, newVolumes}) =>
   notice(
     "good",
-    `Service ${service?.name} would be ${result}`,
+    `${service?.isStack ? "Stack" : "Service"} ${service?.name} would be ${result}`,
     `Version ${version}`,
     changedKeys && `Changes: ${changedKeys.join(", ")}`,
+    newVolumes && `Volumes: ${newVolumes.join(", ")}`,
   );
 
 function answer() {
@@ -284,7 +295,7 @@ export function submit() {
   const options = [
     ["", `Detected: ${kindOf({...draft, kind: ""})}`],
     ["job", "Job"],
-    ["service", "Service"],
+    ["service", "Service or stack"],
     ["function", "Function"],
   ];
   const settings = h(
@@ -319,7 +330,7 @@ export function submit() {
   ];
   return {
     title: "Submit",
-    note: "A job, array, schedule, workflow, service or function. Attach the local files that it names.",
+    note: "A job, array, schedule, workflow, service, stack or function. Attach the local files that it names.",
     body: h(
       "form.halves.editor",
       {onsubmit, ...dropTarget(open)},

@@ -1,10 +1,11 @@
 // Volumes, and the storage that holds them.
 
-import {isAdmin, path, queryText, send} from "../api.js";
+import {isAdmin, path, queryText, send, session} from "../api.js";
 import {askButton, nameField, removeButton} from "../dialog.js";
+import {fileBrowser} from "../files.js";
 import {bytes, labelText, moment, none, parseBytes} from "../format.js";
 import {read} from "../live.js";
-import {badge, empty, gauge, link, links, loaded, notice} from "../parts.js";
+import {badge, card, empty, gauge, link, links, loaded, notice} from "../parts.js";
 import {actionColumn, tableCard} from "../table.js";
 
 /** @type {Record<string, Tone>} */
@@ -53,7 +54,8 @@ const use = ({usedBytes = "0", quotaBytes, state = ""}) =>
 
 /** @type {Column<Wire.Volume>[]} */
 const volumeColumns = [
-  {title: "Name", cell: (one) => one.name},
+  // Only its owner can read a volume's files.
+  {title: "Name", cell: (one) => (one.user === session.user ? link("volumes", one.name) : one.name)},
   {title: "State", cell: ({state = ""}) => badge(state, tones[state])},
   {title: "Used", cell: use},
   {title: "Owner", minor: true, cell: (one) => one.user},
@@ -105,5 +107,20 @@ export function volumes() {
     note: "Writable folders that outlive your jobs.",
     actions: createButton(shown.data?.storages ?? []),
     body: loaded(shown, lists),
+  };
+}
+
+/** @type {RoutedView} */
+export function volume({name}) {
+  const shown = read(path`volumes/${name}`, {}, {seconds: 10});
+  /** @type {Wire.Volume | undefined} */
+  const one = shown.data?.volume;
+  return {
+    title: name,
+    status: one && badge(one.state, tones[one.state ?? ""]),
+    note: one && [use(one), one.jobs && [" · mounted by ", links("jobs", one.jobs)]],
+    body: loaded(shown, () =>
+      card("Files", fileBrowser({name, resource: path`volumes/${name}/files`, isWritable: one?.state !== "locked"})),
+    ),
   };
 }

@@ -1,9 +1,9 @@
-// Work spaces, and the templates that they are made from.
+// Workspaces, and the templates that they are made from.
 
 import {asProblem, isAdmin, path, send, session} from "../api.js";
 import {actButton, askButton, nameField, removeButton} from "../dialog.js";
 import {h, redraw} from "../dom.js";
-import {message, none} from "../format.js";
+import {bytes, count, message, none, parseBytes} from "../format.js";
 import {keep, read} from "../live.js";
 import {badge, empty, link, links, loaded} from "../parts.js";
 import {address} from "../route.js";
@@ -30,58 +30,79 @@ function startButton({name: template = ""}, readable) {
   /** @type {Field[]} */
   const fields = [
     {...nameField, value: template},
+    {name: "vcpus", label: "vCPUs", type: "number", min: 0.01},
+    {name: "memory", label: "Memory", hint: "For example 8GiB."},
+    {name: "gpus", label: "GPUs", type: "number", min: 0},
     {name: "account", label: "Account", hint: "Empty means your usual one."},
     ...readable.map(({name}) => ({
       name: `/data/${name}`,
-      label: `Mount data set ${name} at /data/${name}`,
+      label: `Mount dataset ${name} at /data/${name}`,
       type: "checkbox",
     })),
   ];
-  return askButton("Start", {title: `Start ${template}`, fields}, async (values) => {
-    const datasets = readable.map(({name}) => name).filter((name) => values[`/data/${name}`]);
-    /** @type {Wire.Workspace} */
-    const {id} = await send("PUT", path`workspaces/${values.name}`, {template, datasets, account: values.account});
-    location.hash = address("workspaces", id);
-  });
+  return askButton(
+    "Start",
+    {title: `Start ${template}`, text: "Empty sizes are those of the template.", fields},
+    async (values) => {
+      const datasets = readable.map(({name}) => name).filter((name) => values[`/data/${name}`]);
+      const {account, vcpus, memory, gpus} = values;
+      const chosen = {
+        vcpus: vcpus ? Number(vcpus) : undefined,
+        memoryBytes: memory ? parseBytes(memory) : undefined,
+        gpus: gpus ? Number(gpus) : undefined,
+      };
+      /** @type {Wire.Workspace} */
+      const {id} = await send("PUT", path`workspaces/${values.name}`, {template, datasets, account, ...chosen});
+      location.hash = address("workspaces", id);
+    },
+  );
 }
+
+/** @param {Wire.Workspace} workspace */
+const size = ({vcpus, memoryBytes, gpus}) =>
+  [vcpus && count(vcpus, "vCPU"), memoryBytes && bytes(memoryBytes), gpus && count(gpus, "GPU")]
+    .filter(Boolean)
+    .join(", ");
+
+/** @type {Column<Wire.Workspace>[]} */
+export const workspaceColumns = [
+  {title: "Name", cell: (one) => link("services", one.id, one.name)},
+  {title: "State", cell: (one) => badge(one.state)},
+  {title: "Size", minor: true, cell: size},
+  {title: "Template", minor: true, cell: (one) => one.template},
+  {title: "Node", minor: true, cell: (one) => link("nodes", one.node) ?? none},
+  {title: "Datasets", minor: true, cell: (one) => links("datasets", one.datasets) ?? none},
+  {
+    title: "Note",
+    kind: "text",
+    minor: true,
+    cell: (one) => message(one.message ?? (one.hasHome ? "" : "It has no home volume.")),
+  },
+  actionColumn(actions),
+];
 
 /** @returns {View} */
 export function workspaces() {
   /** @type {Wire.Dataset[]} */
   const datasets = read("datasets", {}, {topics: ["audit"]}).data?.datasets ?? [];
   const readable = datasets.filter((dataset) => dataset.access && dataset.versionCount);
-  /** @type {Column<Wire.Workspace>[]} */
-  const columns = [
-    {title: "Name", cell: (one) => link("services", one.id, one.name)},
-    {title: "State", cell: (one) => badge(one.state)},
-    {title: "User", minor: true, cell: (one) => one.user},
-    {title: "Template", minor: true, cell: (one) => one.template},
-    {title: "Node", minor: true, cell: (one) => link("nodes", one.node) ?? none},
-    {title: "Data sets", minor: true, cell: (one) => links("datasets", one.datasets) ?? none},
-    {
-      title: "Note",
-      kind: "text",
-      minor: true,
-      cell: (one) => message(one.message ?? (one.hasHome ? "" : "It has no home volume.")),
-    },
-    actionColumn(actions),
-  ];
   /** @type {Column<Wire.WorkspaceTemplate>[]} */
   const templateColumns = [
     {title: "Name", cell: (template) => template.name},
     {title: "Description", kind: "text", cell: (template) => template.summary ?? none},
     actionColumn((template) => startButton(template, readable)),
   ];
+  const [name, ...others] = workspaceColumns;
   const noTemplates = empty("No templates", "An administrator adds one with 'godwit workspace template apply'.");
   return {
-    title: "Work spaces",
-    note: "Only its owner can open a work space. It sleeps when it is idle, and resumes as it was.",
+    title: "Workspaces",
+    note: "Only its owner can open a workspace. It sleeps when it is idle, and resumes as it was.",
     body: loaded(read("workspaces", {allUsers: isAdmin()}, {topics: ["services", "audit"]}), (reply) => [
       tableCard(
-        isAdmin() ? "All work spaces" : "Your work spaces",
-        columns,
+        isAdmin() ? "All workspaces" : "Your workspaces",
+        isAdmin() ? [name, {title: "User", cell: (one) => one.user}, ...others] : workspaceColumns,
         reply.workspaces,
-        empty("No work spaces", "Start one from a template."),
+        empty("No workspaces", "Start one from a template."),
       ),
       tableCard("Templates", templateColumns, reply.templates, noTemplates),
     ]),
@@ -89,7 +110,7 @@ export function workspaces() {
 }
 
 /**
- * Leaves the page for the work space's own origin.
+ * Leaves the page for the workspace's own origin.
  * @type {RoutedView}
  */
 export function enter({name}) {
