@@ -53,7 +53,7 @@ let scenarios: [any Scenario.Type] = [
     Isolation.self, IsolatedNetworks.self, IsolatedWork.self, SharedDisk.self, IsolationBenchmark.self,
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
     WebPage.self, WebTabs.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
-    WebInvitation.self, PythonCommands.self, PythonLibrary.self,
+    WebRoles.self, WebWork.self, WebInvitation.self, PythonCommands.self, PythonLibrary.self,
     TESRequests.self, TESPipelines.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self,
     SlurmCommandFaults.self, SiteScripts.self,
     WithoutRoot.self, FilesInAndOut.self, MachinesComeAndGo.self, GatewayOnDemand.self, RollingUpgrade.self,

@@ -35,6 +35,24 @@ struct WebViews: BrowserScenario {
     static let isLong = true
 }
 
+/// Every view of the page, in each role.
+struct WebRoles: BrowserScenario {
+    static let name = "WebRoles"
+    static let promise = "each role has its own start and menu in the page, and none of its views is refused"
+    static let module = "page_roles"
+    static let nodes = WebViews.nodes
+    static let isLong = true
+}
+
+/// What a user does in the page besides watching jobs.
+struct WebWork: BrowserScenario {
+    static let name = "WebWork"
+    static let promise = "the page starts at a user's own work, and has files, a terminal, stacks and the manual"
+    static let module = "page_work"
+    static let nodes = ["north3"]
+    static let isLong = true
+}
+
 /// The rest of what the page can do.
 struct WebButtons: BrowserScenario {
     static let name = "WebButtons"

@@ -95,6 +95,12 @@ def add_tools(cluster: Cluster) -> None:
         cluster.godwit("function", "apply", "-", text=json.dumps(document))
 
 
+def add_volume(cluster: Cluster) -> None:
+    (folder := cluster.folder / "storage").mkdir()
+    cluster.admin("volume", "storage", "set", "shared", folder, "--site", "north", "--user-limit", "100GiB")
+    cluster.godwit("volume", "create", "notes", "--quota", "1GiB")
+
+
 def add_machines(cluster: Cluster) -> None:
     """Restarts the first agent with a provider, and adds a class of its machines."""
     providers = cluster.folder / "providers"

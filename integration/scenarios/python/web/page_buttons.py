@@ -58,7 +58,7 @@ def keyboard(cluster: Cluster) -> None:
         busy_cluster.submit(cluster, array)
         reach("Jobs")
         page.keyboard.press("Enter")
-        page.get_by_role("link", name="keys", exact=True).wait_for()
+        page.get_by_role("button", name="Children of keys").wait_for()
         reach("Children of keys")
         page.keyboard.press("Space")
         page.get_by_role("link", name="keys[1]").wait_for()

@@ -127,15 +127,17 @@ def token_is_revoked(cluster: Cluster, server: Web) -> None:
 
 
 def size(_: Cluster) -> None:
-    """The files that the first view loads have at most 250 kB together, without compression."""
-    files, unread = set(), [PAGES / "index.html"]
-    while unread:
-        if (file := unread.pop().resolve()) not in files:
-            files.add(file)
-            unread += [file.parent / name for name in re.findall(r'(?:href=|src=|from )"(\.[^"]+)"', file.read_text())]
-    expect((PAGES / "views/overview.js").resolve() in files, f"the first view is not among {files}")
-    total = sum(file.stat().st_size for file in files)
-    expect(total <= 250_000, f"the first view loads {total} bytes")
+    """The files of either first view have at most 250 kB together, without compression."""
+    for view in "home", "overview":
+        files, unread = set(), [PAGES / "index.html", PAGES / f"views/{view}.js"]
+        while unread:
+            if (file := unread.pop().resolve()) not in files:
+                files.add(file)
+                names = re.findall(r'(?:href=|src=|from )"(\.[^"]+)"', file.read_text())
+                unread += [file.parent / name for name in names]
+        expect((PAGES / "dom.js").resolve() in files, f"the imports were not found: {files}")
+        total = sum(file.stat().st_size for file in files)
+        expect(total <= 250_000, f"{view} loads {total} bytes")
 
 
 def daily_use(cluster: Cluster) -> None:

@@ -12,6 +12,7 @@ from web.tabs import Web, accessibility_faults, photograph, script, visit, web
 
 # Each view, with a text that it must show.
 VIEWS = {
+    "home": "Count words",
     "overview": "segment-mri",
     "jobs": "nightly-backup",
     "jobs/segment-mri": "Consumed",
@@ -30,7 +31,7 @@ VIEWS = {
     "catalogue": "Count words",
     "catalogue/count-words": "Drop files here",
     "workspaces": "No templates",
-    "datasets": "No data sets",
+    "datasets": "No datasets",
     "volumes": "No volumes",
     "courses": "No courses",
     "nodes": "south3",

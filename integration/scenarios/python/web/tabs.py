@@ -23,7 +23,7 @@ from web.server import private_server
 
 def add_shell(cluster: Cluster) -> None:
     """Copies a shell and a few programs into the jobs' root file system."""
-    for program in ("/bin/sh", "/bin/sleep", "/bin/tar", "/usr/bin/wc"):
+    for program in ("/bin/sh", "/bin/sleep", "/bin/stty", "/bin/tar", "/usr/bin/wc"):
         libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", program], text=True))
         for path in (program, *libraries):
             copy = cluster.root / path[1:]
@@ -99,7 +99,7 @@ class Web:
     def sign_in(self, user: str = USER, **options: Any) -> Page:
         link = next(self.links(user))
         page = self.window(link.partition("#")[0], **options).open(link)
-        page.get_by_role("heading", name="Overview").wait_for()
+        page.get_by_role("heading", name=re.compile("^(Home|Overview)$")).wait_for()
         return page
 
 
@@ -128,6 +128,11 @@ def visit(page: Page, view: str) -> None:
         view,
     )
     page.locator("main:not(:has([aria-busy=true]))").wait_for()
+
+
+def menu_of(page: Page) -> list[str]:
+    """The entries that are visible."""
+    return page.get_by_role("navigation", name="Views").get_by_role("link").all_inner_texts()
 
 
 def state_in_title(page: Page, state: str) -> Locator:

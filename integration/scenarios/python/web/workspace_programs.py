@@ -79,11 +79,13 @@ def jupyter(cluster: Cluster) -> None:
     """Started from the page, JupyterLab stays awake for a waiting cell, and keeps a variable and its notebook."""
     template = shipped(cluster, "jupyter", sleep={"after": f"{IDLE_SECONDS}s"})
     with offered(cluster, template) as lab, private_server(cluster) as links, tab(next(links), "jupyter") as page:
-        page.get_by_role("link", name="Work spaces").click()
+        page.get_by_role("link", name="Workspaces", exact=True).click()
         page.get_by_role("button", name="Start").click()
         view = page.url
+        page.get_by_role("dialog").get_by_label("Memory").fill("3GiB")
         page.get_by_role("dialog").get_by_role("button", name="Start").click()
         start_notebook(page)
+        expect(lab.show()["memoryBytes"] == str(3 << 30), f"it lacks the chosen size: {lab.show()}")
         run_cell(page, f"import time; answer = 6 * 7; time.sleep({2 * IDLE_SECONDS}); print('waited', answer)")
         page.locator(output("waited 42")).wait_for()
         expect("sleeps in checkpoint" not in lab.history(), "it has slept while a cell ran")
@@ -104,7 +106,7 @@ def jupyter(cluster: Cluster) -> None:
         photograph(listing, "workspaces")
         listing.get_by_role("button", name="Remove").click()
         listing.get_by_role("dialog").get_by_role("button", name="Remove").click()
-        listing.get_by_text("No work spaces").wait_for(timeout=120_000)
+        listing.get_by_text("No workspaces").wait_for(timeout=120_000)
 
 
 def while_in_use(cluster: Cluster) -> None:

@@ -233,6 +233,18 @@ def lost_node(cluster: Cluster) -> None:
         expect(token(ada) == first and lab.show()["node"] != shown["node"], "it has lost its memory")
 
 
+def size(cluster: Cluster) -> None:
+    """A user's size replaces that of the template, and cannot be changed afterwards."""
+    with offered(cluster, template(cluster)) as lab:
+        opened = lab.open("--memory", "96MiB")
+        expect((opened["vcpus"], opened["memoryBytes"]) == (0.5, str(96 << 20)), f"it has another size: {opened}")
+        limit = cluster.ask("job", "show", opened["jobId"], user="ada")["memoryLimitBytes"]
+        expect(limit == str(96 << 20), f"its container may use {limit} bytes")
+        lab.open("--memory", "96MiB")
+        refused = cluster.attempt("workspace", "open", "lab", "--detach", "--cpus", 1, user="ada")
+        expect("another size" in refused.stderr, refused.stderr)
+
+
 def shared_names(cluster: Cluster) -> None:
     """Without privacy, users share the names of jobs, and still each has a work space of the same name."""
     with offered(cluster, template(cluster)) as lab:
@@ -241,4 +253,15 @@ def shared_names(cluster: Cluster) -> None:
         expect(lab.open()["id"] == lab.open()["id"] != other["id"], "the work spaces are mixed up")
 
 
-CHECKS = [mistakes, only_the_owner, idleness, moves, failed_checkpoint, obstacles, data_sets, shared_names, lost_node]
+CHECKS = [
+    mistakes,
+    only_the_owner,
+    idleness,
+    moves,
+    failed_checkpoint,
+    obstacles,
+    data_sets,
+    size,
+    shared_names,
+    lost_node,
+]
