@@ -1,4 +1,4 @@
-# Alert rules for Godwit. See operating/monitoring.md in the manual.
+# Alert rules for Godwit. See reference/metrics.md in the manual.
 groups:
   - name: godwit
     rules:
