@@ -18,14 +18,19 @@ struct StatusCheckTests {
         Scene.status { $0.report([Problem(Reason(code, job: job), message: message)], now: Timestamp(seconds: noon)) }
     }
 
-    @Test(arguments: [
-        "serviceNotReady", "stackUpdatePaused", "deadlineAtRisk", "restoreStuck", "ingressProblem", "outputKept",
-    ])
+    @Test(arguments: ["serviceNotReady", "stackUpdatePaused", "ingressProblem"])
     func problemOfOneUsersWorkIsListedButKeepsHealth(code: String) async {
-        let job = code == "outputKept" ? nil : JobID(rawValue: "k3vq7m2xw5ab")
+        let job = JobID(rawValue: "k3vq7m2xw5ab")
         let result = await check(reporting(.init(rawValue: code), "It is down.", job: job))
         #expect(result.status == 0)
         #expect(result.lines.last == "It is down.")
+    }
+
+    @Test(arguments: ["deadlineAtRisk", "restoreStuck", "outputKept"])
+    func problemThatFailedTheCheckOfEarlierReleasesStillDoes(code: String) async {
+        let job: JobID? = code == "outputKept" ? nil : JobID(rawValue: "k3vq7m2xw5ab")
+        let result = await check(reporting(.init(rawValue: code), "It is late.", job: job))
+        #expect(result.status == 1)
     }
 
     @Test func anyProblemOfTheClusterEndsHealth() {

@@ -11,9 +11,10 @@ import Testing
 struct LocalEndpointTests {
     /// The whole answer to one request, after which the connection is closed.
     private func answer(to request: String, problems: [String] = []) async throws -> String {
+        let reason = Reason(.mountMissing, job: JobID(rawValue: "k3vq7m2xw5ab"))
+        let harmless = Problem(reason, message: "One user's problem leaves the agent healthy.")
         let endpoint = LocalEndpoint(registry: MetricsRegistry()) {
-            problems.map { Problem(Reason(.storageFailed), message: $0) }
-                + [Problem(Reason(.outputKept), message: "One user's problem leaves the agent healthy.")]
+            problems.map { Problem(Reason(.outputKept), message: $0) } + [harmless]
         }
         let service = HTTPListener(
             host: "127.0.0.1",

@@ -35,15 +35,14 @@ package struct Problem: Sendable, Hashable {
 
     /// Whether the problem concerns only one user's workload, and therefore does not affect the cluster's health.
     package var isWorkloadProblem: Bool {
-        // A node reports the output that it keeps for all jobs as one problem.
-        reason.code == .outputKept || (reason.job != nil && !Self.administratorCodes.contains(reason.code.rawValue))
+        reason.job != nil && !Self.administratorCodes.contains(reason.code.rawValue)
     }
 
     /// The problems that name a job, but need an administrator.
     ///
     /// They are strings because some are declared in higher-level modules.
     private static let administratorCodes: Set<String> = [
-        "drainBlocked", "drainDelayed", "agentCrashed", "acmeProblem",
+        "drainBlocked", "drainDelayed", "agentCrashed", "acmeProblem", "deadlineAtRisk", "restoreStuck",
     ]
 
     private static let criticalCodes: Set<Reason.Code> = [

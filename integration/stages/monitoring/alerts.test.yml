@@ -53,7 +53,8 @@ tests:
       - {series: 'up{job="godwit"}', values: 1x20}
       - {series: 'godwit_cluster_problems{code="storageFailed",severity="critical",node="a"}', values: 1x20}
       - {series: 'godwit_cluster_problems{code="tooFewVoters",severity="warning",node="b"}', values: 1x20}
-      - {series: 'godwit_cluster_problems{code="deadlineAtRisk",severity="warning",scope="workload"}', values: 1x20}
+      - {series: 'godwit_cluster_problems{code="deadlineAtRisk",severity="warning",scope="cluster"}', values: 1x20}
+      - {series: 'godwit_cluster_problems{code="outputKept",severity="warning",scope="cluster",node="c"}', values: 1x20}
       - {series: 'godwit_cluster_term', values: 1+1x20}
       - {series: 'godwit_cluster_jobs_at_risk', values: 1x20}
       - {series: 'godwit_deadlines_missed_total{node="a"}', values: 0x10 1x10}
@@ -68,6 +69,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="GodwitCriticalProblem",severity="critical",node="a"}', value: 1}
           - {labels: '{alertname="GodwitProblem",severity="warning",node="b"}', value: 1}
+          - {labels: '{alertname="GodwitProblem",severity="warning",node="c"}', value: 1}
           - {labels: '{alertname="GodwitFrequentElections",severity="warning"}', value: 1}
           - {labels: '{alertname="GodwitDeadlineAtRisk",severity="warning"}', value: 1}
           - {labels: '{alertname="GodwitDeadlineMissed",severity="warning"}', value: 1}

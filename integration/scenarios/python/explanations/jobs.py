@@ -76,14 +76,14 @@ def array_memory(cluster: Cluster) -> None:
 
 
 def stalled_deadline(cluster: Cluster) -> None:
-    """A job that mostly waits is at risk long before its deadline, which harms no health; a later one is safe."""
+    """A job that mostly waits is at risk long before its deadline, which degrades the cluster; a later one is safe."""
     script = "for i in $(seq 120); do sleep 1; echo step $i/120; done"
     keys = {"objective": {"deadline": "90s"}, "progress": {"pattern": r"step (\d+)/(\d+)"}}
     cluster.submit("stalled", **shell(cluster, script), **keys)
     cause = ("miss its deadline", "it waits, for example for I/O")
     said = await_words(cluster, "job explain stalled", *cause, "--deadline")
     expect_words(printed(cluster, "job", "list"), "at risk")
-    await_words(cluster, "status --check", "GODWIT OK", "'stalled' is expected to miss its deadline")
+    await_words(cluster, "status --check", "GODWIT WARNING", "'stalled' is expected to miss its deadline")
     cluster.godwit(*advised(said.replace("TIME", "1h"), "job update"))
     eventually("a safe deadline", lambda: "at risk" not in printed(cluster, "job", "list"))
 
