@@ -84,6 +84,8 @@ struct FunctionRequestTests {
                 #expect(try await agent.ask(.functionCallList, list, as: user).calls.map(\.id) == [id])
             }
             #expect(try await agent.ask(.functionCallList, list, as: cy).calls.isEmpty)
+            let namesake = PeersInMemoryNetwork.identity(NodeID(rawValue: "bo"))
+            #expect(await failure { _ = try await agent.ask(.functionCallShow, show, as: namesake) } != nil)
             for user in [cy, eve] {
                 #expect(await failure { _ = try await agent.ask(.functionCallShow, show, as: user) }?.code == .notFound)
             }

@@ -326,8 +326,9 @@ extension RPCCall {
     ///
     /// The role `call` does not act as a function's owner, even if its user is that owner.
     package func isParty(to job: JobRecord) -> Bool {
-        let user = UserID(rawValue: peer.commonName)
-        return job.isCall(visibleTo: user) && (peer.right != .call || job.caller == user)
+        // A node may have the same name as a user.
+        guard case .user(_, let user, let right) = peer else { return false }
+        return job.isCall(visibleTo: user) && (right != .call || job.caller == user)
     }
 
     /// The caller as a viewer, which for a node depends on whether it is a full replica.

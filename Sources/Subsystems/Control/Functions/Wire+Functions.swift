@@ -3,6 +3,7 @@ import ControlMessages
 import Functions
 import JobModel
 import Jobs
+import Peers
 import SwiftProtobuf
 import TLS
 import Transport
@@ -79,7 +80,9 @@ extension JobRecord {
         if state == .completed, caller != nil, let ended {
             wire.resultsExpireUnixSeconds = (ended + KeptOutputs.resultRetention).seconds
         }
-        let published: String? = state == .failed ? self.call?.failureMessage : nil
+        // Like a result, the message may quote the caller's files, so auditors and other users do not get it.
+        let seesResult = call.manages(self) || call.isParty(to: self)
+        let published: String? = state == .failed && seesResult ? self.call?.failureMessage : nil
         wire.failureMessage = published ?? ""
         guard call.manages(self) else {
             wire.message = published ?? messageForCaller

@@ -111,7 +111,9 @@ def warm_failures(cluster: Cluster) -> None:
     expect(slow.result("a")["token"] != first["token"], "the call was not posted to the new instance")
 
     server.apply(2, MODE="errors")
-    expect("status 500" in function.call(1, status=1), "the service's error is not reported")
+    said = function.call(1, status=1)
+    expect("status 500" in said, "the service's error is not reported")
+    expect("Not a PNG é" in said, f"the header Godwit-Failure-Message does not become one decoded line: {said}")
 
 
 def without_input(cluster: Cluster) -> None:
