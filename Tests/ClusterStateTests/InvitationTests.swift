@@ -52,6 +52,55 @@ struct InvitationTests {
         bench.apply(.trust(.revoke(Revocation(subject, by: Bench.user, time: Bench.at(seconds)))))
     }
 
+    private mutating func renewableToken() -> String {
+        var key = UserKey(
+            hash: String(repeating: "a", count: 64),
+            kind: .token,
+            user: UserID(rawValue: "bo"),
+            role: .submit,
+            created: Bench.at(11),
+            expires: Bench.at(1e6)
+        )
+        key.isRenewable = true
+        bench.apply(.user(.createKey(key)))
+        return key.id
+    }
+
+    private func hasInvitedBo(as role: UserRole = .submit, key: String = "k", at seconds: Double = 20) -> Bool {
+        bench.state.hasInvited(UserID(rawValue: "bo"), as: role, key: key, at: Bench.at(seconds))
+    }
+
+    @Test mutating func `Only the key and role of a user's recent invitation count as invited`() {
+        let machine = invite()
+        bench.apply(redeem(machine, "bo", key: "of a node"))
+        let id = invite(Self.bo)
+        bench.apply(redeem(id, "bo"))
+        #expect(hasInvitedBo())
+        #expect(!hasInvitedBo(key: "issued by hand"))
+        #expect(!hasInvitedBo(key: "of a node"))
+        #expect(!hasInvitedBo(as: .admin))
+        #expect(!hasInvitedBo(at: 100_000))
+        bench.apply(.invitation(.revokeInvitation(id: id, by: Bench.user, time: Bench.at(15))))
+        #expect(!hasInvitedBo())
+    }
+
+    @Test mutating func `An invitation does not bring back its revoked token`() {
+        let id = invite(Self.bo)
+        bench.apply(redeem(id, "bo"))
+        let token = renewableToken()
+        bench.apply(.user(.revokeKey(id: token, by: Bench.user, time: Bench.at(12))))
+        refuses(redeem(id, "bo", at: 13), "was revoked")
+    }
+
+    @Test(arguments: ["call", "submit", "admin"])
+    mutating func `An invitation with a lesser role ends the renewal of earlier tokens`(role: String) {
+        let token = renewableToken()
+        let id = invite(.user(name: UserID(rawValue: "bo"), role: role))
+        bench.apply(redeem(id, "bo", at: 20))
+        let isRenewable = bench.state.users.effectiveKey(token)?.isRenewable == true
+        #expect(isRenewable == (role != "call"))
+    }
+
     @Test mutating func `Uses are counted, and a repeated request costs none`() {
         let id = invite(uses: 2)
         for command in [redeem(id, "a"), redeem(id, "a"), redeem(id, "b"), redeem(id, "a", at: 4000)] {

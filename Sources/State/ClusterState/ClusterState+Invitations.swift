@@ -35,6 +35,16 @@ extension ClusterState {
         return time < invitation.expires ? .open : .expired
     }
 
+    /// Whether an invitation that is still listed and not revoked has certified a key for this user and role.
+    package func hasInvited(_ user: UserID, as role: UserRole, key: String, at time: Timestamp) -> Bool {
+        let grant = Invitation.Grant.user(name: user, role: role.rawValue)
+        return invitations.all.contains { invitation in
+            guard invitation.grant == grant, invitation.use(by: user.rawValue, key: key) != nil else { return false }
+            let end: Timestamp = invitation.expires + InvitationTable.retention
+            return time < end && condition(of: invitation, at: time) == .used
+        }
+    }
+
     /// Why the creator of an invitation now lacks the role that it requires; nil if they still have that role.
     ///
     /// The leader checks this before it proposes. Checking in `apply` would change the outcome of commands that are
@@ -110,7 +120,9 @@ extension ClusterState {
             guard name.owner == invitation.by else { throw refusal("is for nodes called \(invitation.by)--NAME") }
             if let refusal = self.refusal(ofOwner: invitation.by) { throw refusal }
             try requireUnusedName(name, for: use.key)
-        case .user(let name, _): guard use.name == name.rawValue else { throw refusal("is for user \(name)") }
+        case .user(let name, let role):
+            guard use.name == name.rawValue else { throw refusal("is for user \(name)") }
+            if let granted = UserRole(rawValue: role) { users.endRenewals(of: name, exceeding: granted) }
         }
         invitations.record(use, of: id, audit: &auditLog)
     }

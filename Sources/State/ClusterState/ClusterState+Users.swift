@@ -26,6 +26,8 @@ extension ClusterState {
         case .revokeKey(let id, let user, let time):
             guard let key = users.revoke(id) else { return }
             revokeKeys(madeWith: .token(id: id), into: &acceptance)
+            // A repeated acceptance of the invitation would register the same token again.
+            if key.isRenewable == true { invitations.revoke(redeemedBy: key.user) }
             let message = "Revoked \(key.kind) \(id) of user \(key.user)."
             auditLog.add(message, reason: Reason(.tokenChanged), by: user.rawValue, at: time)
         case .renewKey(let id, let time):

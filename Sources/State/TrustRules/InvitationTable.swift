@@ -229,6 +229,13 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         }
     }
 
+    /// Revokes the invitations that a user has redeemed, so that the redemptions cannot be repeated.
+    package mutating func revoke(redeemedBy user: UserID) {
+        for (index, invitation) in all.enumerated() where !invitation.uses.isEmpty {
+            if case .user(let name, _) = invitation.grant, name == user { all[index].isRevoked = true }
+        }
+    }
+
     /// Forgets invitations that expired more than ``retention`` ago.
     package mutating func prune(at time: Timestamp) {
         guard all.contains(where: { $0.expires + Self.retention <= time }) else { return }

@@ -295,6 +295,13 @@ package struct UserTable: Sendable, Codable, Equatable {
         return key
     }
 
+    /// Lets a user's tokens end on time if they permit more than the role that the user has now been invited with.
+    package mutating func endRenewals(of user: UserID, exceeding role: UserRole) {
+        for (id, key) in keys where key.user == user && key.isRenewable == true {
+            if !role.permissions.isSuperset(of: key.role.permissions) { keys[id]?.isRenewable = nil }
+        }
+    }
+
     /// Deletes a key and all keys derived from it, and returns the key; nil if it does not exist.
     package mutating func revoke(_ id: String) -> UserKey? {
         guard let key = keys.removeValue(forKey: id) else { return nil }

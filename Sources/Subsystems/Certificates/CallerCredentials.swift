@@ -81,13 +81,13 @@ package struct CallerCredentials: Sendable {
         )
     }
 
-    /// Whether the caller holds the certificate that a stored invitation has granted.
-    package func isInvited(_ call: RPCCall) async throws -> Bool {
+    /// Whether the caller holds the certificate that a stored invitation with this role has granted.
+    package func isInvited(_ call: RPCCall, as role: UserRole, at time: Timestamp) async throws -> Bool {
         let own = try certificate(of: call).own
         guard !own.isSelfIssued else { return false }
         let key = try RunningDigest.of(text: publicKey(of: own))
-        let invitations = await replica.state.invitations.all
-        return invitations.contains { $0.use(by: call.peer.commonName, key: key) != nil }
+        let state = await replica.state
+        return state.hasInvited(UserID(rawValue: call.peer.commonName), as: role, key: key, at: time)
     }
 
     /// Creates the token for a job that the caller submits.

@@ -51,7 +51,7 @@ struct TokenHandler: Sendable {
             key.grantLimit = creator.limit
             key.expires = min(key.expires, now + UserKey.linkLifetime)
         }
-        if request.isRenewable, !request.isLink, try await mayCreateRenewable(call, for: caller.name) {
+        if request.isRenewable, !request.isLink, try await mayBeRenewable(key, call) {
             key.isRenewable = true
         }
         try await store.commit(.createKey(key))
@@ -59,10 +59,10 @@ struct TokenHandler: Sendable {
     }
 
     /// Only an invitation gives lasting access; a certificate that was issued by hand or a login must end on time.
-    private func mayCreateRenewable(_ call: RPCCall, for user: UserID) async throws -> Bool {
+    private func mayBeRenewable(_ key: UserKey, _ call: RPCCall) async throws -> Bool {
         let state = await store.replica.state
-        guard state.mayUse(.renewableTokens), state.users[user]?.membership == nil else { return false }
-        return try await store.callers.isInvited(call)
+        guard state.mayUse(.renewableTokens), state.users[key.user]?.membership == nil else { return false }
+        return try await store.callers.isInvited(call, as: key.role, at: key.created)
     }
 
     func renew(_ request: WireTokenRenewRequest, _ call: RPCCall) async throws -> WireTokenReply {

@@ -4,10 +4,10 @@ import json
 import time
 import urllib.request
 
-from cluster import Cluster
+from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
 from playwright.sync_api import Page
-from web.server import Client, create_token, free_port, shared_server
+from web.server import Client, create_token, free_port, private_server, shared_server
 from web.tabs import expect_accessible, photograph, script, visit, web
 
 ADVICE = "Please upload a <b>PNG</b> image"
@@ -85,6 +85,9 @@ def invited(cluster: Cluster) -> None:
             use_tool(page)
             api = stranger.with_token(link.partition("#token=")[2])
             only_calls(cluster, api)
+            auditor = stranger.with_token(create_token(cluster, ADMINISTRATOR, "--role", "read")["secret"])
+            seen = eventually("the auditor's token", lambda: auditor.ask("GET", "functions/segment/calls/1"))
+            expect("PNG" not in json.dumps(seen), "an auditor sees the message for the caller")
             (token,) = api.ask("GET", "tokens")["tokens"]
             expect(token["expiresUnixSeconds"] > time.time() + 365.5 * DAY, "the token ends with its certificate")
             # A browser that is closed keeps only the cookies that have a lifetime.
@@ -123,4 +126,17 @@ def other_tokens_end(cluster: Cluster) -> None:
         expect(latest < time.time() + 31 * DAY, "an ordinary token was renewed")
 
 
-CHECKS = [invited, other_tokens_end]
+def certificate_by_hand(cluster: Cluster) -> None:
+    """A certificate that no invitation has granted gets no renewable token."""
+    with private_server(cluster) as links:
+        link = next(links)
+        stranger = Client(link.partition("#")[0])
+        made = stranger.signed_in(link).ask("POST", "tokens", {"isRenewable": True}, status=201)
+        expect(not made["token"].get("isRenewable"), "the certificate has created a renewable token")
+        api = stranger.with_token(made["secret"])
+        eventually("the token's arrival", lambda: api.ask("GET", "session"))
+        latest = max(token["expiresUnixSeconds"] for token in api.ask("GET", "tokens")["tokens"])
+        expect(latest < time.time() + 31 * DAY, "its token was renewed")
+
+
+CHECKS = [invited, other_tokens_end, certificate_by_hand]
