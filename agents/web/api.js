@@ -84,6 +84,10 @@ const noAnswer = () => new Problem(0, {detail: "The web server does not answer."
  * @param {RequestInit} options
  */
 export async function request(resource, options) {
+  // Names come from the page's address, and the browser would resolve dots to another resource.
+  if (/(^|\/)\.\.?(\/|$)/.test(resource.split("?")[0])) {
+    throw new Problem(400, {detail: "A name or folder cannot be '.' or '..'. Choose it from the list."});
+  }
   const key = sessionKey();
   const headers = {...options.headers, "Godwit-Session-Key": key};
   const response = await fetch(`api/v1/${resource}`, {...options, headers, cache: "no-store"}).catch(() => {

@@ -55,6 +55,10 @@ def volume_files(cluster: Cluster) -> None:
         page.get_by_role("dialog").get_by_role("button", name="Replace").click()
         page.get_by_role("cell", name=re.compile(r"^6\sB$")).wait_for()
         expect(download(page, "link", f"Download {name}") == "second", "the download differs from the upload")
+        # A link must not be able to send an upload to another resource.
+        visit(page, "volumes/notes?path=../../notes/files")
+        upload(page, "elsewhere.txt", "x")
+        page.get_by_text("A name or folder cannot be").first.wait_for()
 
 
 def dataset_files(cluster: Cluster) -> None:
