@@ -7,7 +7,7 @@ extension JobKey {
                 .help("instead of `image` and `command`: builds an image, and stores it in `output.dataset`")
                 .custom(read: { $0.build($1) }, write: { $0.build?.document }),
             JobKey("build.from", "`NAME[@VERSION]` or `URL[#REF[:FOLDER]]`")
-                .help("the files to build from: a data set, or a branch, tag or commit of a git repository"),
+                .help("the files to build from: a dataset, or a branch, tag or commit of a git repository"),
             JobKey("build.login", "the name of a secret", default: "none").help("the credentials for the git server"),
         ] + buildOptions(under: "build") + [
             JobKey("build.key", "64 hexadecimal digits", default: "none")

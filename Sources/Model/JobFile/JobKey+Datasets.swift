@@ -3,7 +3,7 @@ import JobModel
 extension JobKey {
     static let datasets: [JobKey] = [
         JobKey("datasets", "a list of at most 64", default: "none").since(10)
-            .help("data sets that the job sees as read-only folders")
+            .help("datasets that the job sees as read-only folders")
             .field(
                 \.datasets,
                 read: { $0.entries($1, "datasets") { $0.datasetUse($1, $2) } },

@@ -70,8 +70,8 @@ extension JobKey {
         JobKey("output.to", "a folder on the node, or `s3://BUCKET/PREFIX`").help(
             "the destination; existing files are overwritten"
         ),
-        JobKey("output.dataset", "the name of a data set").since(10)
-            .help("instead of `to`: the output becomes a new version of it; a missing data set is created"),
+        JobKey("output.dataset", "the name of a dataset").since(10)
+            .help("instead of `to`: the output becomes a new version of it; a missing dataset is created"),
         JobKey("output.always", "`true` or `false`", default: "`false`").since(11)
             .help("with `dataset`: the version is written also when the program fails or is stopped"),
         JobKey("output.paths", "a list of paths, or of the keys below", default: "none")

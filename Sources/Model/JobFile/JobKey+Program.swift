@@ -35,7 +35,7 @@ extension JobKey {
                     + "`docker://alpine:3.20`"
             ),
         JobKey("image.dataset", "`NAME` or `NAME@VERSION`").since(11)
-            .help("an image that is stored in the cluster, as a data set; short form: `dataset://NAME`"),
+            .help("an image that is stored in the cluster, as a dataset; short form: `dataset://NAME`"),
         JobKey("image.reference", "a tag or manifest", default: "the only one")
             .help("which image to use when an OCI layout holds several"),
         JobKey("image.sha256", "64 hexadecimal digits", default: "none").since(9)

@@ -51,7 +51,7 @@ struct GodwitWeb: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The key of that certificate. Default: the same file.", valueName: "file"))
     var key: String?
 
-    @Option(help: ArgumentHelp("With an https --url: serve work spaces at *.DOMAIN.", valueName: "domain"))
+    @Option(help: ArgumentHelp("With an https --url: serve workspaces at *.DOMAIN.", valueName: "domain"))
     var workspaceDomain: String?
 
     @Flag(help: "Listen without TLS beyond the loopback, for a proxy on a trusted network.")
@@ -63,7 +63,7 @@ struct GodwitWeb: AsyncParsableCommand {
     @Flag(help: "With --local: open the link in the browser.")
     var open = false
 
-    @Option(help: ArgumentHelp("With --local: let the link lead to this work space.", valueName: "id"))
+    @Option(help: ArgumentHelp("With --local: let the link lead to this workspace.", valueName: "id"))
     var workspace: String?
 
     @Option(

@@ -16,7 +16,7 @@ struct AccessImagesGroup: ParsableCommand {
 struct AccessImageAdd: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "add",
-        abstract: "Allow images from a registry, a path on the nodes, a data set, or builds.",
+        abstract: "Allow images from a registry, a path on the nodes, a dataset, or builds.",
         discussion: """
             Once there is a rule, all other images and all uploaded ones are refused, even for administrators. The \
             most specific rule applies. See operating/trusted-images.md in the manual. Requires the admin role. \
@@ -72,7 +72,7 @@ struct AccessImageAdd: GodwitCommand {
 struct AccessImageAdvisories: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "advisories",
-        abstract: "Name the data set with the security advisories that images are scanned with.",
+        abstract: "Name the dataset with the security advisories that images are scanned with.",
         discussion: """
             It holds OSV's ECOSYSTEM/all.zip files. Every user may read it, and each new version starts new scans. \
             Requires the admin role. JSON: AccessReply.
@@ -81,7 +81,7 @@ struct AccessImageAdvisories: GodwitCommand {
             """
     )
 
-    @Argument(help: "The data set, or 'none' to end the scans.")
+    @Argument(help: "The dataset, or 'none' to end the scans.")
     var name: String
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -102,7 +102,7 @@ struct CourseProgressCommand: GodwitCommand {
 struct CourseSeats: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "seats",
-        abstract: "Show who has a work space now, and who had one before.",
+        abstract: "Show who has a workspace now, and who had one before.",
         discussion: """
             --since and --until select past sessions by their end. JSON: CourseSeatsReply.
 
@@ -138,7 +138,7 @@ struct CourseStop: GodwitCommand {
         commandName: "stop",
         abstract: "Stop work that students have left running; for teachers.",
         discussion: """
-            Jobs are cancelled, and services and functions are removed. Work spaces go to sleep and keep their memory. \
+            Jobs are cancelled, and services and functions are removed. Workspaces go to sleep and keep their memory. \
             Work in other accounts is never touched. JSON: CourseStopReply.
 
               godwit course stop cloud --student ada --work web

@@ -12,7 +12,7 @@ import Transport
 struct DatasetListFiles: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "ls",
-        abstract: "List the files in a folder of a data set.",
+        abstract: "List the files in a folder of a dataset.",
         discussion: "It is audited like a download. JSON: FileListReply, with the SHA-256 of each file."
     )
 

@@ -10,7 +10,7 @@ import SwiftProtobuf
 struct DatasetGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dataset",
-        abstract: "Keep versioned data sets, control who uses them, and trace results.",
+        abstract: "Keep versioned datasets, control who uses them, and trace results.",
         subcommands: [
             DatasetCreate.self, DatasetUpdate.self, DatasetList.self, DatasetShow.self, DatasetFetch.self,
             DatasetListFiles.self, DatasetCopy.self, DatasetGrant.self, DatasetRevoke.self, DatasetRelease.self,
@@ -21,7 +21,7 @@ struct DatasetGroup: ParsableCommand {
 
 /// The arguments that name a data set, and the user or account that a grant is for.
 struct GrantArguments: ParsableArguments {
-    @Argument(help: "The data set.")
+    @Argument(help: "The dataset.")
     var name: String
 
     @Option(help: ArgumentHelp("The grant is for this user.", valueName: "name"))
@@ -41,7 +41,7 @@ struct GrantArguments: ParsableArguments {
 struct DatasetList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the data sets that you may use.",
+        abstract: "List the datasets that you may use.",
         discussion: """
             Withdrawals that concern you follow the table. JSON: DatasetListReply.
 
@@ -49,7 +49,7 @@ struct DatasetList: GodwitCommand {
             """
     )
 
-    @Flag(help: "List the personal data sets, which hold the code, images and results of projects.")
+    @Flag(help: "List the personal datasets, which hold the code, images and results of projects.")
     var personal = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -65,7 +65,7 @@ struct DatasetList: GodwitCommand {
 struct DatasetShow: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "show",
-        abstract: "Show the versions and grants of a data set.",
+        abstract: "Show the versions and grants of a dataset.",
         discussion: """
             JSON: DatasetReply.
 
@@ -89,7 +89,7 @@ struct DatasetShow: GodwitCommand {
 struct DatasetGrant: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "grant",
-        abstract: "Let a user or an account use your data set.",
+        abstract: "Let a user or an account use your dataset.",
         discussion: """
             The grant covers all versions, and replaces an earlier one to the same user or account. Jobs that need \
             it are stopped when it ends. JSON: DatasetReply.
@@ -166,10 +166,10 @@ struct DatasetRevoke: GodwitCommand {
 struct DatasetRelease: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "release",
-        abstract: "Let a version leave the sites of your data set.",
+        abstract: "Let a version leave the sites of your dataset.",
         discussion: """
             A version inherits the site restrictions of the data that it is derived from. This lifts those that \
-            come from your data sets, whoever owns the version. It cannot be undone. JSON: DatasetReply.
+            come from your datasets, whoever owns the version. It cannot be undone. JSON: DatasetReply.
 
               godwit dataset release model@3
             """
@@ -261,7 +261,7 @@ struct DatasetWithdraw: GodwitCommand {
 struct DatasetRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Delete a data set, or one version.",
+        abstract: "Delete a dataset, or one version.",
         discussion: """
             Derived versions stay valid, and the lineage is kept. A bucket or shared folder that it refers to is \
             not changed. JSON: DatasetReply.

@@ -10,7 +10,7 @@ import SwiftProtobuf
 
 /// The arguments that name a data set and the source of the files for its new version.
 struct DatasetSourceOptions: ParsableArguments {
-    @Argument(help: "The name of the data set.")
+    @Argument(help: "The name of the dataset.")
     var name: String
 
     @Argument(help: "A folder to upload, or an s3://BUCKET/PREFIX to refer to.", completion: .directory)
@@ -30,7 +30,7 @@ struct DatasetSourceOptions: ParsableArguments {
     )
     var exclude: [String] = []
 
-    @Flag(help: "Accept files that were withdrawn from this data set.")
+    @Flag(help: "Accept files that were withdrawn from this dataset.")
     var allowWithdrawn = false
 
     func validate() throws {
@@ -95,9 +95,9 @@ extension WireDatasetTransferReply {
 struct DatasetCreate: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "create",
-        abstract: "Create a data set from a folder or a bucket.",
+        abstract: "Create a dataset from a folder or a bucket.",
         discussion: """
-            Repeat the command to resume an upload. Without a source, the data set is empty until a job writes it. \
+            Repeat the command to resume an upload. Without a source, the dataset is empty until a job writes it. \
             JSON: DatasetTransferReply.
 
               godwit dataset create scans ./scans --site hospital
@@ -137,7 +137,7 @@ struct DatasetCreate: GodwitCommand {
 struct DatasetUpdate: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "update",
-        abstract: "Add a version to a data set.",
+        abstract: "Add a version to a dataset.",
         discussion: """
             The version has exactly the files of the source, and only new content is sent. Without a source, the bucket \
             or shared folder of the newest version is read again. JSON: DatasetTransferReply.
@@ -160,7 +160,7 @@ struct DatasetUpdate: GodwitCommand {
 struct DatasetFetch: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "fetch",
-        abstract: "Download a version of a data set, or one of its files.",
+        abstract: "Download a version of a dataset, or one of its files.",
         discussion: """
             Repeat the command to resume a download. A withdrawal cannot reach this copy. JSON: DatasetTransferReply, \
             or FileEntry with --file.

@@ -29,7 +29,7 @@ struct ImageBuildCommand: GodwitCommand {
     )
     var source: String
 
-    @Option(help: "The data set that keeps the image. Default: a personal one, named after the source.")
+    @Option(help: "The dataset that keeps the image. Default: a personal one, named after the source.")
     var name: String?
 
     @Option(name: .shortAndLong, help: "The Dockerfile or list of dependencies, relative to the source.")

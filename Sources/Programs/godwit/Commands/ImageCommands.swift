@@ -24,7 +24,7 @@ struct ImageList: GodwitCommand {
         commandName: "list",
         abstract: "List the images that you may use, or the versions of one.",
         discussion: """
-            An image is a data set that holds an OCI layout, and jobs name it as dataset://NAME. 'godwit dataset' \
+            An image is a dataset that holds an OCI layout, and jobs name it as dataset://NAME. 'godwit dataset' \
             uploads, grants and traces it. JSON: ImageListReply.
 
               godwit image list

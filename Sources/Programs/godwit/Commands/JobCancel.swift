@@ -18,7 +18,7 @@ struct JobCancel: GodwitCommand {
             are still cancelled.
 
             --all and --label select among your own jobs, or those of --user, and ask for confirmation. They \
-            leave out services, work spaces, functions and their calls. JSON: \
+            leave out services, workspaces, functions and their calls. JSON: \
             JobCancelReply; for several or selected jobs one on each line, with the field name.
 
               godwit job cancel train 'sweep[17]' 'sweep[50-99]'

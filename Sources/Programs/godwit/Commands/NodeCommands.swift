@@ -185,7 +185,7 @@ struct NodeLeave: GodwitCommand {
 
     @OptionGroup var node: NodeArgument
 
-    @Flag(help: "Leave even if the node holds the only copy of checkpoints or data sets.")
+    @Flag(help: "Leave even if the node holds the only copy of checkpoints or datasets.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -218,7 +218,7 @@ struct NodeRemove: GodwitCommand {
     @Flag(help: "Also revoke the node's certificates.")
     var revoke = false
 
-    @Flag(help: "Remove it even if it holds the only copy of checkpoints or data sets.")
+    @Flag(help: "Remove it even if it holds the only copy of checkpoints or datasets.")
     var force = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -9,7 +9,7 @@ import Transport
 struct SSHGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ssh",
-        abstract: "Reach your jobs and work spaces with ssh, scp, rsync and editors.",
+        abstract: "Reach your jobs and workspaces with ssh, scp, rsync and editors.",
         subcommands: [SSHConfig.self, SSHProxy.self]
     )
 }
@@ -69,14 +69,14 @@ struct SSHConfig: GodwitCommand {
 struct SSHProxy: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "proxy",
-        abstract: "Connect standard input and output to an ssh server in a job or work space.",
+        abstract: "Connect standard input and output to an ssh server in a job or workspace.",
         discussion: """
-            ssh runs this as its ProxyCommand; see 'godwit ssh config'. It wakes a sleeping work space. The access is \
+            ssh runs this as its ProxyCommand; see 'godwit ssh config'. It wakes a sleeping workspace. The access is \
             that of 'godwit job exec'. There is no JSON.
             """
     )
 
-    @Argument(help: ArgumentHelp("A work space or job, with or without .godwit.", valueName: "name"))
+    @Argument(help: ArgumentHelp("A workspace or job, with or without .godwit.", valueName: "name"))
     var host: String
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -16,7 +16,7 @@ struct SiteSet: GodwitCommand {
             The partition timeout is how long a site's jobs keep running when it is cut off. A longer timeout also \
             delays failover: the jobs of a lost node there wait as long before they restart elsewhere. It takes effect \
             once the site's nodes have received it, so it cannot help a site that is already cut off. Placement \
-            prefers the site that has a job's data sets, and then compares availability, preference and price. JSON: \
+            prefers the site that has a job's datasets, and then compares availability, preference and price. JSON: \
             SiteSetReply.
             """
     )

@@ -19,7 +19,7 @@ struct UnknownGroup: ParsableCommand {
 struct UnknownList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List unknown checkpoints, data sets, volumes and logs.",
+        abstract: "List unknown checkpoints, datasets, volumes and logs.",
         discussion: """
             Nodes keep such orphaned data, for example what is newer than a restored backup. Requires the admin role. \
             JSON: UnknownReply.
@@ -115,7 +115,7 @@ struct UnknownAdopt: GodwitCommand {
 
     @OptionGroup var selection: UnknownSelection
 
-    @Option(help: "The owner of a data set for which the list shows none.")
+    @Option(help: "The owner of a dataset for which the list shows none.")
     var user: String?
 
     @Option(

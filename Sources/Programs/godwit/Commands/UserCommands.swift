@@ -119,9 +119,9 @@ struct UserEnable: GodwitCommand {
 struct UserTransfer: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "transfer",
-        abstract: "Give a user's data sets and volumes to another user.",
+        abstract: "Give a user's datasets and volumes to another user.",
         discussion: """
-            The former owner loses access, which fails that user's jobs with those data sets. A volume is renamed to \
+            The former owner loses access, which fails that user's jobs with those datasets. A volume is renamed to \
             USER-NAME if the new owner has one of its name. Requires the admin role. JSON: UserReply.
 
               godwit user transfer carl --to ada --only scans
@@ -134,7 +134,7 @@ struct UserTransfer: GodwitCommand {
     @Option(help: ArgumentHelp("The new owner.", valueName: "user"))
     var to: String
 
-    @Option(help: ArgumentHelp("A data set or volume; may be repeated. Default: all.", valueName: "name"))
+    @Option(help: ArgumentHelp("A dataset or volume; may be repeated. Default: all.", valueName: "name"))
     var only: [String] = []
 
     @Flag(help: "Allow a new owner whom the cluster has never seen.")
@@ -171,10 +171,10 @@ struct UserRemove: GodwitCommand {
     @Argument(help: "The user's name.")
     var name: String
 
-    @Option(help: ArgumentHelp("Who gets the user's data sets and volumes.", valueName: "user"))
+    @Option(help: ArgumentHelp("Who gets the user's datasets and volumes.", valueName: "user"))
     var to: String?
 
-    @Flag(help: "Delete the user's data sets and volumes instead.")
+    @Flag(help: "Delete the user's datasets and volumes instead.")
     var deleteData = false
 
     @Flag(help: "Allow a new owner whom the cluster has never seen.")

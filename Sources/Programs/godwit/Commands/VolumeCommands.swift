@@ -173,7 +173,7 @@ struct VolumeRelease: GodwitCommand {
         commandName: "release",
         abstract: "Lift a volume's restriction to sites.",
         discussion: """
-            A volume is restricted once a job with a restricted data set could write it. Release it only when it holds \
+            A volume is restricted once a job with a restricted dataset could write it. Release it only when it holds \
             nothing of that data. Requires the admin role. JSON: VolumeReply.
             """
     )

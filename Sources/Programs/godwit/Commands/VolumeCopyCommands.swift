@@ -10,7 +10,7 @@ import SwiftProtobuf
 struct VolumeSave: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "save",
-        abstract: "Save your volume as a version of a data set.",
+        abstract: "Save your volume as a version of a dataset.",
         discussion: """
             The version keeps the volume's restriction to sites, but no owners, times or modes. JSON: VolumeCopyReply.
 
@@ -21,13 +21,13 @@ struct VolumeSave: GodwitCommand {
     @Argument(help: "The volume's name.")
     var name: String
 
-    @Argument(help: "The data set, which is created if it is missing.")
+    @Argument(help: "The dataset, which is created if it is missing.")
     var dataset: String
 
     @Flag(help: "Save although a job can write the volume; the files may then not fit together.")
     var allowInUse = false
 
-    @Flag(help: "Accept files that were withdrawn from this data set.")
+    @Flag(help: "Accept files that were withdrawn from this dataset.")
     var allowWithdrawn = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -49,7 +49,7 @@ struct VolumeSave: GodwitCommand {
 struct VolumeRestore: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "restore",
-        abstract: "Give your volume exactly the files of a data set.",
+        abstract: "Give your volume exactly the files of a dataset.",
         discussion: """
             The volume must be empty, and no job may be using it. It gets the version's restriction to sites. \
             JSON: VolumeCopyReply.

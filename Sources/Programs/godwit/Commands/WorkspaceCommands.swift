@@ -22,23 +22,23 @@ struct WorkspaceGroup: ParsableCommand {
 struct WorkspaceOpen: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "open",
-        abstract: "Create or wake a work space, and open it in the browser.",
+        abstract: "Create or wake a workspace, and open it in the browser.",
         discussion: """
-            Waits until it runs, and then works as 'godwit web' does. After Ctrl-C the work space keeps running until \
-            it is idle. Its template, data sets and account are chosen once. JSON, with --detach: Workspace.
+            Waits until it runs, and then works as 'godwit web' does. After Ctrl-C the workspace keeps running until \
+            it is idle. Its template, datasets and account are chosen once. JSON, with --detach: Workspace.
 
               godwit workspace open jupyter
               godwit workspace open study --template jupyter --dataset scans
             """
     )
 
-    @Argument(help: "The work space's name.")
+    @Argument(help: "The workspace's name.")
     var name: String
 
     @Option(help: ArgumentHelp("The template. Default: the one with the same name.", valueName: "name"))
     var template: String?
 
-    @Option(help: ArgumentHelp("Mount a data set at /data/NAME; may be repeated.", valueName: "name[@version]"))
+    @Option(help: ArgumentHelp("Mount a dataset at /data/NAME; may be repeated.", valueName: "name[@version]"))
     var dataset: [String] = []
 
     @Option(help: ArgumentHelp("The account that it runs in.", valueName: "name"))
@@ -94,7 +94,7 @@ struct WorkspaceOpen: GodwitCommand {
 struct WorkspaceList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List your work spaces.",
+        abstract: "List your workspaces.",
         discussion: "JSON: WorkspaceListReply."
     )
 
@@ -191,7 +191,7 @@ struct WorkspaceLogs: GodwitCommand {
 struct WorkspaceStop: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "stop",
-        abstract: "Checkpoint a work space now, and free its node.",
+        abstract: "Checkpoint a workspace now, and free its node.",
         discussion: """
             Waits until it sleeps; 'open' resumes it with its memory. If the checkpoint fails, it keeps running. JSON: \
             Workspace.
@@ -221,7 +221,7 @@ struct WorkspaceStop: GodwitCommand {
 struct WorkspaceRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Delete a work space with its memory.",
+        abstract: "Delete a workspace with its memory.",
         discussion: "Waits until it is gone. Only the files in volumes, such as your home, are kept. JSON: Workspace."
     )
 

@@ -10,7 +10,7 @@ import SwiftProtobuf
 struct WorkspaceTemplateGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "template",
-        abstract: "Manage the templates of work spaces.",
+        abstract: "Manage the templates of workspaces.",
         subcommands: [
             WorkspaceTemplateApply.self, WorkspaceTemplateList.self, WorkspaceTemplateShow.self,
             WorkspaceTemplateRemove.self,
@@ -24,7 +24,7 @@ struct WorkspaceTemplateApply: GodwitCommand {
         commandName: "apply",
         abstract: "Store a template, or replace it; requires the admin role.",
         discussion: """
-            Existing work spaces do not change. All users can read a template. JSON: WorkspaceTemplate.
+            Existing workspaces do not change. All users can read a template. JSON: WorkspaceTemplate.
 
               godwit workspace template apply /usr/share/godwit/workspaces/jupyter.yaml
             """
@@ -109,7 +109,7 @@ struct WorkspaceTemplateRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
         abstract: "Delete a template; requires the admin role.",
-        discussion: "Existing work spaces keep working. JSON: WorkspaceTemplate."
+        discussion: "Existing workspaces keep working. JSON: WorkspaceTemplate."
     )
 
     @Argument(help: "The template's name.")

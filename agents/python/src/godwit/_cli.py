@@ -148,11 +148,11 @@ def _parser() -> argparse.ArgumentParser:
     add("--replace", action="store_true", help="also replace files that you have made or edited")
     add("--overwrite", dest="replace", action="store_true", help=argparse.SUPPRESS)
 
-    ssh = commands.add_parser("ssh", help="Reach your jobs and work spaces with ssh, scp, rsync and editors.")
+    ssh = commands.add_parser("ssh", help="Reach your jobs and workspaces with ssh, scp, rsync and editors.")
     verbs = ssh.add_subparsers(required=True, metavar="COMMAND")
     command(verbs, "config", _ssh.config, "Print the lines for ~/.ssh/config that make 'ssh NAME.godwit' work.")
     add = command(verbs, "proxy", _ssh.proxy, "Connect standard input and output to an ssh server; ssh runs this.")
-    add("name", help="a work space or job")
+    add("name", help="a workspace or job")
 
     tokens = commands.add_parser("token", help="Create API tokens.").add_subparsers(required=True, metavar="COMMAND")
     add = command(tokens, "create", _login.create_token, "Create a token for a script or another computer.")
