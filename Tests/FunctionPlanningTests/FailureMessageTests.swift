@@ -11,6 +11,15 @@ struct FailureMessageTests {
         #expect(long?.unicodeScalars.count == FunctionCall.failureMessageLimit)
     }
 
+    @Test func `A restricted call stores why it has no message, and none of the words`() throws {
+        var job = FunctionWorld.specification()
+        #expect(job.storableFailureMessage(from: "Doe-Jane\n") == "Doe-Jane")
+        job.allowedSites = [SiteID(rawValue: "north")]
+        let notice = try #require(job.storableFailureMessage(from: "Doe-Jane\n"))
+        #expect(!notice.contains("Doe") && notice.contains("may not leave site north"))
+        #expect(job.storableFailureMessage(from: "\n") == nil)
+    }
+
     @Test(arguments: [0, 1])
     func `Only the message of the last attempt is kept`(retries: Int) throws {
         var world = FunctionWorld()

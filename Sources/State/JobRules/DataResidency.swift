@@ -25,6 +25,18 @@ extension ServiceView {
     }
 }
 
+extension JobSpecification {
+    /// What the cluster's state may hold of the message that a call's program has left; nil if that is empty.
+    ///
+    /// The state reaches every site, so a restricted call gets a notice in place of the program's words.
+    package func storableFailureMessage(from text: String) -> String? {
+        guard let message = FunctionCall.failureMessage(from: text) else { return nil }
+        guard let sites = allowedSites else { return message }
+        return "It failed, and its message was not stored, because its data may not leave \(sites.siteNames). "
+            + "The function's owner can read the log there."
+    }
+}
+
 extension JobChange {
     /// Refuses a node outside the job's `allowedSites`, even if the leader's scheduler has chosen that node.
     func requireAllowedSite(_ node: NodeRecord) throws(Refusal) {

@@ -315,6 +315,12 @@ def calls(cluster: Cluster) -> None:
     with link("the results of calls"):
         cluster.godwit("function", "apply", "-", text=json.dumps(function))
         expect_only_inside(cluster, "function", "call", "cold")
+    complaint = PRINT + ' > "$TMP_OUTPUT_DIR/failure-message"; exit 2'
+    failing = document(cluster, complaint) | {"function": "failing", "input": "none"}
+    failing["retries"] = {"finalExitCodes": [2]}
+    cluster.godwit("function", "apply", "-", text=json.dumps(failing))
+    said = " ".join(via(cluster, "north1", "function", "call", "failing").stderr.split())
+    expect("message was not stored" in said and PATIENT not in said, f"the message is in the cluster's state: {said}")
     model = cluster.service("model", datasets=function["datasets"], resources={"cpus": 0.1}).begin()
     plain = cluster.service("site", resources={"cpus": 0.1}).begin()
     south = cluster.nodes["south1"].address
