@@ -179,11 +179,29 @@ function leave(note) {
 }
 
 /**
- * Exchanges a one-time token or an API token for a session.
- * @param {string} token
+ * The user of the browser's session, if it has one that is still valid.
+ * @returns {Promise<string>}
  */
-export async function signIn(token) {
-  const {sessionKey: key, ...who} = await send("POST", "session", {token});
+export async function currentUser() {
+  try {
+    return sessionKey() && (await get("session")).user;
+  } catch (error) {
+    if (asProblem(error).isTransient) throw error;
+    return "";
+  }
+}
+
+/**
+ * Exchanges a one-time token or an API token for a session.
+ * If it is not of the user `current`, the session stays, and the result has the token's user and the token to go on with.
+ * @param {string} token
+ * @returns {Promise<{user: string, token: string} | undefined>}
+ */
+export async function signIn(token, current = "") {
+  /** @type {Record<string, string>} */
+  const headers = current ? {"Godwit-Current-User": current} : {};
+  const {sessionKey: key, token: next, ...who} = await send("POST", "session", {token}, {headers});
+  if (!key) return {user: who.user, token: next || token};
   localStorage.setItem(keyName, key);
   Object.assign(session, who, {state: "in", note: ""});
   redraw();

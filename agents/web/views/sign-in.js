@@ -1,6 +1,6 @@
 // What a visitor without a session sees.
 
-import {asProblem, path, resumeSession, send, session, signIn} from "../api.js";
+import {asProblem, currentUser, path, resumeSession, send, session, signIn} from "../api.js";
 import {h, redraw} from "../dom.js";
 import {message, sentence} from "../format.js";
 import {read} from "../live.js";
@@ -11,6 +11,12 @@ import {button, input, notice} from "../parts.js";
  * @type {{invitation: string, isBusy?: boolean, reply?: Wire.TokenReply} | undefined}
  */
 let joining;
+
+/**
+ * The change of user that waits for an answer.
+ * @type {{from: string, user: string, token: string} | undefined}
+ */
+let switching;
 
 /**
  * The address that signs in with a token or opens an invitation. Browsers do not send its fragment to the server.
@@ -25,14 +31,27 @@ export const linkTo = (token) => `${location.origin}${location.pathname}#token=$
 const checksum = (invitation) => invitation.slice(-5);
 
 /**
+ * Signs in, but asks before it replaces another user's session, because anybody can send a link to their own account.
+ * @param {string} token
+ */
+async function signInOrAsk(token) {
+  const from = await currentUser();
+  const other = await signIn(token, from);
+  if (!other) return;
+  switching = {from, ...other};
+  Object.assign(session, {user: from, state: "out", note: ""});
+  redraw();
+}
+
+/**
  * Signs in with a link or token. An invitation only waits for a click, because mail scanners run scripts too.
  * @param {string} text
  */
 export async function enter(text) {
   const token = text.replace(/^.*#token=/s, "").trim();
   const invitation = /godwit1-[\w-]+$/.exec(token.replace(/\s/g, ""))?.[0];
-  joining = undefined;
-  if (token.startsWith("godwit_") || !invitation) return signIn(token);
+  joining = switching = undefined;
+  if (token.startsWith("godwit_") || !invitation) return signInOrAsk(token);
   // People come back through the mail that invited them.
   if (localStorage.getItem("godwit.accepted") === checksum(invitation)) {
     return resumeSession("You have accepted this invitation already. Open your personal link.");
@@ -76,7 +95,7 @@ async function accept(current) {
  * @param {string} token
  */
 async function finish(invitation, token) {
-  await signIn(token);
+  await signInOrAsk(token);
   joining = undefined;
   localStorage.removeItem("godwit.retry");
   localStorage.setItem("godwit.accepted", checksum(invitation));
@@ -113,6 +132,27 @@ function joiningStep(current) {
   ];
 }
 
+/**
+ * @param {NonNullable<typeof switching>} current
+ * @returns {[string, Child]}
+ */
+function switchingStep({from, user, token}) {
+  const text =
+    `You are signed in as ${from}, but this link is for ${user}. If you switch, all that you upload or run belongs ` +
+    `to ${user}. Switch only if that account is yours too.`;
+  /** @param {() => Promise<unknown>} step */
+  const answer = (step) => () =>
+    attempt(async () => {
+      await step();
+      switching = undefined;
+    });
+  const [stay, change] = [answer(() => resumeSession()), answer(() => signIn(token))];
+  return [
+    "Switch to another user?",
+    [h("p", null, text), button(`Stay signed in as ${from}`, stay, "primary"), button(`Switch to ${user}`, change)],
+  ];
+}
+
 /** @param {SubmitEvent} event */
 function onsubmit(event) {
   event.preventDefault();
@@ -126,8 +166,11 @@ export function signInView() {
   if (session.state === "loading")
     return h("main.entrance", null, session.note && [logo, h("h1", null, "Connecting…"), problem]);
   document.title = "Sign in · Godwit";
-  if (joining) {
-    const [title, content] = joiningStep(joining);
+  // The question lapses when its session ends, for example in another tab.
+  if (switching?.from !== session.user) switching = undefined;
+  const question = switching ? switchingStep(switching) : joining && joiningStep(joining);
+  if (question) {
+    const [title, content] = question;
     const step = h("form.card", {onsubmit: (/** @type {SubmitEvent} */ event) => event.preventDefault()}, content);
     return h("main.entrance", {key: title}, logo, h("h1", null, title), problem, step);
   }

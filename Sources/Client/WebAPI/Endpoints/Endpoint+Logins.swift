@@ -121,8 +121,8 @@ extension Endpoint {
             isSession: true,
             software: ConnectionPool.software
         )
-        return .redirect(
-            to: server.settings.basePath + "#token=" + (try await server.sessions.link(toSession: reply.secret))
-        )
+        let session = Sessions.CookieContent(kind: .session, secret: reply.secret)
+        let link = try await server.sessions.link(to: session, lifetime: .seconds(60))
+        return .redirect(to: server.settings.basePath + "#token=" + link)
     }
 }

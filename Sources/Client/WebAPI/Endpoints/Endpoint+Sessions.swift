@@ -20,15 +20,14 @@ extension Endpoint {
     private static let renewalSeconds = 365.0 * 86400
 
     static var sessions: [Endpoint] {
-        let output = Output.json([WireSession.self])
-        return [
+        [
             Endpoint(
                 .POST,
                 "/session",
                 "Sign in a browser",
                 calls: [Method.sessionOpen.descriptor],
                 body: .json,
-                output: output,
+                output: .json([WireSession.self, WireSignInRequest.self]),
                 handler: signIn
             )
             .withoutCredential(),
@@ -37,7 +36,7 @@ extension Endpoint {
                 "/session",
                 "Show the caller, and renew the token of an invitation",
                 calls: [Method.userShow.descriptor, Method.tokenRenew.descriptor],
-                output: output,
+                output: .json([WireSession.self]),
                 handler: resume
             ),
             Endpoint(.DELETE, "/session", "Sign out a browser", calls: [], output: .json([]), handler: signOut),
@@ -92,6 +91,12 @@ extension Endpoint {
         let credential = try await sessions.credential(content)
         let agent = try await PooledConnection(credential, from: pool)
         var reply = try await session(of: credential, through: agent, call.server).reply
+        if let current = call.request.headers.first(name: "godwit-current-user"), current != reply.user {
+            // The page asks before it changes the user. A one-time link is used up by now, so it gets another.
+            var next = WireSignInRequest()
+            if content.kind != .token { next.token = try await sessions.link(to: content, lifetime: .seconds(300)) }
+            return try Response.json(reply, next)
+        }
         let (cookie, key) = try sessions.encrypt(content)
         reply.sessionKey = key
         var response = try Response.json(reply)

@@ -60,7 +60,7 @@ actor Sessions {
     private var verificationCount = 0
     private var ownerLink: String?
     private var ownerSessions: [String] = []
-    private var finishedLogins: [(link: String, session: String, expiry: ContinuousClock.Instant)] = []
+    private var finishedLogins: [(link: String, session: CookieContent, expiry: ContinuousClock.Instant)] = []
 
     init(_ settings: WebSettings, showLoginToken: @escaping @Sendable (String) -> Void) {
         self.settings = settings
@@ -76,9 +76,9 @@ actor Sessions {
     }
 
     /// Creates a single-use token for a new session, to keep the session's own secret out of the browser history.
-    func link(toSession secret: String) throws -> String {
+    func link(to session: CookieContent, lifetime: Duration) throws -> String {
         let link = try base64URL(SecureRandom.bytes(32))
-        finishedLogins = finishedLogins.suffix(Self.capacity) + [(link, secret, .now + .seconds(60))]
+        finishedLogins = finishedLogins.suffix(Self.capacity) + [(link, session, .now + lifetime)]
         return link
     }
 
@@ -92,7 +92,7 @@ actor Sessions {
         }
         if let index = finishedLogins.firstIndex(where: { Self.constantTimeEquals(text, $0.link) && $0.expiry > .now })
         {
-            return CookieContent(kind: .session, secret: finishedLogins.remove(at: index).session)
+            return finishedLogins.remove(at: index).session
         }
         let refusal = APIError(.unauthorized, "this link was used already, has expired or is incomplete; get a new one")
         guard let token = try? AccessToken(text) else { throw refusal }

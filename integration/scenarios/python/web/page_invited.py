@@ -8,7 +8,7 @@ from cluster import ADMINISTRATOR, Cluster
 from expectations import eventually, expect
 from playwright.sync_api import Page
 from web.server import Client, create_token, free_port, private_server, shared_server
-from web.tabs import expect_accessible, photograph, script, visit, web
+from web.tabs import Window, expect_accessible, photograph, script, visit, web
 
 ADVICE = "Please upload a <b>PNG</b> image"
 DAY = 86400
@@ -114,6 +114,60 @@ def invited(cluster: Cluster) -> None:
             browser.window(url).open(link).get_by_role("heading", name="Sign in").wait_for()
 
 
+def expect_no_secret(page: Page) -> None:
+    addresses = page.evaluate("[location.href, ...navigation.entries().map(entry => entry.url)]")
+    expect(not any("token=" in address for address in addresses), "the address or the tab's history has the secret")
+
+
+def link_of_another_user(cluster: Cluster) -> None:
+    """Every kind of link asks before it changes the user, and leaves the address before that."""
+    with web(cluster) as browser, shared_server(cluster) as stranger:
+        url = stranger.url
+        secret = create_token(cluster, ADMINISTRATOR)["secret"]
+        other = eventually("the token's arrival", lambda: stranger.with_token(secret).ask("GET", "session"))["user"]
+
+        def one_time(user: str) -> str:
+            return cluster.godwit("web", "--link", url, user=user).strip()
+
+        def question(page: Page) -> Page:
+            page.get_by_text(f"You are signed in as ada, but this link is for {other}.").wait_for()
+            expect_no_secret(page)
+            return page
+
+        def expect_user(window: Window, user: str) -> None:
+            page = window.open("")
+            await_sign_in(page)
+            found = page.evaluate("import(document.scripts[0].src.replace(/app.js$/, 'api.js')).then(m => m.session)")
+            expect(found["user"] == user, f"the browser is signed in as {found['user']}, not as {user}")
+            page.close()
+
+        for link in (lambda: f"{url}#token={secret}", lambda: one_time(ADMINISTRATOR)):
+            window = browser.window(url)
+            await_sign_in(window.open(one_time("ada")))
+            # A link of the same user needs no answer.
+            page = window.open(one_time("ada"))
+            await_sign_in(page)
+            expect_no_secret(page)
+            page.goto(link())
+            expect_accessible(question(page))
+            expect_user(window, "ada")
+            page.get_by_role("button", name="Stay signed in as ada").click()
+            await_sign_in(page)
+            page = question(window.open(link()))
+            page.get_by_role("button", name=f"Switch to {other}").click()
+            await_sign_in(page)
+            expect_user(window, other)
+
+        window = browser.window(url)
+        await_sign_in(window.open(one_time("ada")))
+        page = window.open(cluster.admin("user", "invite", "dora", "--role", "call", "--link", url).strip())
+        expect_no_secret(page)
+        page.get_by_role("button", name="Accept the invitation").click()
+        page.get_by_role("button", name="Continue").click()
+        page.get_by_role("button", name="Switch to dora").wait_for()
+        expect_user(window, "ada")
+
+
 def other_tokens_end(cluster: Cluster) -> None:
     """An ordinary token is not renewed, and cannot create a token that is."""
     with shared_server(cluster) as stranger:
@@ -139,4 +193,4 @@ def certificate_by_hand(cluster: Cluster) -> None:
         expect(latest < time.time() + 31 * DAY, "its token was renewed")
 
 
-CHECKS = [invited, other_tokens_end, certificate_by_hand]
+CHECKS = [invited, link_of_another_user, other_tokens_end, certificate_by_hand]
