@@ -218,7 +218,8 @@ func execute(
     width: Int? = nil,
     input: String = "",
     variables: [String: String] = [:],
-    unreachable: CommandFailure? = nil
+    unreachable: CommandFailure? = nil,
+    now: @escaping @Sendable () -> Double = { noon + 50 }
 ) async -> Run {
     let (output, diagnostics) = (Buffer(), Buffer())
     func channel(_ buffer: Buffer) -> OutputChannel {
@@ -230,7 +231,7 @@ func execute(
     let context = CommandContext(
         output: channel(output),
         diagnostics: channel(diagnostics),
-        now: { noon + 50 },
+        now: now,
         sleep: { _ in
             await Task.yield()
             try Task.checkCancellation()

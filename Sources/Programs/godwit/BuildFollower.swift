@@ -46,9 +46,10 @@ struct BuildFollower {
         var isExplained = false
         _ = try await JobFollower(options: options).wait(for: id, in: context) { job in
             guard job.state == JobState.queued.rawValue else { return true }
-            if !isExplained, !job.message.isEmpty, context.now() - begin > 1 {
+            let explanation = job.waitsFor.isEmpty ? job.message : job.waitsFor
+            if !isExplained, !explanation.isEmpty, context.now() - begin > 1 {
                 isExplained = true
-                let reason = context.calendar.localized(oneLine(job.message))
+                let reason = context.calendar.localized(oneLine(explanation))
                 context.diagnostics.write("godwit: \(printable(name)) waits: \(reason)\n")
             }
             return false

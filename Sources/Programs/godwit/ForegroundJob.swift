@@ -79,13 +79,14 @@ struct ForegroundJob {
     /// Prints the job's output until it has ended.
     private func attach(to job: WireJobSubmitReply, in context: CommandContext) async throws -> WireJobShowReply {
         let follower = JobFollower(options: options)
-        if job.node.isEmpty, build == nil {
+        if job.node.isEmpty, build == nil, !job.waitsFor.isEmpty {
             let reason = context.calendar.localized(oneLine(job.waitsFor))
-            let suffix = reason.isEmpty ? " for its turn in the queue" : ": \(reason)"
-            context.diagnostics.write("godwit: \(printable(job.name)) waits\(suffix)\n")
+            context.diagnostics.write("godwit: \(printable(job.name)) waits: \(reason)\n")
             _ = try await follower.wait(for: job.id, in: context) { $0.state != JobState.queued.rawValue }
+        } else if job.node.isEmpty || build != nil {
+            // The scheduler may only need a moment to place the job.
+            try await BuildFollower(options: options, context: context).waitForStart(job.id, job.name)
         }
-        if build != nil { try await BuildFollower(options: options, context: context).waitForStart(job.id, job.name) }
         if isInteractive {
             try await runSession(job.id, in: context)
         } else {
