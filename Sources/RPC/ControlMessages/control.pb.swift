@@ -2217,11 +2217,20 @@ package nonisolated struct WirePortConnectReply: Sendable {
   package var errorData: Data = Data()
 
   /// of a program, with is_last; 128 and the number for a signal, 255 when it could not be started
-  package var exitCode: Int32 = 0
+  package var exitCode: Int32 {
+    get {_exitCode ?? 0}
+    set {_exitCode = newValue}
+  }
+  /// Returns true if `exitCode` has been explicitly set.
+  package var hasExitCode: Bool {self._exitCode != nil}
+  /// Clears the value of `exitCode`. Subsequent reads from it will return its default value.
+  package mutating func clearExitCode() {self._exitCode = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _exitCode: Int32? = nil
 }
 
 package nonisolated struct WireRevocation: Sendable {
@@ -3044,6 +3053,16 @@ package nonisolated struct WireJobSummary: @unchecked Sendable {
   package var hasStateReason: Bool {_storage._stateReason != nil}
   /// Clears the value of `stateReason`. Subsequent reads from it will return its default value.
   package mutating func clearStateReason() {_uniqueStorage()._stateReason = nil}
+
+  /// Of an ended job whose last container has exited; absent after a signal. Agents up to 0.5.0 neither send nor archive it.
+  package var exitCode: Int32 {
+    get {_storage._exitCode ?? 0}
+    set {_uniqueStorage()._exitCode = newValue}
+  }
+  /// Returns true if `exitCode` has been explicitly set.
+  package var hasExitCode: Bool {_storage._exitCode != nil}
+  /// Clears the value of `exitCode`. Subsequent reads from it will return its default value.
+  package mutating func clearExitCode() {_uniqueStorage()._exitCode = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -8350,13 +8369,17 @@ nonisolated extension WirePortConnectReply: SwiftProtobuf.Message, SwiftProtobuf
       case 1: try { try decoder.decodeSingularBytesField(value: &self.data) }()
       case 2: try { try decoder.decodeSingularBoolField(value: &self.isLast) }()
       case 3: try { try decoder.decodeSingularBytesField(value: &self.errorData) }()
-      case 4: try { try decoder.decodeSingularInt32Field(value: &self.exitCode) }()
+      case 4: try { try decoder.decodeSingularInt32Field(value: &self._exitCode) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if !self.data.isEmpty {
       try visitor.visitSingularBytesField(value: self.data, fieldNumber: 1)
     }
@@ -8366,9 +8389,9 @@ nonisolated extension WirePortConnectReply: SwiftProtobuf.Message, SwiftProtobuf
     if !self.errorData.isEmpty {
       try visitor.visitSingularBytesField(value: self.errorData, fieldNumber: 3)
     }
-    if self.exitCode != 0 {
-      try visitor.visitSingularInt32Field(value: self.exitCode, fieldNumber: 4)
-    }
+    try { if let v = self._exitCode {
+      try visitor.visitSingularInt32Field(value: v, fieldNumber: 4)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8376,7 +8399,7 @@ nonisolated extension WirePortConnectReply: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.data != rhs.data {return false}
     if lhs.isLast != rhs.isLast {return false}
     if lhs.errorData != rhs.errorData {return false}
-    if lhs.exitCode != rhs.exitCode {return false}
+    if lhs._exitCode != rhs._exitCode {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -9221,7 +9244,7 @@ nonisolated extension WireAdmission.Verdict: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSummary"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{1}warnings\0\u{4}\u{9}wait_reason\0\u{3}member_count\0\u{3}member_nodes\0\u{3}is_member\0\u{4}\u{7}state_reason\0\u{4}\u{a}node_suspect\0\u{2}\u{a}number\0\u{4}<gpu_use\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}kind\0\u{1}state\0\u{1}node\0\u{1}policy\0\u{3}submitted_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{3}predicted_end_unix_seconds\0\u{3}slack_seconds\0\u{1}progress\0\u{3}consumed_cpu_seconds\0\u{3}desired_cpu_seconds\0\u{3}allocation_vcpus\0\u{3}usage_vcpus\0\u{3}memory_bytes\0\u{1}condition\0\u{1}message\0\u{1}incarnation\0\u{1}user\0\u{3}completed_iterations\0\u{3}total_iterations\0\u{3}checkpoint_count\0\u{1}retries\0\u{1}address\0\u{3}waits_for\0\u{2}\u{c}estimate\0\u{2}\u{a}account\0\u{1}queue\0\u{1}reservation\0\u{1}priority\0\u{3}longest_run_seconds\0\u{3}run_seconds\0\u{1}halt\0\u{2}\u{e}counts\0\u{3}parent_id\0\u{4}\u{13}output_warning\0\u{1}warnings\0\u{4}\u{9}wait_reason\0\u{3}member_count\0\u{3}member_nodes\0\u{3}is_member\0\u{4}\u{7}state_reason\0\u{3}exit_code\0\u{4}\u{9}node_suspect\0\u{2}\u{a}number\0\u{4}<gpu_use\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -9272,6 +9295,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
     var _outputWarning: String = String()
     var _warnings: [String] = []
     var _stateReason: WireReason? = nil
+    var _exitCode: Int32? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -9330,6 +9354,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       _outputWarning = source._outputWarning
       _warnings = source._warnings
       _stateReason = source._stateReason
+      _exitCode = source._exitCode
     }
   }
 
@@ -9393,6 +9418,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         case 102: try { try decoder.decodeRepeatedStringField(value: &_storage._memberNodes) }()
         case 103: try { try decoder.decodeSingularBoolField(value: &_storage._isMember) }()
         case 110: try { try decoder.decodeSingularMessageField(value: &_storage._stateReason) }()
+        case 111: try { try decoder.decodeSingularInt32Field(value: &_storage._exitCode) }()
         case 120: try { try decoder.decodeSingularBoolField(value: &_storage._nodeSuspect) }()
         case 130: try { try decoder.decodeSingularUInt64Field(value: &_storage._number) }()
         case 190: try { try decoder.decodeRepeatedMessageField(value: &_storage._gpuUse) }()
@@ -9543,6 +9569,9 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
       try { if let v = _storage._stateReason {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 110)
       } }()
+      try { if let v = _storage._exitCode {
+        try visitor.visitSingularInt32Field(value: v, fieldNumber: 111)
+      } }()
       if _storage._nodeSuspect != false {
         try visitor.visitSingularBoolField(value: _storage._nodeSuspect, fieldNumber: 120)
       }
@@ -9609,6 +9638,7 @@ nonisolated extension WireJobSummary: SwiftProtobuf.Message, SwiftProtobuf._Mess
         if _storage._outputWarning != rhs_storage._outputWarning {return false}
         if _storage._warnings != rhs_storage._warnings {return false}
         if _storage._stateReason != rhs_storage._stateReason {return false}
+        if _storage._exitCode != rhs_storage._exitCode {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -31,7 +31,7 @@ package nonisolated struct WireSkippedFiles: Sendable {
   /// oversized, forgotten, suffixCase, name, unlistedFolder, sameVersion, existing, suffix, special, temporary
   package var cause: String = String()
 
-  package var count: UInt64 = 0
+  package var count: UInt32 = 0
 
   /// the first 10
   package var names: [String] = []
@@ -400,6 +400,18 @@ package nonisolated struct WireFunctionCall: @unchecked Sendable {
     set {_uniqueStorage()._place = newValue}
   }
 
+  /// what the program of a failed call tells its caller; `message` begins with it
+  package var failureMessage: String {
+    get {_storage._failureMessage}
+    set {_uniqueStorage()._failureMessage = newValue}
+  }
+
+  /// of a completed direct call
+  package var resultsExpireUnixSeconds: Double {
+    get {_storage._resultsExpireUnixSeconds}
+    set {_uniqueStorage()._resultsExpireUnixSeconds = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -693,7 +705,7 @@ nonisolated extension WireSkippedFiles: SwiftProtobuf.Message, SwiftProtobuf._Me
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.cause) }()
-      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.count) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.count) }()
       case 3: try { try decoder.decodeRepeatedStringField(value: &self.names) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.explanation) }()
       default: break
@@ -706,7 +718,7 @@ nonisolated extension WireSkippedFiles: SwiftProtobuf.Message, SwiftProtobuf._Me
       try visitor.visitSingularStringField(value: self.cause, fieldNumber: 1)
     }
     if self.count != 0 {
-      try visitor.visitSingularUInt64Field(value: self.count, fieldNumber: 2)
+      try visitor.visitSingularUInt32Field(value: self.count, fieldNumber: 2)
     }
     if !self.names.isEmpty {
       try visitor.visitRepeatedStringField(value: self.names, fieldNumber: 3)
@@ -1137,7 +1149,7 @@ nonisolated extension WireFunction.Counts: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FunctionCall"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}function\0\u{1}caller\0\u{1}state\0\u{1}message\0\u{1}inputs\0\u{3}input_count\0\u{1}attempts\0\u{3}arrived_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{1}node\0\u{1}output\0\u{1}warning\0\u{1}place\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}function\0\u{1}caller\0\u{1}state\0\u{1}message\0\u{1}inputs\0\u{3}input_count\0\u{1}attempts\0\u{3}arrived_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{1}node\0\u{1}output\0\u{1}warning\0\u{1}place\0\u{3}failure_message\0\u{3}results_expire_unix_seconds\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -1157,6 +1169,8 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _output: String = String()
     var _warning: String = String()
     var _place: String = String()
+    var _failureMessage: String = String()
+    var _resultsExpireUnixSeconds: Double = 0
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1184,6 +1198,8 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
       _output = source._output
       _warning = source._warning
       _place = source._place
+      _failureMessage = source._failureMessage
+      _resultsExpireUnixSeconds = source._resultsExpireUnixSeconds
     }
   }
 
@@ -1219,6 +1235,8 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 15: try { try decoder.decodeSingularStringField(value: &_storage._output) }()
         case 16: try { try decoder.decodeSingularStringField(value: &_storage._warning) }()
         case 17: try { try decoder.decodeSingularStringField(value: &_storage._place) }()
+        case 18: try { try decoder.decodeSingularStringField(value: &_storage._failureMessage) }()
+        case 19: try { try decoder.decodeSingularDoubleField(value: &_storage._resultsExpireUnixSeconds) }()
         default: break
         }
       }
@@ -1278,6 +1296,12 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
       if !_storage._place.isEmpty {
         try visitor.visitSingularStringField(value: _storage._place, fieldNumber: 17)
       }
+      if !_storage._failureMessage.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._failureMessage, fieldNumber: 18)
+      }
+      if _storage._resultsExpireUnixSeconds.bitPattern != 0 {
+        try visitor.visitSingularDoubleField(value: _storage._resultsExpireUnixSeconds, fieldNumber: 19)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1304,6 +1328,8 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._output != rhs_storage._output {return false}
         if _storage._warning != rhs_storage._warning {return false}
         if _storage._place != rhs_storage._place {return false}
+        if _storage._failureMessage != rhs_storage._failureMessage {return false}
+        if _storage._resultsExpireUnixSeconds != rhs_storage._resultsExpireUnixSeconds {return false}
         return true
       }
       if !storagesAreEqual {return false}

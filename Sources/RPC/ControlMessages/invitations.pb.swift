@@ -41,7 +41,7 @@ package nonisolated struct WireInvitation: Sendable {
   /// of nodes
   package var site: String = String()
 
-  /// worker, gateway or owned; read, submit or admin
+  /// worker, gateway or owned; read, call, submit or admin
   package var role: String = String()
 
   package var useLimit: UInt32 = 0

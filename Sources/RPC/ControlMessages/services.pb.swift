@@ -659,20 +659,20 @@ package nonisolated struct WireAccessLogRequest: Sendable {
   package var tailLines: UInt32 = 0
 
   /// from the previous reply, in place of tail_lines
-  package var position: UInt64 {
-    get {_position ?? 0}
-    set {_position = newValue}
+  package var cursor: UInt64 {
+    get {_cursor ?? 0}
+    set {_cursor = newValue}
   }
-  /// Returns true if `position` has been explicitly set.
-  package var hasPosition: Bool {self._position != nil}
-  /// Clears the value of `position`. Subsequent reads from it will return its default value.
-  package mutating func clearPosition() {self._position = nil}
+  /// Returns true if `cursor` has been explicitly set.
+  package var hasCursor: Bool {self._cursor != nil}
+  /// Clears the value of `cursor`. Subsequent reads from it will return its default value.
+  package mutating func clearCursor() {self._cursor = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
-  fileprivate var _position: UInt64? = nil
+  fileprivate var _cursor: UInt64? = nil
 }
 
 package nonisolated struct WireAccessLogReply: Sendable {
@@ -684,7 +684,7 @@ package nonisolated struct WireAccessLogReply: Sendable {
   package var entries: [WireAccessLogEntry] = []
 
   /// where the next request continues
-  package var position: UInt64 = 0
+  package var cursor: UInt64 = 0
 
   /// more entries are stored already
   package var isPartial: Bool = false
@@ -1874,7 +1874,7 @@ nonisolated extension WireRouteSession: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireAccessLogRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessLogRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}service\0\u{1}node\0\u{3}tail_lines\0\u{1}position\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}service\0\u{1}node\0\u{3}tail_lines\0\u{1}cursor\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1885,7 +1885,7 @@ nonisolated extension WireAccessLogRequest: SwiftProtobuf.Message, SwiftProtobuf
       case 1: try { try decoder.decodeSingularStringField(value: &self.service) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.node) }()
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.tailLines) }()
-      case 4: try { try decoder.decodeSingularUInt64Field(value: &self._position) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self._cursor) }()
       default: break
       }
     }
@@ -1905,7 +1905,7 @@ nonisolated extension WireAccessLogRequest: SwiftProtobuf.Message, SwiftProtobuf
     if self.tailLines != 0 {
       try visitor.visitSingularUInt32Field(value: self.tailLines, fieldNumber: 3)
     }
-    try { if let v = self._position {
+    try { if let v = self._cursor {
       try visitor.visitSingularUInt64Field(value: v, fieldNumber: 4)
     } }()
     try unknownFields.traverse(visitor: &visitor)
@@ -1915,7 +1915,7 @@ nonisolated extension WireAccessLogRequest: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.service != rhs.service {return false}
     if lhs.node != rhs.node {return false}
     if lhs.tailLines != rhs.tailLines {return false}
-    if lhs._position != rhs._position {return false}
+    if lhs._cursor != rhs._cursor {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1923,7 +1923,7 @@ nonisolated extension WireAccessLogRequest: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension WireAccessLogReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessLogReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}entries\0\u{1}position\0\u{3}is_partial\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}entries\0\u{1}cursor\0\u{3}is_partial\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1932,7 +1932,7 @@ nonisolated extension WireAccessLogReply: SwiftProtobuf.Message, SwiftProtobuf._
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.entries) }()
-      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.position) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.cursor) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.isPartial) }()
       default: break
       }
@@ -1943,8 +1943,8 @@ nonisolated extension WireAccessLogReply: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.entries.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.entries, fieldNumber: 1)
     }
-    if self.position != 0 {
-      try visitor.visitSingularUInt64Field(value: self.position, fieldNumber: 2)
+    if self.cursor != 0 {
+      try visitor.visitSingularUInt64Field(value: self.cursor, fieldNumber: 2)
     }
     if self.isPartial != false {
       try visitor.visitSingularBoolField(value: self.isPartial, fieldNumber: 3)
@@ -1954,7 +1954,7 @@ nonisolated extension WireAccessLogReply: SwiftProtobuf.Message, SwiftProtobuf._
 
   package static func ==(lhs: WireAccessLogReply, rhs: WireAccessLogReply) -> Bool {
     if lhs.entries != rhs.entries {return false}
-    if lhs.position != rhs.position {return false}
+    if lhs.cursor != rhs.cursor {return false}
     if lhs.isPartial != rhs.isPartial {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

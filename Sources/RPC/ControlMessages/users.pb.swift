@@ -44,12 +44,15 @@ package nonisolated struct WireToken: Sendable {
 
   package var user: String = String()
 
-  /// read, submit or admin; falls with the owner's role
+  /// read, call, submit or admin; falls with the owner's role
   package var role: String = String()
 
   package var createdUnixSeconds: Double = 0
 
   package var expiresUnixSeconds: Double = 0
+
+  /// METHOD_TOKEN_RENEW extends it
+  package var isRenewable: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -74,6 +77,20 @@ package nonisolated struct WireTokenCreateRequest: Sendable {
 
   /// a one-time link for the web page, valid for five minutes
   package var isLink: Bool = false
+
+  /// granted only to the certificate of an invitation that the cluster still lists
+  package var isRenewable: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// Signed with a renewable token, which then lasts 366 days from now.
+package nonisolated struct WireTokenRenewRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -173,6 +190,9 @@ package nonisolated struct WireTokenSecret: Sendable {
 
   /// empty for a link
   package var user: String = String()
+
+  /// only for messages; 0 if it is renewable, and before 0.6.0
+  package var expiresUnixSeconds: UInt32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -681,7 +701,7 @@ package nonisolated struct WireUser: Sendable {
 
   package var name: String = String()
 
-  /// active, disabled, revoked, removed, lapsed, or unmapped: no group matches any more
+  /// invited, active, disabled, revoked, removed, lapsed, or unmapped: no group matches any more
   package var state: String = String()
 
   /// empty where only the user's certificate says it
@@ -876,7 +896,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireToken: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Token"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}kind\0\u{1}name\0\u{1}user\0\u{1}role\0\u{3}created_unix_seconds\0\u{3}expires_unix_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}kind\0\u{1}name\0\u{1}user\0\u{1}role\0\u{3}created_unix_seconds\0\u{3}expires_unix_seconds\0\u{3}is_renewable\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -891,6 +911,7 @@ nonisolated extension WireToken: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       case 5: try { try decoder.decodeSingularStringField(value: &self.role) }()
       case 6: try { try decoder.decodeSingularDoubleField(value: &self.createdUnixSeconds) }()
       case 7: try { try decoder.decodeSingularDoubleField(value: &self.expiresUnixSeconds) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.isRenewable) }()
       default: break
       }
     }
@@ -918,6 +939,9 @@ nonisolated extension WireToken: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if self.expiresUnixSeconds.bitPattern != 0 {
       try visitor.visitSingularDoubleField(value: self.expiresUnixSeconds, fieldNumber: 7)
     }
+    if self.isRenewable != false {
+      try visitor.visitSingularBoolField(value: self.isRenewable, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -929,6 +953,7 @@ nonisolated extension WireToken: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if lhs.role != rhs.role {return false}
     if lhs.createdUnixSeconds != rhs.createdUnixSeconds {return false}
     if lhs.expiresUnixSeconds != rhs.expiresUnixSeconds {return false}
+    if lhs.isRenewable != rhs.isRenewable {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -936,7 +961,7 @@ nonisolated extension WireToken: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension WireTokenCreateRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".TokenCreateRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}key_hash\0\u{1}name\0\u{1}role\0\u{3}lifetime_seconds\0\u{3}is_link\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}key_hash\0\u{1}name\0\u{1}role\0\u{3}lifetime_seconds\0\u{3}is_link\0\u{3}is_renewable\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -949,6 +974,7 @@ nonisolated extension WireTokenCreateRequest: SwiftProtobuf.Message, SwiftProtob
       case 3: try { try decoder.decodeSingularStringField(value: &self.role) }()
       case 4: try { try decoder.decodeSingularDoubleField(value: &self.lifetimeSeconds) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.isLink) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.isRenewable) }()
       default: break
       }
     }
@@ -970,6 +996,9 @@ nonisolated extension WireTokenCreateRequest: SwiftProtobuf.Message, SwiftProtob
     if self.isLink != false {
       try visitor.visitSingularBoolField(value: self.isLink, fieldNumber: 5)
     }
+    if self.isRenewable != false {
+      try visitor.visitSingularBoolField(value: self.isRenewable, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -979,6 +1008,26 @@ nonisolated extension WireTokenCreateRequest: SwiftProtobuf.Message, SwiftProtob
     if lhs.role != rhs.role {return false}
     if lhs.lifetimeSeconds != rhs.lifetimeSeconds {return false}
     if lhs.isLink != rhs.isLink {return false}
+    if lhs.isRenewable != rhs.isRenewable {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireTokenRenewRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".TokenRenewRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireTokenRenewRequest, rhs: WireTokenRenewRequest) -> Bool {
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1155,7 +1204,7 @@ nonisolated extension WireSessionOpenRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireTokenSecret: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".TokenSecret"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}secret\0\u{1}user\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}secret\0\u{1}user\0\u{3}expires_unix_seconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1165,6 +1214,7 @@ nonisolated extension WireTokenSecret: SwiftProtobuf.Message, SwiftProtobuf._Mes
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBytesField(value: &self.secret) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.user) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.expiresUnixSeconds) }()
       default: break
       }
     }
@@ -1177,12 +1227,16 @@ nonisolated extension WireTokenSecret: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.user.isEmpty {
       try visitor.visitSingularStringField(value: self.user, fieldNumber: 2)
     }
+    if self.expiresUnixSeconds != 0 {
+      try visitor.visitSingularUInt32Field(value: self.expiresUnixSeconds, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireTokenSecret, rhs: WireTokenSecret) -> Bool {
     if lhs.secret != rhs.secret {return false}
     if lhs.user != rhs.user {return false}
+    if lhs.expiresUnixSeconds != rhs.expiresUnixSeconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -104,6 +104,9 @@ package nonisolated struct WireSession: Sendable {
   /// only after signing in; the cookie is of no use without it
   package var sessionKey: String = String()
 
+  /// of the role: view (the cluster and jobs), call (functions), run, administer
+  package var permissions: [String] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -422,7 +425,7 @@ nonisolated extension WireSignInRequest: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireSession: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Session"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}role\0\u{1}cluster\0\u{3}session_key\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}user\0\u{1}role\0\u{1}cluster\0\u{3}session_key\0\u{1}permissions\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -434,6 +437,7 @@ nonisolated extension WireSession: SwiftProtobuf.Message, SwiftProtobuf._Message
       case 2: try { try decoder.decodeSingularStringField(value: &self.role) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.cluster) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.sessionKey) }()
+      case 5: try { try decoder.decodeRepeatedStringField(value: &self.permissions) }()
       default: break
       }
     }
@@ -452,6 +456,9 @@ nonisolated extension WireSession: SwiftProtobuf.Message, SwiftProtobuf._Message
     if !self.sessionKey.isEmpty {
       try visitor.visitSingularStringField(value: self.sessionKey, fieldNumber: 4)
     }
+    if !self.permissions.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.permissions, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -460,6 +467,7 @@ nonisolated extension WireSession: SwiftProtobuf.Message, SwiftProtobuf._Message
     if lhs.role != rhs.role {return false}
     if lhs.cluster != rhs.cluster {return false}
     if lhs.sessionKey != rhs.sessionKey {return false}
+    if lhs.permissions != rhs.permissions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

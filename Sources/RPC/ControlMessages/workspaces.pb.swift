@@ -62,6 +62,13 @@ package nonisolated struct WireWorkspace: Sendable {
   /// whether its program has failed at each of its first starts
   package var isFailing: Bool = false
 
+  package var vcpus: Double = 0
+
+  /// 0: no limit
+  package var memoryBytes: UInt64 = 0
+
+  package var gpus: UInt32 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -133,9 +140,41 @@ package nonisolated struct WireWorkspaceOpenRequest: Sendable {
   /// for it to run; at most 20
   package var waitSeconds: UInt32 = 0
 
+  /// these three replace the template's `resources`
+  package var vcpus: Double {
+    get {_vcpus ?? 0}
+    set {_vcpus = newValue}
+  }
+  /// Returns true if `vcpus` has been explicitly set.
+  package var hasVcpus: Bool {self._vcpus != nil}
+  /// Clears the value of `vcpus`. Subsequent reads from it will return its default value.
+  package mutating func clearVcpus() {self._vcpus = nil}
+
+  package var memoryBytes: UInt64 {
+    get {_memoryBytes ?? 0}
+    set {_memoryBytes = newValue}
+  }
+  /// Returns true if `memoryBytes` has been explicitly set.
+  package var hasMemoryBytes: Bool {self._memoryBytes != nil}
+  /// Clears the value of `memoryBytes`. Subsequent reads from it will return its default value.
+  package mutating func clearMemoryBytes() {self._memoryBytes = nil}
+
+  package var gpus: UInt32 {
+    get {_gpus ?? 0}
+    set {_gpus = newValue}
+  }
+  /// Returns true if `gpus` has been explicitly set.
+  package var hasGpus: Bool {self._gpus != nil}
+  /// Clears the value of `gpus`. Subsequent reads from it will return its default value.
+  package mutating func clearGpus() {self._gpus = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
+
+  fileprivate var _vcpus: Double? = nil
+  fileprivate var _memoryBytes: UInt64? = nil
+  fileprivate var _gpus: UInt32? = nil
 }
 
 package nonisolated struct WireWorkspaceShowRequest: Sendable {
@@ -209,7 +248,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireWorkspace: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Workspace"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}template\0\u{1}state\0\u{1}message\0\u{1}node\0\u{3}job_id\0\u{1}port\0\u{1}path\0\u{1}datasets\0\u{3}has_home\0\u{3}is_failing\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}user\0\u{1}template\0\u{1}state\0\u{1}message\0\u{1}node\0\u{3}job_id\0\u{1}port\0\u{1}path\0\u{1}datasets\0\u{3}has_home\0\u{3}is_failing\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -230,6 +269,9 @@ nonisolated extension WireWorkspace: SwiftProtobuf.Message, SwiftProtobuf._Messa
       case 11: try { try decoder.decodeRepeatedStringField(value: &self.datasets) }()
       case 12: try { try decoder.decodeSingularBoolField(value: &self.hasHome_p) }()
       case 13: try { try decoder.decodeSingularBoolField(value: &self.isFailing) }()
+      case 14: try { try decoder.decodeSingularDoubleField(value: &self.vcpus) }()
+      case 15: try { try decoder.decodeSingularUInt64Field(value: &self.memoryBytes) }()
+      case 16: try { try decoder.decodeSingularUInt32Field(value: &self.gpus) }()
       default: break
       }
     }
@@ -275,6 +317,15 @@ nonisolated extension WireWorkspace: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if self.isFailing != false {
       try visitor.visitSingularBoolField(value: self.isFailing, fieldNumber: 13)
     }
+    if self.vcpus.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.vcpus, fieldNumber: 14)
+    }
+    if self.memoryBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.memoryBytes, fieldNumber: 15)
+    }
+    if self.gpus != 0 {
+      try visitor.visitSingularUInt32Field(value: self.gpus, fieldNumber: 16)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -292,6 +343,9 @@ nonisolated extension WireWorkspace: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs.datasets != rhs.datasets {return false}
     if lhs.hasHome_p != rhs.hasHome_p {return false}
     if lhs.isFailing != rhs.isFailing {return false}
+    if lhs.vcpus != rhs.vcpus {return false}
+    if lhs.memoryBytes != rhs.memoryBytes {return false}
+    if lhs.gpus != rhs.gpus {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -404,7 +458,7 @@ nonisolated extension WireWorkspaceListReply: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireWorkspaceOpenRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".WorkspaceOpenRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}workspace\0\u{1}template\0\u{1}datasets\0\u{1}account\0\u{3}wait_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}workspace\0\u{1}template\0\u{1}datasets\0\u{1}account\0\u{3}wait_seconds\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -417,12 +471,19 @@ nonisolated extension WireWorkspaceOpenRequest: SwiftProtobuf.Message, SwiftProt
       case 3: try { try decoder.decodeRepeatedStringField(value: &self.datasets) }()
       case 4: try { try decoder.decodeSingularStringField(value: &self.account) }()
       case 5: try { try decoder.decodeSingularUInt32Field(value: &self.waitSeconds) }()
+      case 6: try { try decoder.decodeSingularDoubleField(value: &self._vcpus) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self._memoryBytes) }()
+      case 8: try { try decoder.decodeSingularUInt32Field(value: &self._gpus) }()
       default: break
       }
     }
   }
 
   package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if !self.workspace.isEmpty {
       try visitor.visitSingularStringField(value: self.workspace, fieldNumber: 1)
     }
@@ -438,6 +499,15 @@ nonisolated extension WireWorkspaceOpenRequest: SwiftProtobuf.Message, SwiftProt
     if self.waitSeconds != 0 {
       try visitor.visitSingularUInt32Field(value: self.waitSeconds, fieldNumber: 5)
     }
+    try { if let v = self._vcpus {
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 6)
+    } }()
+    try { if let v = self._memoryBytes {
+      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 7)
+    } }()
+    try { if let v = self._gpus {
+      try visitor.visitSingularUInt32Field(value: v, fieldNumber: 8)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -447,6 +517,9 @@ nonisolated extension WireWorkspaceOpenRequest: SwiftProtobuf.Message, SwiftProt
     if lhs.datasets != rhs.datasets {return false}
     if lhs.account != rhs.account {return false}
     if lhs.waitSeconds != rhs.waitSeconds {return false}
+    if lhs._vcpus != rhs._vcpus {return false}
+    if lhs._memoryBytes != rhs._memoryBytes {return false}
+    if lhs._gpus != rhs._gpus {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
