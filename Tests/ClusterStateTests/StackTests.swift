@@ -165,6 +165,7 @@ struct StackTests {
         try stack.runStep(succeeds: false)
         #expect(stack.targets == [2, 1])
         #expect(stack.view?.problem?.reason.code == .stackUpdatePaused)
+        #expect(stack.view?.problem?.isWorkloadProblem == true)
         stack.apply()
         try stack.finishAll()
         #expect(stack.view?.status.stable == 3)

@@ -31,7 +31,7 @@ groups:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} does not answer."
           description: "Start its agent, or remove it with `godwit node remove`."
       - alert: GodwitProblem
-        expr: godwit_cluster_problems{severity="warning",code!~"nodesSuspect|nodesLost|votersUnreachable|deadlineAtRisk|gpuUnhealthy|instanceUnreachable|certificateMissing|mountMissing|serviceNotReady|serviceUpdatePaused|callsFailed|filesSkipped|functionStalled|triggerFailing"}
+        expr: godwit_cluster_problems{severity="warning",code!~"nodesSuspect|nodesLost|votersUnreachable|deadlineAtRisk|gpuUnhealthy|instanceUnreachable|certificateMissing|mountMissing|serviceNotReady|serviceUpdatePaused|stackUpdatePaused|callsFailed|filesSkipped|functionStalled|triggerFailing"}
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -41,7 +41,7 @@ package struct Problem: Sendable, Hashable {
     /// They are strings because some are declared in higher-level modules.
     private static let workloadCodes: Set<String> = [
         "instanceUnreachable", "serviceNotReady", "serviceUpdatePaused", "functionStalled", "triggerFailing",
-        "mountMissing", "callsFailed", "filesSkipped", "certificateMissing",
+        "mountMissing", "callsFailed", "filesSkipped", "certificateMissing", "stackUpdatePaused",
     ]
 
     private static let criticalCodes: Set<Reason.Code> = [
