@@ -50,7 +50,7 @@ struct ClusterFileCommandTests {
     }
 
     private func example() throws -> String {
-        try String(contentsOfFile: "\(repository)/agents/docs/operating/cluster-example.yaml", encoding: .utf8)
+        try String(contentsOfFile: "\(repository)/agents/examples/cluster/cloud.yaml", encoding: .utf8)
     }
 
     @Test func `Every planned command is one that godwit accepts`() throws {

@@ -7,9 +7,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from expectations import Failure
-from lab import Lab
+from lab import USERS, Lab
+from paths import REPOSITORY
 
-TIMEOUT_SECONDS = 90
+EXAMPLES = REPOSITORY / "agents/examples"
+TIMEOUT_SECONDS = 180
 
 
 @dataclass
@@ -40,13 +42,16 @@ def steps(page: Path) -> list[Step]:
     for block in re.finditer(r"^```(.*?)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
         line = text.count("\n", 0, block.start()) + 1
         match block[1].split():
-            case ["sh", machine]:
+            case ["sh", machine] if machine in USERS:
                 found.append(Step(f"{page}:{line}", machine, block[2]))
             case ["text"] | ["text", "eventually"] as words if found and not found[-1].expected:
                 found[-1].expected = block[2].splitlines()
                 found[-1].repeats = "eventually" in words
+            case ["yaml" | "bash", file]:
+                if block[2] != (EXAMPLES / file).read_text():
+                    raise Failure(f"{page}:{line}: the block differs from {EXAMPLES / file}")
             case _:
-                raise Failure(f"{page}:{line}: a block must be `sh MACHINE`, or `text` after such a block")
+                raise Failure(f"{page}:{line}: a block must be `sh MACHINE`, `text` after such a block, or an example's file")
     if not found:
         raise Failure(f"{page} has no commands")
     return found
@@ -55,14 +60,14 @@ def steps(page: Path) -> list[Step]:
 def perform(step: Step, lab: Lab, token: str) -> str:
     """Returns what the commands printed."""
     print(f"--- {step.place}, on {step.machine}\n{step.commands}", end="", flush=True)
-    deadline = time.monotonic() + TIMEOUT_SECONDS
+    start = time.monotonic()
     while True:
-        status, output = lab.machine(step.machine).run(step.commands.replace("TOKEN", token), TIMEOUT_SECONDS)
+        status, output = lab.run(step.machine, step.commands.replace("TOKEN", token), TIMEOUT_SECONDS)
         missing = step.missing(output)
-        if (status == 0 and not missing) or not step.repeats or time.monotonic() > deadline:
+        if (status == 0 and not missing) or not step.repeats or time.monotonic() > start + TIMEOUT_SECONDS:
             break
         time.sleep(0.3)
-    print(re.sub(r"(?m)^(?=.)", "    ", output), end="", flush=True)
+    print(re.sub(r"(?m)^(?=.)", "    ", output), f"({time.monotonic() - start:.0f} s)", sep="", flush=True)
     if status != 0:
         raise Failure(f"{step.place}: exit status {status}")
     if missing:

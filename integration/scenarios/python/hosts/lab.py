@@ -15,7 +15,8 @@ HERE = Path(__file__).resolve().parent
 SERVER = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "godwit/sshd")
 SUBNET = "192.0.2"
 
-# Runs in a machine's new namespaces, in its folder. Arguments: its name, the unpacked sshd, and this file's folder.
+# Runs in a machine's new namespaces, in its folder. Arguments: its name, the unpacked sshd, this file's folder,
+# and optionally a folder to mount as /shared.
 BOOT = r"""
 hostname "$1"
 ip link set lo up
@@ -27,6 +28,7 @@ mount --rbind /dev root/dev
 mount --rbind /sys root/sys
 mount -t proc proc root/proc
 for folder in run dev/shm root home; do mount -t tmpfs -o mode=755 tmpfs "root/$folder"; done
+[[ -z $4 ]] || mount --bind --mkdir "$4" root/shared
 # A purge must not remove the cgroups of an agent that is installed on this computer.
 for folder in root/sys/fs/cgroup/{,*/}godwit; do [[ ! -d $folder ]] || mount -t tmpfs tmpfs "$folder"; done
 
@@ -96,21 +98,22 @@ def make_key(file: Path) -> str:
 
 
 class Host:
-    def __init__(self, name: str, number: int, lab: Path) -> None:
+    def __init__(self, name: str, number: int, lab: Path, shared: Path | None) -> None:
         self.name, self.address, self.folder = name, f"{SUBNET}.{number}", lab / name
         self.folder.mkdir()
         self.key = make_key(self.folder / "key")
-        boot = ["unshare", "--net", "--uts", "--mount", "--pid", "--kill-child", *bash(BOOT, name, SERVER, HERE)]
+        script = bash(BOOT, name, SERVER, HERE, shared or "")
+        boot = ["unshare", "--net", "--uts", "--mount", "--pid", "--kill-child", *script]
         self._parent = subprocess.Popen(boot, cwd=self.folder, stdout=subprocess.PIPE, text=True)
         expect(self._parent.stdout.readline() == "booted\n", f"the machine {name} did not boot")
         self.first = int(Path(f"/proc/{self._parent.pid}/task/{self._parent.pid}/children").read_text())
+        self.enter = ["nsenter", "--target", str(self.first), "--net", "--uts", "--mount", "--pid"]
         output(f"ip link add port{number} master lan up type veth peer name eth0 netns {self.first}".split())
         self.run(f"ip address add {self.address}/24 dev eth0; ip link set eth0 up")
 
     def run(self, script: str) -> str:
         """Runs a script as root, without ssh."""
-        enter = ["nsenter", "--target", str(self.first), "--net", "--uts", "--mount", "--pid"]
-        return output([*enter, "env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin", *bash(script)])
+        return output([*self.enter, "env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin", *bash(script)])
 
     def agent(self) -> int:
         """The agent's process, or 0."""
@@ -151,8 +154,8 @@ class Lab:
         output(bash("ip link set lo up; ip link add lan address 02:00:00:00:00:fe up type bridge"))
         output(bash(f"ip address add {SUBNET}.254/24 dev lan"))
 
-    def host(self, name: str) -> Host:
-        return Host(name, next(self._numbers), self.folder)
+    def host(self, name: str, shared: Path | None = None) -> Host:
+        return Host(name, next(self._numbers), self.folder, shared)
 
     def package(self, version: str) -> Path:
         file, tree = self.folder / f"godwit_{version}.deb", self.folder / "tree"

@@ -13,6 +13,8 @@ import time
 from pathlib import Path
 
 RUNTIME = Path("/run/systemd")
+# Variables for all units, like systemd's DefaultEnvironment.
+DEFAULTS = RUNTIME / "environment"
 
 
 def assignments(file: Path) -> dict[str, str]:
@@ -41,7 +43,8 @@ class Unit:
         if self.process():
             return
         keys = assignments(self.file)
-        variables = assignments(Path(keys["EnvironmentFile"].removeprefix("-")))
+        variables = assignments(DEFAULTS) if DEFAULTS.exists() else {}
+        variables |= assignments(Path(keys["EnvironmentFile"].removeprefix("-")))
         environment = {key: value.strip('"') for key, value in variables.items()}
         environment["STATE_DIRECTORY"] = f"/var/lib/{keys['StateDirectory']}"
         Path(environment["STATE_DIRECTORY"]).mkdir(mode=0o700, exist_ok=True)
