@@ -1,8 +1,8 @@
 # The stages of integration/test. Each is a function; that of a stage with parts gets the chosen part as its argument.
 # shellcheck shell=bash
 
-readonly usual=(prerequisites build format tidy client sdks unit scenarios quickstart)
-readonly further=(release agents library providers simulations fuzz slurm engines programs hpc gpu monitoring tutorials model thread address long upgrades acts machines)
+readonly usual=(prerequisites build format tidy client sdks unit scenarios tutorials quickstart)
+readonly further=(release agents library providers simulations fuzz slurm engines programs hpc gpu monitoring model thread address long upgrades acts machines)
 
 describe_stages() {
     cat <<'TEXT'
@@ -16,6 +16,7 @@ Default stages:
   sdks           the providers for Azure, Google Cloud and OpenNebula: mypy --strict with their SDKs, and a site in each stand-in
   unit           the unit tests; those that need root, runc and CRIU fail without them
   scenarios      the short scenarios, with real agents, containers and checkpoints
+  tutorials      the commands of the manual's three guides and of agents/examples, on machines made of namespaces
   quickstart     the quickstart, as a new user starts it
 
 Slow stages:
@@ -34,7 +35,6 @@ Slow stages:
   hpc            agents without root, the archive, Apptainer, PRoot, firewalld, pilots and mirrored jobs; the first run installs Apptainer
   gpu            the declarations of NVML and CUDA against NVIDIA's headers; the first run installs them from PyPI
   monitoring     the alert rules under promtool; the dashboard's queries against Prometheus and real agents
-  tutorials      the commands of the manual's three guides and of agents/examples, on machines made of namespaces
   model          the manual's warm function with a real model; the first run downloads that from Hugging Face
   thread         the tests of what works with C's memory, under the thread sanitizer
   address        the same under the address sanitizer
@@ -69,7 +69,7 @@ parts_of() {
 slow_checks() {
     local stage parts part kind
     local -A minutes=(
-        [release]=30 [library]=15 [simulations]=15 [fuzz]=10 [engines]=20 [programs]=45 [gpu]=1 [tutorials]=4 [thread]=20 [address]=20
+        [release]=30 [library]=15 [simulations]=15 [fuzz]=10 [engines]=20 [programs]=45 [gpu]=1 [thread]=20 [address]=20
         [upgrades]=15 [acts]=3 [machines]=25 [machines/from-file]=25 [long/ClusterOverSSH]=8 [long]=3 [long/GangManyFaults]=30 [long/DatabaseFaults]=25
     )
     for stage in "${further[@]}"; do
