@@ -16,7 +16,7 @@ Default stages:
   sdks           the providers for Azure, Google Cloud and OpenNebula: mypy --strict with their SDKs, and a site in each stand-in
   unit           the unit tests; those that need root, runc and CRIU fail without them
   scenarios      the short scenarios, with real agents, containers and checkpoints
-  tutorials      the commands of the manual's two tutorials, on machines made of namespaces
+  tutorials      the commands of the manual's three guides and of agents/examples, on machines made of namespaces
   quickstart     the quickstart, as a new user starts it
 
 Slow stages:
@@ -368,10 +368,10 @@ scenarios() {
     scenarios_of .build-debug/debug "$(released | tail -n 1)" --short --at-once 5 --kills 10
 }
 
-# The second one uses the cluster that the first one sets up.
+# The first page sets up the cluster for the others, and the second connects their user.
 tutorials() {
     build
-    bounded integration/stages/tutorials/run .build-debug/debug agents/docs/getting-started/{first-cluster,first-job}.md
+    bounded integration/stages/tutorials/run .build-debug/debug agents/docs/getting-started/{first-cluster,first-job,from-slurm}.md agents/examples/README.md
 }
 
 # install_for SCENARIO | --all
