@@ -105,7 +105,7 @@ def never_entered(cluster: Cluster) -> None:
 
     def is_refused(verb: str, *words: str) -> bool:
         done = cluster.attempt("job", verb, job, *words, user="ada")
-        expect(done.returncode != 0 and "nestedContainers" in done.stderr, done.stdout + done.stderr)
+        expect(done.returncode != 0 and "containers of its own" in done.stderr, done.stdout + done.stderr)
         return True
 
     eventually("the refusal", lambda: is_refused("exec", "--", "true"))
