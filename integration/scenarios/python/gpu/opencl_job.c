@@ -2,8 +2,10 @@
 // It prints `working` after the first round. With 0 rounds it never ends.
 #define CL_TARGET_OPENCL_VERSION 120
 #include <CL/cl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 enum { count = 65536 };
 
@@ -20,8 +22,25 @@ static void check(cl_int status, const char *step) {
     exit(1);
 }
 
+static char **arguments;
+
+static void start_again(int signal) {
+    (void)signal;
+    execv(arguments[0], arguments);
+    _exit(1);
+}
+
+// PoCL 6's writer thread can store a time stamp on the stack of a set-up call that has already returned.
+static void on_crash(void (*handler)(int)) {
+    static const int crashes[] = {SIGSEGV, SIGBUS, SIGILL, SIGABRT};
+    struct sigaction action = {.sa_handler = handler, .sa_flags = SA_NODEFER};
+    for (size_t i = 0; i < sizeof crashes / sizeof *crashes; i++) sigaction(crashes[i], &action, NULL);
+}
+
 int main(int argc, char **argv) {
     if (argc != 3) return 2;
+    arguments = argv;
+    on_crash(start_again);
     setvbuf(stdout, NULL, _IOLBF, 0);
     static cl_uint states[count];
     for (cl_uint i = 0; i < count; i++) states[i] = (cl_uint)atoi(argv[1]) + i;
@@ -51,7 +70,9 @@ int main(int argc, char **argv) {
         check(clEnqueueWriteBuffer(queue, buffer, CL_TRUE, 0, sizeof states, states, 0, NULL, NULL), "the write");
         check(clEnqueueNDRangeKernel(queue, kernel, 1, NULL, &size, NULL, 0, NULL, NULL), "the kernel");
         check(clEnqueueReadBuffer(queue, buffer, CL_TRUE, 0, sizeof states, states, 0, NULL, NULL), "the read");
-        if (round == 0) puts("working");
+        if (round > 0) continue;
+        on_crash(SIG_DFL);
+        puts("working");
     }
     cl_uint sum = 0;
     for (int i = 0; i < count; i++) sum += states[i] >> 16;
