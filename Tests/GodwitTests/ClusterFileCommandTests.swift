@@ -61,7 +61,9 @@ struct ClusterFileCommandTests {
             commands.append(words)
         }
         #expect(commands.count == 16)
-        for words in commands { #expect(throws: Never.self, "\(words)") { try Godwit.parseAsRoot(words) } }
+        for words in commands.map(FormerSpellings.replaced) {
+            #expect(throws: Never.self, "\(words)") { try Godwit.parseAsRoot(words) }
+        }
     }
 
     @Test func `The manual's example is planned with its cost`() async throws {

@@ -68,7 +68,10 @@ struct DayCommandsTests {
             ("job cancel --all", 2, "", "2 jobs of ada (b, a), and there is no terminal to ask on; add --yes"),
             ("job cancel --all --yes", 0, "a is cancelled\nb is cancelled\n", ""),
             ("job cancel --label p=x -y", 0, "a is cancelled\n", ""),
-            ("job cancel --user bob -y -o json", 0, #"{"name":"c","state":"cancelled"}"# + "\n", ""),
+            (
+                "job cancel --user bob -y -o json", 0,
+                #"{"name":"c","state":"cancelled","warnings":[],"memberNodes":[],"gpuUse":[]}"# + "\n", ""
+            ),
             ("job cancel --label p=y", 0, "", "nothing was cancelled"),
             ("job cancel a --all", 2, "", "either name jobs"), ("job cancel", 2, "", "either name jobs"),
             ("job logs a --since 5min", 0, "new", ""),

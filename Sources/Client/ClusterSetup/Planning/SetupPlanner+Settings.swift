@@ -95,6 +95,7 @@ extension SetupPlanner {
     }
 
     private func step(for workspace: ClusterFile.Workspace) -> SetupStep {
+        // The former spelling, which a cluster of 0.5.0 knows too.
         let set = ["workspace", "template", "set"]
         return switch workspace {
         case .packaged(let name):
