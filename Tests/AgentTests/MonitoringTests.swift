@@ -40,9 +40,8 @@ struct MonitoringTests {
             // Without a quorum, when the metrics matter most.
             for agent in [agents[0], agents[2]] { await agent.kill() }
             #expect(await get("nodes", "c", "metrics", as: reader).status == .serviceUnavailable)
-            try await ClusterBench.until {
-                await get("metrics", as: reader).text.contains(#"{code="noQuorum",node="a",severity="critical"} 1.0"#)
-            }
+            let series = #"{code="noQuorum",node="a",scope="cluster",severity="critical"} 1.0"#
+            try await ClusterBench.until { await get("metrics", as: reader).text.contains(series) }
         }
     }
 
