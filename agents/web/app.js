@@ -39,6 +39,7 @@ const offers = (resource, ...fields) => {
  * @property {string} [group] Its place in the menu.
  * @property {() => boolean} [isOffered] Whether the menu has it; by default, if the user may see the cluster.
  * @property {string} [help] Its page of the manual.
+ * @property {string} [helpAnchor]
  * @property {Load} all
  * @property {Load} [one]
  */
@@ -50,7 +51,8 @@ const sections = {
     label: "Catalogue",
     group: "Work",
     isOffered: () => true,
-    help: "using/functions",
+    help: "using/web",
+    helpAnchor: "run-a-tool-of-the-catalogue",
     all: from("catalogue"),
     one: from("catalogue", "functionView"),
   },
@@ -233,8 +235,8 @@ function frame() {
   // First, so that the view decides how often a list is read that both use.
   const menu = sidebar(place.section);
   const {title, status, note, actions, body} = viewAt(place);
-  const page = sections[place.section]?.help;
-  const help = page && h("a.button.quiet", {href: address("manual", `${page}.md`)}, icon("manual"), "Help");
+  const {help: page, helpAnchor: at} = sections[place.section] ?? {};
+  const help = page && h("a.button.quiet", {href: address("manual", `${page}.md`, {at})}, icon("manual"), "Help");
   document.title = `${title} · Godwit`;
   const parent = place.name && sections[place.section]?.label;
   const heading = h(

@@ -172,6 +172,7 @@ export function fileBrowser(store) {
     const href = addressWith({path: parts.slice(0, depth).join("/"), file: "", page: ""});
     return depth === parts.length ? h("strong", null, name) : [h("a", {href}, name), " / "];
   });
+  const label = h("span.muted", null, "Folder: ");
   const archive = (entries.length > 1 || !entries.every(isFile)) && store.archive?.(folder);
   const tools = [
     archive && h("a.button.quiet", {href: archive, download: ""}, icon("download"), "Download all"),
@@ -188,7 +189,7 @@ export function fileBrowser(store) {
   return h(
     "div.browser",
     uploads ? dropTarget(uploads.receive) : null,
-    h("header", null, h("nav", {"aria-label": "Folder"}, trail), h("div.actions", null, tools)),
+    h("header", null, h("nav", {"aria-label": "Folder"}, label, trail), h("div.actions", null, tools)),
     loaded(listing, () => [
       shown.length > 0 &&
         h(

@@ -27,7 +27,7 @@ export function catalogue() {
       h(
         "div.actions",
         null,
-        h("small", null, `${one.input === "none" ? "Job template" : "Function"} by ${one.user}`),
+        h("small", null, `Offered by ${one.user}`),
         one.state !== "active" && badge(one.state, "warning"),
       ),
     );
@@ -225,7 +225,7 @@ const callColumns = [
     cell: (call) => h("a", {href: addressWith({call: call.id}), onclick: () => scrollTo(0, 0)}, inputsOf(call)),
   },
   {title: "State", cell: (call) => badge(call.state)},
-  {title: "Arrived", cell: (call) => moment(call.arrivedUnixSeconds)},
+  {title: "Started", cell: (call) => moment(call.arrivedUnixSeconds)},
   {
     title: "Took",
     kind: "number",

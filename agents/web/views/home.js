@@ -14,19 +14,19 @@ const [toolCount, rowCount] = [6, 8];
 const freshness = {topics: ["jobs", "services"], seconds: 15};
 
 /**
- * The first rows of a list, with a link to the view that has all.
+ * The first rows of a list, with a link to the view that has all, if there is one.
  * @template Row
  * @param {string} title
  * @param {Column<Row>[]} columns
  * @param {Row[]} rows
- * @param {string} all
+ * @param {string} [all]
  */
 const excerpt = (title, columns, rows, all) =>
   rows.length > 0 &&
   card(
     title,
     table(title, columns, rows.slice(0, rowCount)),
-    h("a.button.quiet", {href: all, "aria-label": `Show all: ${title}`}, "Show all"),
+    all && h("a.button.quiet", {href: all, "aria-label": `Show all: ${title}`}, "Show all"),
   );
 
 /** @param {Wire.Function[]} tools */
@@ -66,7 +66,7 @@ function runs(tools) {
       cell: (call) => call.state !== "completed" && (call.failureMessage ? call.message : sentence(call.message)),
     },
   ];
-  return excerpt("Your recent runs", columns, calls, address("catalogue"));
+  return excerpt("Your recent runs", columns, calls);
 }
 
 function ownWork() {
@@ -80,7 +80,7 @@ function ownWork() {
   /** @type {Column<Wire.Service>[]} */
   const serviceColumns = [
     {title: "Name", cell: (one) => link("services", one.id, one.name)},
-    {title: "State", cell: (one) => badge(one.state)},
+    {title: "State", cell: (one) => badge(one.state, one.state === "running" ? "good" : undefined)},
     {title: "Ready", cell: ({ready = 0, desired = 0}) => `${ready} of ${desired}`},
     {title: "Note", kind: "text", minor: true, cell: (one) => sentence(one.message)},
   ];

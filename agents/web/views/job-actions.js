@@ -161,7 +161,7 @@ export function listActions(listed) {
       return `Done for ${count(jobs.length, "job")}.`;
     });
   });
-  return jobs.length > 1 && menu(buttons, "All listed");
+  return jobs.length > 1 && menu(buttons, "Change all listed");
 }
 
 /** @param {Wire.JobShowReply} shown */

@@ -95,7 +95,7 @@ function situation({job = {}, migration, exit}) {
         "bad",
         "The job has failed",
         sentence(job.message || exit),
-        !job.counts && h("a", {href: address("jobs", job.id, {tab: "log"})}, "Show its output"),
+        !job.counts && h("a", {href: address("jobs", job.id, {tab: "log"})}, "Show its log"),
       ),
     migration &&
       notice("notice", `Migrating from ${migration.from} to ${migration.to}`, capitalized(words(migration.phase))),
@@ -132,7 +132,7 @@ function figures({job = {}, memoryLimitBytes: limit, memoryPeakBytes: peak}) {
       ? tile("Deadline", h(`span.tone.${tone}`, null, capitalized(condition) || none), [
           "Due ",
           moment(job.deadlineUnixSeconds),
-          margin && `, ${margin}`,
+          margin && ` · ${margin}`,
         ])
       : tile(
           "Run time",
@@ -250,7 +250,7 @@ function details({job = {}, exit, admission, checkpoints, used, steps, specifica
     Exit: capitalized(exit),
     "Peak vCPUs": used?.peakVcpus && number(used.peakVcpus),
     Suggested: used?.suggestion,
-    Admission: job.deadlineUnixSeconds && admission?.reason && message(admission.reason),
+    "Forecast at submission": job.deadlineUnixSeconds && admission?.reason && message(admission.reason),
   });
 }
 

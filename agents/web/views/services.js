@@ -203,7 +203,7 @@ function versionsCard(service) {
       kind: "text",
       minor: true,
       cell: (one) => [
-        one.services?.join(", ") ?? one.image,
+        one.services?.join(", ") ?? one.image?.replace(/(@sha256:\w{12})\w+/, "$1…"),
         " ",
         shortCommit(one.commit),
         one.failure && h("div.tone.bad", null, " ", message(one.failure)),

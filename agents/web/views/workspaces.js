@@ -96,7 +96,7 @@ export function workspaces() {
   const noTemplates = empty("No templates", "An administrator adds one with 'godwit workspace template apply'.");
   return {
     title: "Workspaces",
-    note: "Only its owner can open a workspace. It sleeps when it is idle, and resumes as it was.",
+    note: "Your own notebook or desktop in the browser. It sleeps when it is idle, and resumes as it was.",
     body: loaded(read("workspaces", {allUsers: isAdmin()}, {topics: ["services", "audit"]}), (reply) => [
       tableCard(
         isAdmin() ? "All workspaces" : "Your workspaces",

@@ -157,7 +157,7 @@ def job_buttons(cluster: Cluster) -> None:
         for name in ("many-1", "many-2"):
             busy_cluster.submit(cluster, script(cluster, "/bin/sleep 600", name=name))
         visit(page, "jobs?name=many&state=live")
-        page.get_by_text("All listed").click()
+        page.get_by_text("Change all listed").click()
         confirm(page, "Cancel 2 jobs")
         page.get_by_text("No job matches").wait_for()
         expect(cluster.ask("job", "show", "buttons")["job"]["state"] == "running", "an unlisted job was cancelled")

@@ -83,6 +83,10 @@ def every_role(cluster: Cluster) -> None:
             with server.step(f"the start of {role}"):
                 page.get_by_role("heading", name="Home" if role in ("call", "submit") else "Overview").wait_for()
                 eventually(f"the menu {menu}", lambda page=page, menu=menu: menu_of(page) == menu)
+                bottom = page.get_by_role("button", name="Sign out").evaluate(
+                    "button => innerHeight - button.getBoundingClientRect().bottom"
+                )
+                expect(bottom >= 0, "Sign out is below the window")
             if role == "call":
                 with server.step("a caller's result"):
                     visit(page, "catalogue/count-words")
