@@ -173,7 +173,7 @@ export function fileBrowser(store) {
     return depth === parts.length ? h("strong", null, name) : [h("a", {href}, name), " / "];
   });
   const label = h("span.muted", null, "Folder: ");
-  const archive = (entries.length > 1 || !entries.every(isFile)) && store.archive?.(folder);
+  const archive = (page || entries.length > 1 || !entries.every(isFile)) && store.archive?.(folder);
   const tools = [
     archive && h("a.button.quiet", {href: archive, download: ""}, icon("download"), "Download all"),
     uploads && [

@@ -93,7 +93,7 @@ def terminal(cluster: Cluster) -> None:
     expect(Path("/usr/share/nodejs/xterm").exists(), "xterm.js is missing; run agents/packaging/prerequisites test")
     with web(cluster) as server:
         waiting = 'echo "log of $PLACE"; /bin/sleep 600'
-        helper = {"name": "helper", "image": cluster.image(), "command": ["/bin/sh", "-c", waiting]}
+        helper = {"name": "helper", "command": ["/bin/sh", "-c", waiting]}
         keys = {"env": {"PLACE": "main"}, "sidecars": [helper | {"env": {"PLACE": "helper"}}]}
         busy_cluster.submit(cluster, script(cluster, waiting, name="shell", **keys))
         page, output = server.sign_in(), bytearray()
