@@ -216,7 +216,7 @@ def life_of_a_job(cluster: Cluster) -> None:
         expect(said[-1][0] == "end" and said[-2][1]["exitCode"] == 1, f"exec ended with {said[-2:]}")
         output = b"".join(base64.b64decode(data.get("data", "")) for _, data in said)
         expect(output == b"hello\n" + large, "exec has not printed the upload")
-        with api.open("POST", "jobs/long/exec", {"command": ["/show"]}) as response:
+        with api.open("POST", "jobs/long/exec", {"command": ["/show", "--exit"]}) as response:
             codes = [data["exitCode"] for _, data in events(response) if "exitCode" in data]
         expect(codes == [0], f"a successful exec has the exit codes {codes}")
 
@@ -255,7 +255,8 @@ def json_form(cluster: Cluster) -> None:
             cluster.jobs.append(name)
             api.ask("POST", "jobs", document, status=201)
             await_state(api, name, state)
-            for summary in api.ask("GET", f"jobs?name={name}")["jobs"][0], cluster.ask("job", "show", name)["job"]:
+            shown = cluster.ask("job", "show", name, user="ada")["job"]
+            for summary in api.ask("GET", f"jobs?name={name}")["jobs"][0], shown:
                 expect(summary.get("exitCode") == code, f"the exit code is not {code}: {summary}")
                 expect(summary.get("memberNodes") == [], f"no empty list: {summary}")
 
