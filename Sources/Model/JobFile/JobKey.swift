@@ -1,7 +1,7 @@
 /// The declaration of a job file key: its help text, the state version that it needs, and how it is read and written.
 ///
-/// The parser, the written document, `godwit help job-file`, the manual page and <doc:JobDocuments> are derived from
-/// the declarations; <doc:JobFile> says how to add one.
+/// The parser, the written document, `godwit help job-file`, the manual page and `agents/docs/reference/job-file.md`
+/// are derived from the declarations; <doc:JobFile> says how to add one.
 package struct JobKey: Sendable {
     /// A section of the help on job keys, in the order in which they are shown.
     package enum Topic: String, Sendable, CaseIterable {
