@@ -42,7 +42,7 @@ final class ClusterBench: Sendable {
     /// How long an early copy waits to be asked for: longer than a busy machine takes, unless a test waits for it.
     @TaskLocal static var earlyTimeout: Duration = .seconds(300)
     @TaskLocal static var requireSpace: @Sendable (JobID) async throws -> Void = { _ in }
-    /// Whether the agents can store uploads, data sets and kept output on disk.
+    /// Whether the agents can store uploads, datasets and kept output on disk.
     @TaskLocal static var hasNodeFiles = false
     /// False starts agents with `voter: never`.
     @TaskLocal static var mayVote = true

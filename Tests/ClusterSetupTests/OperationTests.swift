@@ -258,7 +258,7 @@ struct OperationTests {
         try await create()
         var cluster = world.operate(file)
         let losses = try await cluster.losses()
-        #expect(losses.contains("lost: the data sets scans"))
+        #expect(losses.contains("lost: the datasets scans"))
         #expect(losses.contains("deleted at aws: machine x2"))
         #expect(world.log == [])
         try await cluster.destroy()

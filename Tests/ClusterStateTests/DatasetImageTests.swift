@@ -111,7 +111,7 @@ struct DatasetImageTests {
         #expect(try flow["job"].imageVersion?.number == 2)
     }
 
-    @Test mutating func `An uploaded image needs a rule for data sets`() throws {
+    @Test mutating func `An uploaded image needs a rule for datasets`() throws {
         for scope in ["docker.io", "/", "builds", "dataset://osv"] {
             allow(scope)
             #expect(try refusal().contains("matches no image rule"), "\(scope)")

@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 import Testing
 
-/// Ada is a member of `lab`, owns the data set `scans`, and has a running job that reads it.
+/// Ada is a member of `lab`, owns the dataset `scans`, and has a running job that reads it.
 struct LeaverTests {
     private static let root = UserID(rawValue: "root")
     private static let lab = AccountID(rawValue: "lab")

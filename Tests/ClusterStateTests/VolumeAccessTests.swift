@@ -3,7 +3,7 @@ import Foundation
 import JobModel
 import Testing
 
-/// Ada has the volume `a` on node n1 at the site north, and the data set `scans`, which stays there.
+/// Ada has the volume `a` on node n1 at the site north, and the dataset `scans`, which stays there.
 struct VolumeAccessTests {
     private static let time = Bench.at(0)
     private static let id = VolumeID("a", of: Bench.user)

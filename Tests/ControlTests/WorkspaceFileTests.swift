@@ -15,7 +15,7 @@ struct WorkspaceFileTests {
     }
 
     @Test(arguments: ["jupyter", "desktop"])
-    func `A shipped template gets its user's home and data sets`(name: String) throws {
+    func `A shipped template gets its user's home and datasets`(name: String) throws {
         let file = URL(filePath: #filePath).appending(path: "../../../agents/workspaces/\(name).yaml").standardized
         let job = try service(String(contentsOf: file, encoding: .utf8))
         #expect(job.service?.workspace?.template == name && job.volumes.first?.target == job.workingDirectory)

@@ -135,7 +135,7 @@ enum FuzzedSIF {
     }
 }
 
-/// The list of the files in one version of a data set.
+/// The list of the files in one version of a dataset.
 enum FuzzedDatasetManifest {
     private static let digest = String(repeating: "0f", count: 32)
 

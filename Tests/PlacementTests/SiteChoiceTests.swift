@@ -12,7 +12,7 @@ struct SiteChoiceTests {
         for number in 1...3 { bench.node(number) { $0.site = number == 3 ? Self.south : Self.north } }
     }
 
-    /// Creates a data set on a node, and returns the job key that reads it.
+    /// Creates a dataset on a node, and returns the job key that reads it.
     private mutating func data(on node: Int, sites: [SiteID]? = nil) throws -> [DatasetUse] {
         let content = DatasetContent(manifest: String(repeating: "0", count: 64), size: .gibibytes(5), fileCount: 1)
         let dataset = Dataset(name: DatasetID(rawValue: "scans"), owner: Bench.user, created: Bench.start, sites: sites)

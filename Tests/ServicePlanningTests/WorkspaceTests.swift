@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 import Testing
 
-/// A work space keeps its one instance, where another service would replace it.
+/// A workspace keeps its one instance, where another service would replace it.
 struct WorkspaceTests {
     private var world = ServiceWorld(instances: .range(minimum: 0, maximum: 1))
 

@@ -101,7 +101,7 @@ struct ContentServiceTests {
         }
     }
 
-    @Test func `A worker's cached copy is not unknown, and is purged although its view lacks the data set`()
+    @Test func `A worker's cached copy is not unknown, and is purged although its view lacks the dataset`()
         async throws
     {
         try await ClusterBench.withWorkers { leader, workers in

@@ -117,7 +117,7 @@ struct UploadRulesTests {
         #expect(try UserFolder(repository.root + "/play").uploaded() == ["a.log"])
     }
 
-    @Test func `Links that lead out and pipes are skipped in a project, and refused in a data set`() throws {
+    @Test func `Links that lead out and pipes are skipped in a project, and refused in a dataset`() throws {
         let project = try folder(["d/a": "", ".env": ""])
         try project.link("d/inner", to: "../d/a")
         try project.link("d/whole", to: try #require(PathDescriptor(project.root).realPath) + "/d/a")

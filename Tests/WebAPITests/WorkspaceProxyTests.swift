@@ -4,7 +4,7 @@ import Testing
 
 @testable import WebAPI
 
-/// What passes between a browser and the untrusted program of a work space.
+/// What passes between a browser and the untrusted program of a workspace.
 struct WorkspaceProxyTests {
     private let navigation = HTTPListener.Request(
         .GET,

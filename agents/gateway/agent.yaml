@@ -403,7 +403,7 @@ limits:
   # The size of the cache of job input files; the least recently used are evicted first. (bytes;
   # 0...1048576TiB; default 50GiB)
   fileCache: 50GiB
-  # The size of the cache of data sets; replicas and versions in use do not count. (bytes;
+  # The size of the cache of datasets; replicas and versions in use do not count. (bytes;
   # 0...1048576TiB; default 100GiB)
   datasetCache: 100GiB
   # Linux capabilities that any user's job may add on this node. Many of them let a container gain

@@ -1,4 +1,4 @@
-// godwit-web adds this to the pages of work spaces. It reports the user's input, and says when the work space sleeps.
+// godwit-web adds this to the pages of workspaces. It reports the user's input, and says when the workspace sleeps.
 
 const notice = document.createElement("dialog");
 let hasInput = false;
@@ -45,7 +45,7 @@ async function report() {
   const response = await fetch("/.godwit/state", {method});
   const state = await response.text();
   if (response.status === 401) offerResume("Your session has ended.");
-  else if (state === "asleep") offerResume("This work space is asleep. It resumes as you left it.");
+  else if (state === "asleep") offerResume("This workspace is asleep. It resumes as you left it.");
   else if (state === "running") {
     notice.close();
     notice.remove();

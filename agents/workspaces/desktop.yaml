@@ -26,5 +26,5 @@ env:
   HOME: /home/user
   SHELL: /bin/bash
   DISPLAY: ":1"
-  # A restore needs open files unchanged, so logs stay out of the home folder, which other work spaces share.
+  # A restore needs open files unchanged, so logs stay out of the home folder, which other workspaces share.
   XDG_CACHE_HOME: /tmp/cache

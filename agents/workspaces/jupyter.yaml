@@ -19,7 +19,7 @@ command:
       source /usr/local/bin/run-hooks.sh /usr/local/bin/start-notebook.d
       source /usr/local/bin/run-hooks.sh /usr/local/bin/before-notebook.d
     fi
-    # Both SQLite databases stay in memory. In the home folder, another work space could change them and block a
+    # Both SQLite databases stay in memory. In the home folder, another workspace could change them and block a
     # restore; elsewhere, SQLite takes a restored file for a replaced one and refuses to write.
     mkdir -p $IPYTHONDIR/profile_default
     echo 'c.HistoryManager.hist_file = ":memory:"' >$IPYTHONDIR/profile_default/ipython_config.py

@@ -28,7 +28,7 @@ Slow stages:
                  the first run installs them from PyPI
   simulations    more seeds of the random tests (RAFT_SEEDS, GODWIT_SEEDS), and the search for each planted bug
   fuzz           mutated job files, scripts, HCL, schedules, time zones, multipart bodies, ID tokens, SIF files and
-                 data set manifests; GODWIT_FUZZ_SECONDS (60) of CPU time for each parser
+                 dataset manifests; GODWIT_FUZZ_SECONDS (60) of CPU time for each parser
   slurm          the same scripts and commands under a real Slurm and under Godwit give the same files, ends and output; Godwit scales that Slurm
   engines        Snakemake, Dask, submitit, Parsl, py-tes and Cromwell run pipelines; the first run installs them
   programs       R, GROMACS and other real programs have the right result after crashes and migrations; the first run installs them

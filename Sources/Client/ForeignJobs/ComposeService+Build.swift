@@ -6,7 +6,7 @@ extension ComposeService {
 
     private static let unsupportedBuildKeys = [
         UnsupportedKeys("cache_from cache_to no_cache pull", nil, rebuildText),
-        UnsupportedKeys("tags labels", nil, "the image is stored as a data set, without it"),
+        UnsupportedKeys("tags labels", nil, "the image is stored as a dataset, without it"),
         UnsupportedKeys("platforms", .placement, "the image is built for the architecture of one node"),
         UnsupportedKeys("network extra_hosts", .network, "a build has the network of any other job"),
         UnsupportedKeys("uid gid mode", nil, "the step that mounts the secret chooses its owner and mode"),
@@ -24,7 +24,7 @@ extension ComposeService {
         let isShort = build.node.scalar != nil
         let context = (isShort ? build : build["context"]).flatMap(text) ?? "."
         let isRemote = GitSource.isURL(context)
-        // Without the dot, a name with @ could be taken for a data set.
+        // Without the dot, a name with @ could be taken for a dataset.
         let source = isRemote || context.first.map("./~".contains) == true ? context : "./" + context
         var pairs = [("build", DocumentNode.text(source, at: build.position))]
         for (key, ownKey) in isShort ? [] : [("dockerfile", "file"), ("target", "target")] {

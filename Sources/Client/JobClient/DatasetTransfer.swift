@@ -16,7 +16,7 @@ package struct FetchResult: Sendable {
     package let unchangedCount: Int
 }
 
-/// Uploads or downloads one version of a data set, and resumes if the connection breaks.
+/// Uploads or downloads one version of a dataset, and resumes if the connection breaks.
 ///
 /// Paths are on this machine, and problems with them are thrown as `ContentError`.
 package final class DatasetTransfer {
@@ -25,7 +25,7 @@ package final class DatasetTransfer {
     /// How often a folder whose files keep changing is read.
     private static let readLimit = 3
 
-    /// The data set, and how to create it.
+    /// The dataset, and how to create it.
     package var request = WireDatasetOpenRequest()
     /// Whether a new version may have files that were withdrawn.
     package var allowsWithdrawn = false
@@ -54,7 +54,7 @@ package final class DatasetTransfer {
 
     // MARK: New versions
 
-    /// Creates the data set without uploading a version.
+    /// Creates the dataset without uploading a version.
     package func create() async throws -> WireDatasetTransferReply { try await retrying(.upload) { $1.version } }
 
     /// Uploads a folder, and reads it again if a file changes before it is sent.

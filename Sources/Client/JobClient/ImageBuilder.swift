@@ -27,7 +27,7 @@ final class ImageBuilder {
     let submission: Submission
     /// Whether to build even if the image exists.
     var isForced = false
-    /// The data set for the image, in place of the project's.
+    /// The dataset for the image, in place of the project's.
     var output: DatasetID?
     /// By the identity of their builds, because several jobs may share one, and a document may be sent again.
     private var started: [String: WireImageBuildJob] = [:]
@@ -106,14 +106,14 @@ final class ImageBuilder {
         }
     }
 
-    /// Refuses a data set of other files, whose readers would get the image as its newest version.
+    /// Refuses a dataset of other files, whose readers would get the image as its newest version.
     private func requireNoOtherData(in dataset: DatasetID) async throws {
         let newest = try await submission.withConnection { agent in
             try await agent.unlessNotFound { try await agent.call(.datasetShow, .with { $0.name = dataset.rawValue }) }?
                 .dataset.versions.first { $0.state == "valid" }
         }
         guard let newest, !newest.hasImage else { return }
-        throw RPCFailure(.conflict, "the data set \(newest.id) holds no image; choose another name for the image")
+        throw RPCFailure(.conflict, "the dataset \(newest.id) holds no image; choose another name for the image")
     }
 
     private func submit(_ build: ImageBuild, from origin: String, _ plan: Plan) async throws -> WireImageBuildJob {
@@ -188,7 +188,7 @@ final class ImageBuilder {
     private func snapshot(of path: String, for options: BuildOptions) throws -> FolderSnapshot {
         guard submission.submitter.files is LocalFiles else {
             throw RPCFailure.local(
-                "an image cannot be built from attachments; upload the folder as a data set, and write "
+                "an image cannot be built from attachments; upload the folder as a dataset, and write "
                     + "`build: NAME@VERSION`"
             )
         }

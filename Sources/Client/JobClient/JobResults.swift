@@ -6,7 +6,7 @@ import SwiftProtobuf
 import Transport
 
 extension AgentConnection {
-    /// Finds the version of a data set that a job has written last, also if the cluster has forgotten the job.
+    /// Finds the version of a dataset that a job has written last, also if the cluster has forgotten the job.
     ///
     /// It throws `conflict` while the job has not ended, and `notFound` if it has no results.
     package func results(of name: String) async throws -> WireJobResults {

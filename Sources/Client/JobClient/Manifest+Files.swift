@@ -6,7 +6,7 @@ import Glibc
 import SwiftProtobuf
 import Transport
 
-// Lists and selects single files of a data set's version.
+// Lists and selects single files of a dataset's version.
 extension Manifest {
     private static let pageLimit = 10_000
 
@@ -22,7 +22,7 @@ extension Manifest {
             entries[$0].path.utf8.elementsEqual(path) || entries[$0].path.utf8.starts(with: prefix)
         }
         guard found.isEmpty else { return found }
-        throw RPCFailure(.notFound, "the data set has no '\(text.prefix(300))'; `godwit dataset ls` lists its files")
+        throw RPCFailure(.notFound, "the dataset has no '\(text.prefix(300))'; `godwit dataset ls` lists its files")
     }
 
     /// The position of a regular file.
@@ -134,6 +134,6 @@ package struct ContentSplitter {
 
     /// The code makes a `DatasetTransfer` turn to another replica.
     private static func damage(_ path: String?) -> RPCFailure {
-        RPCFailure(.invalid, "the node's copy of \(path.map { "'\($0)'" } ?? "the data set") is damaged; try again")
+        RPCFailure(.invalid, "the node's copy of \(path.map { "'\($0)'" } ?? "the dataset") is damaged; try again")
     }
 }

@@ -11,14 +11,14 @@ import YAML
 
 /// A folder whose files a command runs in, and the results to bring back from it.
 package struct Project: Sendable {
-    /// What one of a project's personal data sets holds.
+    /// What one of a project's personal datasets holds.
     package enum Purpose: String, Sendable {
         case code, context, image, results, delivery
     }
 
     /// The folder's name as a DNS label, short enough for the names that are derived from it.
     ///
-    /// Folders of the same name share their data sets. That mixes nothing, because jobs name exact versions.
+    /// Folders of the same name share their datasets. That mixes nothing, because jobs name exact versions.
     package let name: String
     /// The files, folders and patterns to bring back, relative to the folder.
     package private(set) var fetchedPaths: [String] = []
@@ -46,14 +46,14 @@ package struct Project: Sendable {
         fetchedPaths = all.filter { path in !all.contains { path.hasPrefix($0 + "/") } }.sorted()
     }
 
-    /// The project of a data set, also if that is not one of a project's own.
+    /// The project of a dataset, also if that is not one of a project's own.
     init(of dataset: DatasetID) {
         let label = dataset.rawValue.split(separator: "~").last ?? ""
         let suffix = [Purpose.code, .context].map { "-\($0)" }.first(where: label.hasSuffix) ?? ""
         self.init(named: String(label.dropLast(suffix.count)))
     }
 
-    /// The personal data set for a purpose; `user` is that of the connection.
+    /// The personal dataset for a purpose; `user` is that of the connection.
     package func dataset(_ purpose: Purpose, of user: String?) throws -> DatasetID {
         guard let user, let dataset = DatasetID(text: "\(user)~\(name)-\(purpose)") else {
             throw RPCFailure.local("projects and builds belong to a user; connect with a user's certificate or token")

@@ -5,7 +5,7 @@ import Methods
 import SwiftProtobuf
 import Transport
 
-/// Carries the bytes of an ssh client to a server that the node starts in a job or work space.
+/// Carries the bytes of an ssh client to a server that the node starts in a job or workspace.
 package struct SSHConnection: Sendable {
     /// Shows a line of text to the user.
     package typealias Reporter = @Sendable (String) async throws -> Void
@@ -23,7 +23,7 @@ package struct SSHConnection: Sendable {
     private let report: Reporter
     private let activity = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-    /// Starts the server in the caller's work space of this name, which is woken if need be, or else in the job.
+    /// Starts the server in the caller's workspace of this name, which is woken if need be, or else in the job.
     package init(to host: String, through agent: any AgentConnection, report: @escaping Reporter) async throws {
         let name = host.hasSuffix(Self.hostSuffix) ? String(host.dropLast(Self.hostSuffix.count)) : host
         var workspace = try await Self.workspace(name, agent)
@@ -57,7 +57,7 @@ package struct SSHConnection: Sendable {
     /// Tells the server that the client has gone.
     package func finish() { call.finish() }
 
-    /// Passes the server's bytes on until it ends, and keeps a work space awake while the client sends any.
+    /// Passes the server's bytes on until it ends, and keeps a workspace awake while the client sends any.
     package func receive(_ output: ([UInt8]) async throws -> Void) async throws {
         let reporting = Task(name: "ssh.activity") { try await reportActivity() }
         defer {
@@ -115,7 +115,7 @@ package struct SSHConnection: Sendable {
         do {
             return try await agent.call(.workspaceList).workspaces.first { [$0.name, $0.id, $0.jobID].contains(name) }
         } catch let failure as any AgentFailure where failure.isRefusal {
-            // A caller who cannot list work spaces has none, and the next call explains a missing role.
+            // A caller who cannot list workspaces has none, and the next call explains a missing role.
             return nil
         }
     }
@@ -127,14 +127,14 @@ package struct SSHConnection: Sendable {
     ) async throws -> WireWorkspace {
         if workspace.state == "running" { return workspace }
         let name = workspace.name
-        try await report("work space '\(name)' is \(workspace.state); waiting until it runs")
+        try await report("workspace '\(name)' is \(workspace.state); waiting until it runs")
         var current = try await agent.call(.workspaceOpen, .with { $0.workspace = workspace.id })
         var lastMessage = ""
         let deadline = ContinuousClock.now + wakeLimit
         while current.state != "running" {
             guard !current.isFailing, !["asleep", "removing"].contains(current.state), .now < deadline else {
                 let remedy = "`godwit service explain \(current.id)` has its history"
-                throw RPCFailure(.conflict, "work space '\(name)' is \(current.state); \(remedy). \(current.message)")
+                throw RPCFailure(.conflict, "workspace '\(name)' is \(current.state); \(remedy). \(current.message)")
             }
             current = try await agent.call(
                 .workspaceShow,

@@ -33,7 +33,7 @@ package struct BuildFrontEnd {
 extension Submission {
     /// Builds the `image` of the source, which needs no other key, unless an equal image exists.
     ///
-    /// With `dataset`, the image becomes the newest version of that data set instead of one of a personal one.
+    /// With `dataset`, the image becomes the newest version of that dataset instead of one of a personal one.
     package func startBuild(into dataset: String?, force: Bool) async throws -> WireImageBuildJob {
         let build: ImageBuild?
         do throws(DocumentProblems) {

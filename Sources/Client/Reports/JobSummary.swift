@@ -8,7 +8,7 @@ extension WireJobSummary {
     /// Whether the cluster allocates and measures its CPU and memory.
     package var usesClusterResources: Bool { !isMirrored }
 
-    /// Whether this is a function or part of a service or work space, which commands that select jobs skip.
+    /// Whether this is a function or part of a service or workspace, which commands that select jobs skip.
     package var isServiceOrFunction: Bool { kind == "service" || kind == "function" }
 
     /// Whether the job is in a final state.

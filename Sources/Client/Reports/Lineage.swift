@@ -2,7 +2,7 @@ import ClusterModel
 package import ControlMessages
 
 extension WireLineageReply {
-    /// Fetches and merges pages of the data lineage graph, until the end or until it has `limit` data set versions and
+    /// Fetches and merges pages of the data lineage graph, until the end or until it has `limit` dataset versions and
     /// jobs.
     package init(
         _ request: WireLineageRequest,

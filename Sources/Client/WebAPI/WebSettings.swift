@@ -51,9 +51,9 @@ package struct WebSettings: Sendable {
     package var cluster: ClusterEndpoint
     /// The folder with the static files of the web UI.
     package var staticFilesFolder: String
-    /// The parent domain under which each work space (an interactive app such as a notebook) gets an HTTPS host name.
+    /// The parent domain under which each workspace (an interactive app such as a notebook) gets an HTTPS host name.
     ///
-    /// Without it, an HTTPS server serves no work spaces.
+    /// Without it, an HTTPS server serves no workspaces.
     package var workspaceDomain: String?
     /// The folder that holds uploads until they are hashed and sent to the cluster.
     package var temporaryFolder = "/tmp"

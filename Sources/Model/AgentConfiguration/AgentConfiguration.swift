@@ -285,7 +285,7 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var disk = ByteCount.zero
     /// The size of the cache of input files that no job needs.
     package var fileCache = ByteCount.gibibytes(50)
-    /// The size of the cache of data sets; replicas and versions in use do not count.
+    /// The size of the cache of datasets; replicas and versions in use do not count.
     package var datasetCache = ByteCount.gibibytes(100)
     /// Linux capabilities that jobs may add here, sorted.
     package var capabilities: [String] = []

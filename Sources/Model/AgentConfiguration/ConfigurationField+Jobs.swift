@@ -327,7 +327,7 @@ extension ConfigurationField {
             "datasetCache",
             \.limits.datasetCache,
             diskSizeRange,
-            "The size of the cache of data sets; replicas and versions in use do not count."
+            "The size of the cache of datasets; replicas and versions in use do not count."
         ),
         Self(
             section: .limits,

@@ -49,11 +49,11 @@ package struct ClusterFile: Sendable, Equatable {
         /// The port to listen on: at the loopback without a certificate, and otherwise at all addresses.
         package var port: Int
         package var certificate: Certificate
-        /// The domain below which work spaces get their host names.
+        /// The domain below which workspaces get their host names.
         package var workspaceDomain: String?
     }
 
-    /// A template for work spaces.
+    /// A template for workspaces.
     package enum Workspace: Sendable, Equatable {
         /// One that comes with the package, by name.
         case packaged(String)

@@ -1,7 +1,7 @@
 import ClusterModel
 
 extension ClusterFileReader {
-    /// The templates for work spaces that come with the package.
+    /// The templates for workspaces that come with the package.
     private static let packagedWorkspaces = ["jupyter", "desktop"]
 
     mutating func web(_ keys: DocumentMapping?, of file: ClusterFile) -> ClusterFile.Web {

@@ -86,7 +86,7 @@ struct ClusterFileReader {
         file.storages = storages(root, of: file)
         file.workspaces = entries("workspaces", in: root).compactMap { workspace($0) }
         if file.network == nil, !file.workspaces.isEmpty {
-            report("network", in: root, "work spaces need the cluster network; remove this line")
+            report("network", in: root, "workspaces need the cluster network; remove this line")
         }
         return file
     }

@@ -51,7 +51,7 @@ package struct Activity: Sendable, Codable, Equatable {
         case jobComplete = "job.complete"
         case jobFail = "job.fail"
         case deadlineMeet = "deadline.meet"
-        /// The container of a work space has ended, after running since ``Activity/since``.
+        /// The container of a workspace has ended, after running since ``Activity/since``.
         case workspaceSession = "workspace.session"
     }
 

@@ -1,4 +1,4 @@
-/// The name of a data set, unique in the cluster: a DNS label, or `USER~NAME` for a personal data set.
+/// The name of a dataset, unique in the cluster: a DNS label, or `USER~NAME` for a personal dataset.
 package struct DatasetID: Identifier {
     /// The advice shown for an invalid name.
     package static let syntax = "a name has 1 to 63 of a-z, 0-9 and -, and a personal one is USER~NAME"
@@ -19,11 +19,11 @@ package struct DatasetID: Identifier {
     /// Whether only one user can create it, and its old versions are removed automatically.
     package var isPersonal: Bool { rawValue.utf8.contains(UInt8(ascii: "~")) }
 
-    /// The only user who can create it; nil for an ordinary data set.
+    /// The only user who can create it; nil for an ordinary dataset.
     package var personalOwner: UserID? { isPersonal ? UserID(rawValue: String(rawValue.prefix { $0 != "~" })) : nil }
 }
 
-/// One version of a data set; a number is never used twice, even after the data set was removed.
+/// One version of a dataset; a number is never used twice, even after the dataset was removed.
 package struct DatasetVersionID: Sendable, Codable, Hashable, Comparable, CustomStringConvertible {
     package var name: DatasetID
     /// From 1.
@@ -39,7 +39,7 @@ package struct DatasetVersionID: Sendable, Codable, Hashable, Comparable, Custom
     package static func < (left: Self, right: Self) -> Bool { (left.name, left.number) < (right.name, right.number) }
 }
 
-/// A user's reference to a data set: `NAME` or `NAME@VERSION`.
+/// A user's reference to a dataset: `NAME` or `NAME@VERSION`.
 package struct DatasetReference: Sendable, Codable, Equatable, CustomStringConvertible {
     /// The advice shown for an invalid reference.
     package static let syntax = "write NAME or NAME@VERSION, such as scans@3; a name has 1 to 63 of a-z, 0-9 and -"

@@ -7,7 +7,7 @@ package struct CourseFile: Sendable {
 
     /// The course, without its ``Course/seat``.
     package let course: Course
-    /// The name of the work space template for the lessons; nil without lessons.
+    /// The name of the workspace template for the lessons; nil without lessons.
     package let template: String?
 
     /// Reads a document, or throws all of its problems.

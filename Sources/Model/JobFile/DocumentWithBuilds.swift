@@ -7,7 +7,7 @@ package struct DocumentWithBuilds: Sendable {
         case version(DatasetVersionID)
         /// The version that a build job is going to write.
         case awaited(DatasetID, job: JobID)
-        /// The data set to which the cluster writes the image of each new commit.
+        /// The dataset to which the cluster writes the image of each new commit.
         case followed(DatasetID)
     }
 
@@ -15,7 +15,7 @@ package struct DocumentWithBuilds: Sendable {
     package private(set) var builds: [(owner: String, build: ImageBuild)] = []
     /// Whether the jobs can wait for their builds in the cluster.
     ///
-    /// Schedules, services, stacks and functions cannot. They would run the newest image of the data set, which may
+    /// Schedules, services, stacks and functions cannot. They would run the newest image of the dataset, which may
     /// come from other files.
     package let canAwaitBuilds: Bool
     private let root: DocumentNode

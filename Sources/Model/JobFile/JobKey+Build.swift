@@ -63,7 +63,7 @@ extension JobSpecificationParser {
         build.options = options
         build.login = mapping["login"].flatMap { secretName($0, "build.login") }
         if let login = mapping["login"], case .dataset = source {
-            reader.report(login.position, "build.login", "a data set needs no login; remove it")
+            reader.report(login.position, "build.login", "a dataset needs no login; remove it")
         }
         if let key = mapping["key"], let text = reader.text(key, path: "build.key") {
             if !JobFiles.isDigest(text) { reader.report(key.position, "build.key", "write 64 of 0-9 and a-f") }
@@ -80,7 +80,7 @@ extension JobSpecificationParser {
     }
 
     private mutating func buildSource(_ mapping: DocumentMapping) -> BuildSettings.Source? {
-        let remedy = "write a data set as NAME or NAME@VERSION, or a git repository as https://HOST/PATH#BRANCH"
+        let remedy = "write a dataset as NAME or NAME@VERSION, or a git repository as https://HOST/PATH#BRANCH"
         guard let node = mapping["from"] else {
             reader.report(mapping.position, "build.from", "the build has no files; \(remedy)")
             return nil

@@ -108,7 +108,7 @@ extension JobSpecificationParser {
         }
         let image = shorthand(text, at: node.position)
         if case .dataset = image {
-            reader.report(node.position, "image", "only the job's own image can be a data set; \(remedy)")
+            reader.report(node.position, "image", "only the job's own image can be a dataset; \(remedy)")
         }
         return image
     }

@@ -60,10 +60,10 @@ extension JobSpecificationParser {
 
     fileprivate mutating func checkDatasets(_ root: DocumentMapping) {
         if job.outputDataset != nil, let place = root["output"]?.position {
-            // A data set version must come from a single container.
+            // A dataset version must come from a single container.
             for key in ["array", "service", "function", "batchScript"] where root[key] != nil {
                 let remedy =
-                    "write to a volume, and let a later job with the same `datasets` copy that into the data set"
+                    "write to a volume, and let a later job with the same `datasets` copy that into the dataset"
                 reader.report(place, "output.dataset", "it cannot be combined with `\(key)`; \(remedy)")
             }
         }
@@ -79,7 +79,7 @@ extension JobSpecificationParser {
             rest.remove(at: index)
             let path = "datasets[\(index)].to"
             if isCopy, rest.contains(folder) {
-                reader.report(place, path, "two data sets are at \(folder); move one of them")
+                reader.report(place, path, "two datasets are at \(folder); move one of them")
             } else if !isCopy, let inner = (rest + others).first(where: { "\($0)/".hasPrefix("\(folder)/") }) {
                 reader.report(place, path, "\(folder) is read-only, and the job also names \(inner); move one of them")
             } else if job.function != nil, "\(folder)/".hasPrefix("/godwit/") {

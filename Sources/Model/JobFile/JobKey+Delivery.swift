@@ -38,7 +38,7 @@ extension JobSpecificationParser {
         }
         guard let dataset = job.imageDataset?.name else {
             if invalidKeys.contains("image") { return }
-            return reader.report(node.position, "delivery", "name the data set of its images: image: {dataset: NAME}")
+            return reader.report(node.position, "delivery", "name the dataset of its images: image: {dataset: NAME}")
         }
         guard let build = mapping["build"] else {
             return reader.report(node.position, "delivery.build", "name the branch: build: {from: URL#main}")

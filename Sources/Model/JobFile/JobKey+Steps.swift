@@ -69,7 +69,7 @@ extension JobSpecificationParser {
         var inner = self
         var step = JobStep(image: inner.shorthand(name, at: imageNode.position) ?? job.image)
         if case .dataset = step.image {
-            inner.reader.report(imageNode.position, "image", "a step cannot use a data set; write a workflow")
+            inner.reader.report(imageNode.position, "image", "a step cannot use a dataset; write a workflow")
         }
         step.command = mapping["command"].flatMap { inner.command($0) } ?? []
         step.environment = mapping["env"].map { inner.environment($0) } ?? []

@@ -167,7 +167,7 @@ extension JobSpecificationParser {
 
     private static let archiveExtensions = [".tar", ".tar.gz", ".tgz"]
 
-    /// Reads the short form of `image`: a registry name, a data set or a path.
+    /// Reads the short form of `image`: a registry name, a dataset or a path.
     ///
     /// A path is a SIF file or an OCI archive if it has such an extension, and otherwise an OCI folder.
     mutating func shorthand(_ text: String, at place: SourcePosition) -> JobSpecification.ImageSource? {

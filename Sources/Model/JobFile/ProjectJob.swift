@@ -8,7 +8,7 @@ package struct ProjectJob: Sendable {
     package var code: DatasetVersionID
     /// The job's name, if the file has none.
     package var name: String
-    /// The data set for the results, and their paths relative to the project.
+    /// The dataset for the results, and their paths relative to the project.
     package var results: (dataset: DatasetID, paths: [String])?
 
     package init(folder: String, code: DatasetVersionID, name: String) {

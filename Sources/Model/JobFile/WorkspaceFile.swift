@@ -1,6 +1,6 @@
 package import JobModel
 
-/// A template for work spaces, which are per-user interactive services such as notebooks.
+/// A template for workspaces, which are per-user interactive services such as notebooks.
 ///
 /// It is a service file with `workspace` in place of `service`, and additional keys.
 package struct WorkspaceFile: Sendable {
@@ -24,9 +24,9 @@ package struct WorkspaceFile: Sendable {
     private static let refusedKeys: [String: String] = [
         "name": "`workspace` names it", "service": "`workspace` names it", "function": "`workspace` names it",
         "route": "only its owner may reach it", "hostNetwork": "only its owner may reach it",
-        "instances": "a work space has one instance", "objective": "a work space is not scaled",
-        "update": "a work space is not updated", "after": "a work space starts when it is opened",
-        "init": "a work space sleeps with a checkpoint", "sidecars": "a work space sleeps with a checkpoint",
+        "instances": "a workspace has one instance", "objective": "a workspace is not scaled",
+        "update": "a workspace is not updated", "after": "a workspace starts when it is opened",
+        "init": "a workspace sleeps with a checkpoint", "sidecars": "a workspace sleeps with a checkpoint",
     ]
 
     /// A one-line description for users who are choosing a template.
@@ -49,7 +49,7 @@ package struct WorkspaceFile: Sendable {
         }
         for (key, node) in document.pairs { read(key, node, &parser) }
         if let clones = document["sleep"]?["clones"] {
-            parser.reader.report(clones.position, "sleep.clones", "a work space has one instance; remove this key")
+            parser.reader.report(clones.position, "sleep.clones", "a workspace has one instance; remove this key")
         }
         guard parser.reader.problems.isEmpty else { throw DocumentProblems(parser.reader.problems) }
         for key in Self.templateKeys { service[key] = nil }
@@ -79,7 +79,7 @@ package struct WorkspaceFile: Sendable {
         }
     }
 
-    /// Builds the service specification of one work space; `mountsHome` says whether its owner has a `home` volume.
+    /// Builds the service specification of one workspace; `mountsHome` says whether its owner has a `home` volume.
     package func specification(
         named name: String,
         datasets: [String] = [],

@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// The settings of a build job, which makes an image from a folder and stores it as a version of a data set.
+/// The settings of a build job, which makes an image from a folder and stores it as a version of a dataset.
 package struct BuildSettings: Sendable, Codable, Equatable {
     /// Where the files come from.
     package enum Source: Sendable, Codable, Equatable {
@@ -72,7 +72,7 @@ extension JobSpecification {
 
     /// Makes this a build job whose image becomes a version of `output`.
     ///
-    /// A data set source is an ordinary entry of ``datasets``, so it has their pinning, grants and lineage.
+    /// A dataset source is an ordinary entry of ``datasets``, so it has their pinning, grants and lineage.
     package mutating func setBuild(_ build: BuildSettings, output: DatasetID) {
         files.build = build
         image = BuildSettings.builderImage

@@ -33,11 +33,11 @@ package struct Course: Sendable, Codable, Equatable {
         }
     }
 
-    /// A time during which autoscaling keeps capacity for the students' work spaces.
+    /// A time during which autoscaling keeps capacity for the students' workspaces.
     package struct Lesson: Sendable, Codable, Equatable {
         package var start: Timestamp
         package var end: Timestamp
-        /// The number of work spaces; nil means one for each student.
+        /// The number of workspaces; nil means one for each student.
         package var seats: Int?
 
         package init(start: Timestamp, end: Timestamp, seats: Int? = nil) {
@@ -60,7 +60,7 @@ package struct Course: Sendable, Codable, Equatable {
     package var exercises: [Exercise] = []
     /// The lessons, sorted by their start.
     package var lessons: [Lesson] = []
-    /// A work space that stands for each seat of a lesson; nil without lessons.
+    /// A workspace that stands for each seat of a lesson; nil without lessons.
     @BoxedOptional package var seat: JobSpecification?
 
     package init(account: AccountID) { self.account = account }

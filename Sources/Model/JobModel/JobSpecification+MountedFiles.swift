@@ -1,7 +1,7 @@
 extension JobSpecification {
     /// Whether the job's writable mounts are compared with its checkpoint before a restore.
     ///
-    /// Services and work spaces are exempt, because a rollback would undo writes already acknowledged to clients.
+    /// Services and workspaces are exempt, because a rollback would undo writes already acknowledged to clients.
     package var comparesFiles: Bool {
         !type.servesRequests
             && (runsOnNodeFiles || mounts.contains { !$0.isReadOnly } || volumes.contains { !$0.isReadOnly })

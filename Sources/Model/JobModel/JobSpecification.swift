@@ -87,7 +87,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 10.
     @BoxedOptional package var gang: GangSettings?
-    /// The data sets that the job reads, or nil if there are none.
+    /// The datasets that the job reads, or nil if there are none.
     ///
     /// Stored since state format 10.
     package var datasets: [DatasetUse]?
@@ -152,7 +152,7 @@ extension JobSpecification {
         case rootArchive(path: String)
         /// A reference that skopeo understands, for example `docker://alpine:3.20`.
         case registry(reference: String)
-        /// A version of a data set that holds an OCI image layout.
+        /// A version of a dataset that holds an OCI image layout.
         ///
         /// Stored since state format 11.
         case dataset(DatasetReference)

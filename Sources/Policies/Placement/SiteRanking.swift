@@ -33,10 +33,10 @@ package struct SiteRanking: Sendable {
 
     /// Ranks the sites for a job.
     ///
-    /// Fails if the job may run at only one site, or if no data set, agreement or policy ranks its sites.
+    /// Fails if the job may run at only one site, or if no dataset, agreement or policy ranks its sites.
     package init?(for job: JobRecord, in state: ClusterState, now: Timestamp) {
         var inputs: [DatasetVersionID]? = job.datasets?.inputs
-        // The dry run of a submission chooses a node before the job's data set versions are pinned.
+        // The dry run of a submission chooses a node before the job's dataset versions are pinned.
         if inputs == nil, !job.specification.datasetReferences.isEmpty {
             inputs = try? state.pins(of: job.specification, for: job.submitter, at: now).inputs
         }
@@ -53,7 +53,7 @@ package struct SiteRanking: Sendable {
         if case let named = job.specification.constraints.sites, !named.isEmpty { sites.formIntersection(named) }
         sites = sites.filter(account.allows)
         guard sites.count > 1 else { return nil }
-        // Ignore data set versions that are stored outside the cluster, because nodes hold only their manifests.
+        // Ignore dataset versions that are stored outside the cluster, because nodes hold only their manifests.
         let stored = versions.filter { $0.content.origin == .stored }
         hasData = !stored.isEmpty
         for site in sites.sorted() {

@@ -109,7 +109,7 @@ struct Rollout {
         isDisplaced(job) || job.instance?.version == status.stable && status.stable != status.target
     }
 
-    /// Whether the instance belongs to an idle work space (an interactive session), whose memory must not be lost.
+    /// Whether the instance belongs to an idle workspace (an interactive session), whose memory must not be lost.
     private func mustKeepMemory(_ job: JobRecord) -> Bool {
         isIdle && !job.isReplaceable && job.instance?.wasReady == true && job.instance?.version == status.target
     }

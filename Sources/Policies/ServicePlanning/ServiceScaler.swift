@@ -183,7 +183,7 @@ package struct ServiceScaler: Sendable {
         return (min(maximumCount, wanted), mayChangeLimit ? limit : status.limit)
     }
 
-    /// Whether an instance is a work space that is computing, or has an open connection.
+    /// Whether an instance is a workspace that is computing, or has an open connection.
     ///
     /// The CPU threshold is far above the load from an open but unused browser tab.
     private static func isWorking(_ job: JobRecord, load: ServiceLoad, now: Timestamp) -> Bool {

@@ -1781,7 +1781,7 @@ package nonisolated struct WireAccessReply: Sendable {
   /// none: every image is allowed
   package var imageRules: [WireImageRule] = []
 
-  /// the data set that images are scanned with; empty: they are not scanned
+  /// the dataset that images are scanned with; empty: they are not scanned
   package var advisories: String = String()
 
   /// who may bring owned nodes
@@ -1834,7 +1834,7 @@ package nonisolated struct WireAccessImageRequest: Sendable {
 
   package var remove: Bool = false
 
-  /// instead of a rule: the data set that images are scanned with; empty: no scans
+  /// instead of a rule: the dataset that images are scanned with; empty: no scans
   package var advisories: String {
     get {_advisories ?? String()}
     set {_advisories = newValue}

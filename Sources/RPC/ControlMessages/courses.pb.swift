@@ -117,7 +117,7 @@ package nonisolated struct WireCourseLesson: Sendable {
   package init() {}
 }
 
-/// A job, service, function or work space in the course's account, or a past session of a work space.
+/// A job, service, function or workspace in the course's account, or a past session of a workspace.
 package nonisolated struct WireCourseWork: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -133,7 +133,7 @@ package nonisolated struct WireCourseWork: Sendable {
   /// job, array, schedule, workflow, service, stack, function, workspace
   package var kind: String = String()
 
-  /// a job's or a work space's; `active` for the other kinds; `ended`
+  /// a job's or a workspace's; `active` for the other kinds; `ended`
   package var state: String = String()
 
   package var node: String = String()
@@ -162,7 +162,7 @@ package nonisolated struct WireStudentProgress: Sendable {
   /// in the order of Course.exercises
   package var exercises: [WireExerciseProgress] = []
 
-  /// the student's work that has not ended, except sleeping work spaces
+  /// the student's work that has not ended, except sleeping workspaces
   package var leftRunning: UInt32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -323,7 +323,7 @@ package nonisolated struct WireCourseSeatsReply: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// the work spaces that are awake, by student; at most 1000
+  /// the workspaces that are awake, by student; at most 1000
   package var seats: [WireCourseWork] = []
 
   /// past ones, newest first; at most 1000
@@ -336,7 +336,7 @@ package nonisolated struct WireCourseSeatsReply: Sendable {
   package init() {}
 }
 
-/// Cancels jobs, removes services and functions, and lets work spaces sleep. Give `student`, `work`, both, or `all`.
+/// Cancels jobs, removes services and functions, and lets workspaces sleep. Give `student`, `work`, both, or `all`.
 package nonisolated struct WireCourseStopRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for

@@ -8,7 +8,7 @@
 // For information on using the generated types, please see the documentation:
 //   https://github.com/apple/swift-protobuf/
 
-/// The bytes of data sets. The leader sees only digests; manifests and files go to and from the node that a request names.
+/// The bytes of datasets. The leader sees only digests; manifests and files go to and from the node that a request names.
 /// A manifest is "godwit-manifest-1", then kind (d, f, x or l), path, size, SHA-256 or link target, and stamp of each entry,
 /// sorted by the bytes of the path. A zero byte ends each field.
 
@@ -57,7 +57,7 @@ package nonisolated struct WireDatasetOpenRequest: Sendable {
 
   package var purpose: WireDatasetOpenRequest.Purpose = .download
 
-  /// with these two settings; may be repeated until the data set has a version
+  /// with these two settings; may be repeated until the dataset has a version
   package var create: Bool = false
 
   package var sites: [String] = []
@@ -184,7 +184,7 @@ package nonisolated struct WireDatasetUploadRequest: Sendable {
   /// in further requests: the manifest, then the missing files
   package var data: Data = Data()
 
-  /// accepts files that were withdrawn from the data set
+  /// accepts files that were withdrawn from the dataset
   package var allowWithdrawn: Bool = false
 
   /// if files are missing, the node may end the call after `missing` and store nothing
@@ -367,7 +367,7 @@ package nonisolated struct WireDatasetTransferReply: Sendable {
 
   package var name: String = String()
 
-  /// 0: the data set has none
+  /// 0: the dataset has none
   package var version: UInt32 = 0
 
   /// SHA-256

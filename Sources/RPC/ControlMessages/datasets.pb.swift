@@ -8,7 +8,7 @@
 // For information on using the generated types, please see the documentation:
 //   https://github.com/apple/swift-protobuf/
 
-/// The catalog of data sets: versions, grants, withdrawals and lineage. No message here has a file name.
+/// The catalog of datasets: versions, grants, withdrawals and lineage. No message here has a file name.
 
 package import SwiftProtobuf
 
@@ -97,7 +97,7 @@ package nonisolated struct WireDatasetVersion: @unchecked Sendable {
     set {_uniqueStorage()._number = newValue}
   }
 
-  /// of its data set
+  /// of its dataset
   package var owner: String {
     get {_storage._owner}
     set {_uniqueStorage()._owner = newValue}
@@ -165,7 +165,7 @@ package nonisolated struct WireDatasetVersion: @unchecked Sendable {
     set {_uniqueStorage()._sites = newValue}
   }
 
-  /// the data sets that those come from
+  /// the datasets that those come from
   package var restrictedBy: [String] {
     get {_storage._restrictedBy}
     set {_uniqueStorage()._restrictedBy = newValue}
@@ -310,7 +310,7 @@ package nonisolated struct WireDatasetListRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// lists the personal data sets instead of the others
+  /// lists the personal datasets instead of the others
   package var personal: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -326,10 +326,10 @@ package nonisolated struct WireDatasetListReply: Sendable {
   /// that the caller may use; all for administrators and auditors
   package var datasets: [WireDataset] = []
 
-  /// withdrawals that concern the caller's data sets and results
+  /// withdrawals that concern the caller's datasets and results
   package var notices: [String] = []
 
-  /// the personal data sets that the list leaves out
+  /// the personal datasets that the list leaves out
   package var personalCount: UInt32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()

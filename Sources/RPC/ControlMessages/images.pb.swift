@@ -8,7 +8,7 @@
 // For information on using the generated types, please see the documentation:
 //   https://github.com/apple/swift-protobuf/
 
-/// Images that are stored as data sets. Their facts are in datasets.proto.
+/// Images that are stored as datasets. Their facts are in datasets.proto.
 
 #if canImport(FoundationEssentials)
 package import FoundationEssentials
@@ -35,7 +35,7 @@ package nonisolated struct WireImageListRequest: Sendable {
   /// NAME for all its versions, or NAME@VERSION; empty: the newest version of each image
   package var name: String = String()
 
-  /// only usable versions with this key; a missing data set then gives an empty list
+  /// only usable versions with this key; a missing dataset then gives an empty list
   package var buildKey: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()

@@ -8,7 +8,7 @@
 // For information on using the generated types, please see the documentation:
 //   https://github.com/apple/swift-protobuf/
 
-/// Single files of volumes and data sets, and copies between the two. The leader admits and audits each access to a
+/// Single files of volumes and datasets, and copies between the two. The leader admits and audits each access to a
 /// volume; file names and contents go only to the node that it names.
 
 #if canImport(FoundationEssentials)
@@ -28,7 +28,7 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// A file, folder or link of a volume or a data set.
+/// A file, folder or link of a volume or a dataset.
 package nonisolated struct WireFileEntry: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -43,7 +43,7 @@ package nonisolated struct WireFileEntry: Sendable {
   /// of a file
   package var sizeBytes: Int64 = 0
 
-  /// of a file in a data set
+  /// of a file in a dataset
   package var sha256: String = String()
 
   /// of a link
@@ -62,13 +62,13 @@ package nonisolated struct WireFileListRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// of a data set also NAME@VERSION
+  /// of a dataset also NAME@VERSION
   package var name: String = String()
 
   /// a folder or a single entry; empty: the top
   package var path: String = String()
 
-  /// only for a data set
+  /// only for a dataset
   package var recursive: Bool = false
 
   /// 0: 10,000, which is also the most; a page may be shorter
@@ -103,7 +103,7 @@ package nonisolated struct WireFileListReply: Sendable {
   /// empty on the last page
   package var nextPageToken: String = String()
 
-  /// of a data set
+  /// of a dataset
   package var version: UInt32 = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -128,7 +128,7 @@ package nonisolated struct WireVolumeOpenRequest: Sendable {
   /// save although a job can write the volume
   package var allowInUse: Bool = false
 
-  /// save files that were withdrawn from the data set
+  /// save files that were withdrawn from the dataset
   package var allowWithdrawn: Bool = false
 
   /// a restore deletes the files that the volume has
@@ -434,7 +434,7 @@ package nonisolated struct WireDatasetVersionRequest: Sendable {
   /// where the first of them begins
   package var offsetBytes: Int64 = 0
 
-  /// create the data set if it is missing, with the next two settings
+  /// create the dataset if it is missing, with the next two settings
   package var create: Bool = false
 
   package var sites: [String] = []

@@ -27,7 +27,7 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-/// The checkpoints of one job, one version of a data set, one volume, or the logs on one node.
+/// The checkpoints of one job, one version of a dataset, one volume, or the logs on one node.
 package nonisolated struct WireUnknownItem: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -79,7 +79,7 @@ package nonisolated struct WireUnknownAdoptRequest: Sendable {
 
   package var id: String = String()
 
-  /// the owner of a data set, if no node has noted one
+  /// the owner of a dataset, if no node has noted one
   package var user: String = String()
 
   /// for checkpoints of a forgotten job: a job with the same definition and owner

@@ -796,7 +796,7 @@ package nonisolated struct WireUserDisableRequest: Sendable {
   package init() {}
 }
 
-/// Gives a user's data sets and volumes to another user, or removes a disabled user, or both.
+/// Gives a user's datasets and volumes to another user, or removes a disabled user, or both.
 /// A removal that has to stop containers is repeated until the user's state is removed.
 package nonisolated struct WireUserTransferRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
@@ -808,7 +808,7 @@ package nonisolated struct WireUserTransferRequest: Sendable {
   /// the new owner
   package var to: String = String()
 
-  /// names of data sets and volumes; empty: all. Not with remove
+  /// names of datasets and volumes; empty: all. Not with remove
   package var only: [String] = []
 
   /// cancels the user's work, and deletes secrets, grants and memberships

@@ -111,7 +111,7 @@ package nonisolated struct WireJobLookupReply: Sendable {
   package init() {}
 }
 
-/// Fails unless a user may read the data sets of a job.
+/// Fails unless a user may read the datasets of a job.
 package nonisolated struct WireGrantCheckRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for

@@ -8,7 +8,7 @@
 // For information on using the generated types, please see the documentation:
 //   https://github.com/apple/swift-protobuf/
 
-/// Work spaces: private services that are made from an administrator's templates, and keep their memory while they sleep.
+/// Workspaces: private services that are made from an administrator's templates, and keep their memory while they sleep.
 
 package import SwiftProtobuf
 
@@ -120,7 +120,7 @@ package nonisolated struct WireWorkspaceListReply: Sendable {
   package init() {}
 }
 
-/// Wakes a work space of the caller, or creates it. One that exists must agree with the fields that are set.
+/// Wakes a workspace of the caller, or creates it. One that exists must agree with the fields that are set.
 package nonisolated struct WireWorkspaceOpenRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -129,7 +129,7 @@ package nonisolated struct WireWorkspaceOpenRequest: Sendable {
   /// name or ID
   package var workspace: String = String()
 
-  /// empty: the one with the work space's name
+  /// empty: the one with the workspace's name
   package var template: String = String()
 
   /// NAME or NAME@VERSION; each is mounted at /data/NAME
@@ -234,7 +234,7 @@ package nonisolated struct WireWorkspaceLink: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// signs one browser in at the work space's origin, within a minute
+  /// signs one browser in at the workspace's origin, within a minute
   package var url: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()

@@ -35,7 +35,7 @@ extension Method<WireCourseProgressRequest, WireCourseProgressReply> {
 }
 
 extension Method<WireCourseSeatsRequest, WireCourseSeatsReply> {
-    /// The present and past sessions of the work spaces in a course.
+    /// The present and past sessions of the workspaces in a course.
     package static let courseSeats = Self(
         .courseSeats,
         routing: .leaderOrLocal,

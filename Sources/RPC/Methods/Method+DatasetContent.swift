@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireDatasetOpenRequest, WireDatasetOpenReply> {
-    /// Validates a data set transfer, and chooses the node that handles it.
+    /// Validates a dataset transfer, and chooses the node that handles it.
     package static let datasetOpen = Self(
         .datasetOpen,
         routing: .leader,
@@ -27,7 +27,7 @@ extension Method<WireDatasetUploadRequest, WireDatasetUploadReply> {
 }
 
 extension Method<WireDatasetScanRequest, WireDatasetScanReply> {
-    /// Asks a node to scan a bucket or a shared folder, to prepare a new version of a data set.
+    /// Asks a node to scan a bucket or a shared folder, to prepare a new version of a dataset.
     package static let datasetScan = Self(
         .datasetScan,
         routing: .leader,
@@ -51,7 +51,7 @@ extension Method<WireDatasetCommitRequest, WireDatasetTransferReply> {
 }
 
 extension Method<WireDatasetReadRequest, WireDatasetPiece> {
-    /// Downloads the manifest or the files of a data set version.
+    /// Downloads the manifest or the files of a dataset version.
     package static let datasetDownload = Self(
         .datasetDownload,
         routing: .namedNode(elseHere: false),

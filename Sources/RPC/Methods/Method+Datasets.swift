@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireDatasetListRequest, WireDatasetListReply> {
-    /// The data sets that the user may use.
+    /// The datasets that the user may use.
     package static let datasetList = Self(
         .datasetList,
         routing: .leaderOrLocal,
@@ -12,7 +12,7 @@ extension Method<WireDatasetListRequest, WireDatasetListReply> {
 }
 
 extension Method<WireDatasetShowRequest, WireDatasetReply> {
-    /// A data set with its versions and grants.
+    /// A dataset with its versions and grants.
     package static let datasetShow = Self(
         .datasetShow,
         routing: .leaderOrLocal,
@@ -32,7 +32,7 @@ extension Method<WireLineageRequest, WireLineageReply> {
 }
 
 extension Method<WireDatasetGrantRequest, WireDatasetReply> {
-    /// Lets a user or an account use a data set.
+    /// Lets a user or an account use a dataset.
     package static let datasetGrant = Self(
         .datasetGrant,
         routing: .leader,
@@ -76,7 +76,7 @@ extension Method<WireDatasetReleaseRequest, WireDatasetReply> {
 }
 
 extension Method<WireDatasetWithdrawRequest, WireDatasetReply> {
-    /// Withdraws data set versions, and marks all data derived from them as invalid.
+    /// Withdraws dataset versions, and marks all data derived from them as invalid.
     package static let datasetWithdraw = Self(
         .datasetWithdraw,
         routing: .leader,
@@ -87,7 +87,7 @@ extension Method<WireDatasetWithdrawRequest, WireDatasetReply> {
 }
 
 extension Method<WireDatasetRemoveRequest, WireDatasetReply> {
-    /// Removes a data set or one version.
+    /// Removes a dataset or one version.
     package static let datasetRemove = Self(
         .datasetRemove,
         routing: .leader,

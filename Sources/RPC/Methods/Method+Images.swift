@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireImageListRequest, WireImageListReply> {
-    /// The images that are stored as data sets, and that the user may see.
+    /// The images that are stored as datasets, and that the user may see.
     package static let imageList = Self(
         .imageList,
         routing: .leaderOrLocal,

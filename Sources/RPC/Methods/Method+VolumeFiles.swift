@@ -52,7 +52,7 @@ extension Method<WireVolumeFileRequest, WireVolumeFileReply> {
 }
 
 extension Method<WireVolumeTicket, WireVolumeCopyReply> {
-    /// Copies the files of a volume to a data set or back, as the ticket says.
+    /// Copies the files of a volume to a dataset or back, as the ticket says.
     package static let volumeCopy = Self(
         .volumeCopy,
         routing: .namedNode(elseHere: false),

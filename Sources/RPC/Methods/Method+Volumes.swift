@@ -57,7 +57,7 @@ extension Method<WireVolumeRequest, WireVolumeReply> {
 }
 
 extension Method<WireVolumeRequest, WireVolumeReply> {
-    /// Lifts the site restriction that a volume inherited from a restricted data set.
+    /// Lifts the site restriction that a volume inherited from a restricted dataset.
     package static let volumeRelease = Self(
         .volumeRelease,
         routing: .leader,

@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireWorkspaceOpenRequest, WireWorkspace> {
-    /// Wakes a work space of the caller, or creates it from a template.
+    /// Wakes a workspace of the caller, or creates it from a template.
     package static let workspaceOpen = Self(
         .workspaceOpen,
         routing: .leader,
@@ -15,7 +15,7 @@ extension Method<WireWorkspaceOpenRequest, WireWorkspace> {
 }
 
 extension Method<WireWorkspaceListRequest, WireWorkspaceListReply> {
-    /// The caller's work spaces, and the templates.
+    /// The caller's workspaces, and the templates.
     package static let workspaceList = Self(
         .workspaceList,
         routing: .leaderOrLocal,
@@ -26,7 +26,7 @@ extension Method<WireWorkspaceListRequest, WireWorkspaceListReply> {
 }
 
 extension Method<WireWorkspaceShowRequest, WireWorkspace> {
-    /// Returns one work space, and can also report to the leader that it is in use.
+    /// Returns one workspace, and can also report to the leader that it is in use.
     package static let workspaceShow = Self(
         .workspaceShow,
         routing: .leaderOrLocal,
@@ -37,7 +37,7 @@ extension Method<WireWorkspaceShowRequest, WireWorkspace> {
 }
 
 extension Method<WireWorkspaceStopRequest, WireWorkspace> {
-    /// Suspends a work space to a checkpoint, or removes it.
+    /// Suspends a workspace to a checkpoint, or removes it.
     package static let workspaceStop = Self(
         .workspaceStop,
         routing: .leader,

@@ -180,7 +180,7 @@ package struct Authenticator: Authenticating {
         guard !state.mayUse(.limitedReadKeys), state.node(node)?.supports(.limitedReadKeys) != true else {
             return request
         }
-        // That node knows only the role `read`. With privacy off, the wider role exposes only additional data sets,
+        // That node knows only the role `read`. With privacy off, the wider role exposes only additional datasets,
         // which any agent can list.
         let isPublic = !state.access.isEnforced(.privacy) && method.routing != .leaderOrLocal
         if isPublic || method.scope == .ownResource || method.number == .functionNotify { return request.with(.read) }

@@ -9,7 +9,7 @@ import TLS
 package import Transport
 
 extension Replica {
-    /// Throws if the user may not read a job's data sets, because the job's output could reveal their content.
+    /// Throws if the user may not read a job's datasets, because the job's output could reveal their content.
     ///
     /// If `owner` is given, that user's grants are checked instead of the caller's. Administrators are exempt, as they
     /// are root on the nodes.
@@ -30,9 +30,9 @@ extension Replica {
         throw RPCFailure(.forbidden, refusal.message, reason: refusal.reason)
     }
 
-    /// Checks data set access for a job's stored output.
+    /// Checks dataset access for a job's stored output.
     ///
-    /// If the job's record is gone, its provenance record lists the data sets that it read.
+    /// If the job's record is gone, its provenance record lists the datasets that it read.
     package func requireDatasetAccess(toOutputOf id: JobID, for request: RPCRequest, at time: Timestamp) async throws {
         guard case .user(_, let user, let right) = request.peer, right != .admin else { return }
         if let replicas = FullReplicas.current { return try await replicas.requireGrants(of: user, for: id) }
@@ -58,7 +58,7 @@ extension FullReplicas {
 }
 
 extension Method<WireGrantCheckRequest, WireGrantCheckReply> {
-    /// Has a full replica check a user's access to the data sets of a job.
+    /// Has a full replica check a user's access to the datasets of a job.
     package static let grantCheck = Self(
         .grantCheck,
         routing: .local,

@@ -25,16 +25,16 @@ package enum AccessCommand: SubsystemCommand {
     /// Allows images from a registry or path, replacing any earlier rule for that scope.
     case setImageRule(ImageRule, by: UserID, time: Timestamp)
     case removeImageRule(scope: String, by: UserID, time: Timestamp)
-    /// Names the data set that images are scanned with, or ends the scans.
+    /// Names the dataset that images are scanned with, or ends the scans.
     case setAdvisories(DatasetID?, by: UserID, time: Timestamp)
     /// Grants or withdraws a user's permission to add their own nodes to the cluster.
     case setOwnerRule(OwnerRule, isAllowed: Bool, by: UserID, time: Timestamp)
     case setRequestRate(perSecond: Int, by: UserID, time: Timestamp)
     /// Sets how long audit entries and usage records are kept.
     case setRecordRetention(Duration, by: UserID, time: Timestamp)
-    /// Stores a work space template, replacing any of the same name.
+    /// Stores a workspace template, replacing any of the same name.
     ///
-    /// Existing work spaces do not change.
+    /// Existing workspaces do not change.
     case setWorkspaceTemplate(WorkspaceTemplate, by: UserID, time: Timestamp)
     case removeWorkspaceTemplate(name: String, by: UserID, time: Timestamp)
 

@@ -1,11 +1,11 @@
 package import JobModel
 import StateCore
 
-// The templates from which users may make work spaces.
+// The templates from which users may make workspaces.
 extension AccessPolicy {
     private static let templateLimits = (count: 32, bytes: 16 << 10)
 
-    /// The work space templates, sorted by name.
+    /// The workspace templates, sorted by name.
     package var workspaceTemplates: [WorkspaceTemplate] { templates ?? [] }
 
     /// Stores a template, and returns the message for the audit log.
@@ -22,7 +22,7 @@ extension AccessPolicy {
             throw Refusal(.exhausted, "A cluster has at most \(limits.count) templates. Remove one first.")
         }
         templates = (others + [template]).sorted { $0.name < $1.name }
-        return "Work space template '\(template.name)' is stored."
+        return "Workspace template '\(template.name)' is stored."
     }
 
     mutating func removeTemplate(_ name: String) throws(Refusal) -> String {
@@ -31,6 +31,6 @@ extension AccessPolicy {
             throw Refusal(.notFound, "There is no such template. `godwit workspace template list` shows them all.")
         }
         templates = others.isEmpty ? nil : others
-        return "Work space template '\(name)' is removed."
+        return "Workspace template '\(name)' is removed."
     }
 }

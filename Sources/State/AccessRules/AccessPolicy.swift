@@ -66,13 +66,13 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     /// The image rules, sorted by scope; nil, and so not encoded, while there are none.
     var images: [ImageRule]?
-    /// The data set with the advisories that images are scanned with; nil if they are not scanned.
+    /// The dataset with the advisories that images are scanned with; nil if they are not scanned.
     ///
     /// Stored since state format 11.
     package internal(set) var advisories: DatasetID?
     /// The rules for user-owned nodes, sorted by user; nil, and so not encoded, while there are none.
     var owners: [OwnerRule]?
-    /// The work space templates, sorted by name; nil, and so not encoded, while there are none.
+    /// The workspace templates, sorted by name; nil, and so not encoded, while there are none.
     var templates: [WorkspaceTemplate]?
     /// The storage for `requestRate`; nil until an administrator sets it.
     private var rate: Int?

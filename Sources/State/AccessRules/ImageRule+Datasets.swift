@@ -1,17 +1,17 @@
 package import JobModel
 import StateCore
 
-// The rules for images that are stored as data sets. Any user can upload one, so no other scope covers them.
+// The rules for images that are stored as datasets. Any user can upload one, so no other scope covers them.
 extension ImageRule {
     /// The scope of the images that build jobs have made.
     package static let buildsScope = "builds"
     private static let prefix = JobSpecification.ImageSource.datasetPrefix
     fileprivate static let allDatasetsScope = prefix + "*"
 
-    /// Whether the rule is about images that are stored as data sets.
+    /// Whether the rule is about images that are stored as datasets.
     package var isForDatasets: Bool { scope == Self.buildsScope || scope.hasPrefix(Self.prefix) }
 
-    /// The one data set that the scope names, if any.
+    /// The one dataset that the scope names, if any.
     package var dataset: DatasetID? {
         guard scope.hasPrefix(Self.prefix),
             let named = DatasetReference(text: String(scope.trimmingPrefix(Self.prefix)))
@@ -47,7 +47,7 @@ extension ImageRule {
 }
 
 extension AccessPolicy {
-    /// The most specific rule for an image in a data set, where `isBuilt` says whether a build job made it.
+    /// The most specific rule for an image in a dataset, where `isBuilt` says whether a build job made it.
     func rule(forImageIn name: DatasetID, isBuilt: Bool) -> ImageRule? {
         imageRules.first { $0.dataset == name } ?? imageRules.first { isBuilt && $0.scope == ImageRule.buildsScope }
             ?? imageRules.first { $0.scope == ImageRule.allDatasetsScope }
@@ -55,7 +55,7 @@ extension AccessPolicy {
 
     mutating func setAdvisories(_ name: DatasetID?) -> String {
         advisories = name
-        return name.map { "Images are scanned with the advisories in data set \($0), which every user may read." }
+        return name.map { "Images are scanned with the advisories in dataset \($0), which every user may read." }
             ?? "Images are no longer scanned."
     }
 }

@@ -5,7 +5,7 @@ import StateCore
 package struct ImageRule: Sendable, Codable, Hashable {
     /// `HOST[:PORT][/PATH]` of a registry, or an absolute path on the nodes; it covers everything below it.
     ///
-    /// The scopes `builds`, `dataset://NAME` and `dataset://*` cover images that are stored as data sets.
+    /// The scopes `builds`, `dataset://NAME` and `dataset://*` cover images that are stored as datasets.
     package let scope: String
     /// The public key that must have signed each image: a sigstore key in PEM, or OpenPGP keys in ASCII armor.
     package let key: String?
@@ -42,7 +42,7 @@ package struct ImageRule: Sendable, Codable, Hashable {
     fileprivate func check() throws(Refusal) {
         if isForDatasets { return try checkDatasetScope() }
         guard refusedSeverity == nil else {
-            throw Refusal(.invalid, "Only images in data sets are scanned. Leave --refuse out.")
+            throw Refusal(.invalid, "Only images in datasets are scanned. Leave --refuse out.")
         }
         let name = RegistryName("docker://\(scope)/x/image")
         let isRegistry =
@@ -117,7 +117,7 @@ extension AccessPolicy {
 
     /// Throws unless the rules allow the image of each step of a job.
     ///
-    /// An image in a data set may not exist yet, so it passes as built here, and is checked again when it is pinned.
+    /// An image in a dataset may not exist yet, so it passes as built here, and is checked again when it is pinned.
     package func checkImages(of job: JobSpecification) throws(AccessDenial) {
         var step = job
         for image in job.images {

@@ -14,7 +14,7 @@ extension ClusterState {
 
     /// The work of some users in an account that has not ended, by user and then oldest first.
     ///
-    /// The tasks, instances, steps and GPU servers of listed work are left out. So are sleeping work spaces, which
+    /// The tasks, instances, steps and GPU servers of listed work are left out. So are sleeping workspaces, which
     /// hold no resources.
     package func runningWork(in name: AccountID, of users: Set<UserID>) -> [JobRecord] {
         var found: [JobRecord] = []

@@ -36,7 +36,7 @@ extension ClusterState {
 }
 
 extension ClusterState {
-    /// The live services that are work spaces, oldest first.
+    /// The live services that are workspaces, oldest first.
     package var workspaces: [ServiceView] {
         jobs(in: .services).filter(\.specification.isWorkspace).compactMap(jobTable.view)
     }

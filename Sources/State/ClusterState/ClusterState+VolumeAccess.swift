@@ -28,7 +28,7 @@ extension ClusterState {
         case .put: try requireNoExclusiveWriter(of: id)
         case .save(let name, let allowsWriters):
             if let dataset = datasets[name], dataset.removed == nil {
-                try require(self.dataset(name, for: id.owner, to: .write, at: time).sites, of: "Data set '\(name)'")
+                try require(self.dataset(name, for: id.owner, to: .write, at: time).sites, of: "Dataset '\(name)'")
             }
             guard !allowsWriters, let job = holders(of: id).first(where: { $0.writtenVolumes.contains(id) }) else {
                 break
@@ -40,7 +40,7 @@ extension ClusterState {
             )
         case .restore(let version):
             let reference = DatasetReference(version.name, version.number)
-            try require(readableVersion(reference, for: id.owner, at: time).sites, of: "Data set \(version)")
+            try require(readableVersion(reference, for: id.owner, at: time).sites, of: "Dataset \(version)")
             try requireNoExclusiveWriter(of: id)
             guard let job = holders(of: id).first else { break }
             throw .inUse(id, by: job, "so it cannot be restored. Stop that first, or restore to a new volume.")
@@ -87,7 +87,7 @@ extension ClusterState {
                 let new = Dataset(name: name, owner: id.owner, created: time)
                 _ = try accept(DatasetCommand.createDataset(new, first: nil))
             }
-            auditRead("Began to save volume \(id) to data set \(name).")
+            auditRead("Began to save volume \(id) to dataset \(name).")
         case .restore(let version):
             _ = try accept(DatasetCommand.readDataset(version, by: id.owner, time: time))
             let sites = SiteRestriction.intersection(of: [volume.sites, datasets[version]?.sites])

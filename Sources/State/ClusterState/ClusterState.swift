@@ -42,7 +42,7 @@ package struct ClusterState: Sendable, Equatable {
     package internal(set) var invitations = InvitationTable()
     /// Login providers, their users, and the keys of tokens and sessions.
     package internal(set) var users = UserTable()
-    /// Data sets, with their versions and grants.
+    /// Datasets, with their versions and grants.
     package internal(set) var datasets = DatasetTable()
     /// Users' volumes, and their storage.
     package internal(set) var volumes = VolumeTable()

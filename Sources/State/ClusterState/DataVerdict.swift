@@ -50,6 +50,6 @@ extension Reason.Code {
     package static let unknownData = Self(rawValue: "unknownData")
     /// All nodes of a storage with volumes have left.
     package static let volumesStranded = Self(rawValue: "volumesStranded")
-    /// Data set versions lack replicas or are damaged, or a node cannot delete withdrawn files.
+    /// Dataset versions lack replicas or are damaged, or a node cannot delete withdrawn files.
     package static let datasetStorage = Self(rawValue: "datasetStorage")
 }

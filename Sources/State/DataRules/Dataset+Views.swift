@@ -1,7 +1,7 @@
 package import JobModel
 
 extension Dataset {
-    /// The data set without the users who have read it, whom workers need not know.
+    /// The dataset without the users who have read it, whom workers need not know.
     package var withoutReaders: Dataset {
         var dataset = self
         for index in versions.indices { dataset.versions[index].readers = [] }

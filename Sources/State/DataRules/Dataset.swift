@@ -8,7 +8,7 @@ package struct Dataset: Sendable, Codable, Equatable {
     package static let replicaRange = 1...9
     /// The default number of replicas.
     package static let defaultReplicas = 2
-    /// The maximum number of grants per data set.
+    /// The maximum number of grants per dataset.
     package static let grantLimit = 256
 
     package let name: DatasetID
@@ -28,7 +28,7 @@ package struct Dataset: Sendable, Codable, Equatable {
     package internal(set) var withdrawnFiles: WithdrawnFiles?
     /// The time of removal.
     ///
-    /// The record is kept, so that lineage queries and withdrawals still reach derived data sets.
+    /// The record is kept, so that lineage queries and withdrawals still reach derived datasets.
     package internal(set) var removed: Timestamp?
 
     package init(
@@ -64,7 +64,7 @@ package enum DatasetAccess: String, Sendable, Codable {
     case read, write
 }
 
-/// The permission of a user, or of all members of an account, to use a data set.
+/// The permission of a user, or of all members of an account, to use a dataset.
 package struct DatasetGrant: Sendable, Codable, Equatable {
     /// The user or account that holds a grant.
     package enum Grantee: Sendable, Codable, Equatable, CustomStringConvertible {

@@ -1,11 +1,11 @@
 package import JobModel
 package import StateCore
 
-/// The commands that change the catalog of data sets.
+/// The commands that change the catalog of datasets.
 ///
 /// They require state format 10 or later.
 package indirect enum DatasetCommand: SubsystemCommand {
-    /// Creates a data set, together with its first version if there is one.
+    /// Creates a dataset, together with its first version if there is one.
     case createDataset(Dataset, first: NewDatasetVersion?)
     /// Adds a version, unless the newest usable one has the same content.
     case addDatasetVersion(NewDatasetVersion, name: DatasetID, by: UserID, time: Timestamp)
@@ -35,7 +35,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     ///
     /// Requires state format 11.
     case adoptDatasetVersion(DatasetSidecar, holders: [NodeID], by: UserID, time: Timestamp)
-    /// The leader deletes old versions of personal data sets.
+    /// The leader deletes old versions of personal datasets.
     ///
     /// Requires state format 11.
     case pruneDatasets(DatasetPruning, time: Timestamp)
@@ -88,7 +88,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
 package struct NewDatasetVersion: Sendable, Codable, Equatable {
     package var content: DatasetContent
     package var holder: NodeID
-    /// An earlier version of the same data set whose files, inputs and restrictions this one inherits.
+    /// An earlier version of the same dataset whose files, inputs and restrictions this one inherits.
     package var base: Int?
     /// Set if the files are an image; ignored before state format 11.
     package var image: ImageFacts?
@@ -100,18 +100,18 @@ package struct NewDatasetVersion: Sendable, Codable, Equatable {
     }
 }
 
-/// A decision of a data set's owner.
+/// A decision of a dataset's owner.
 package enum DatasetChange: Sendable, Codable, Equatable {
     /// Replaces an earlier grant to the same grantee.
     case grant(DatasetGrant)
     case revoke(DatasetGrant.Grantee)
-    /// Lifts the site restrictions that a version inherited from the caller's data sets, even if another user owns it.
+    /// Lifts the site restrictions that a version inherited from the caller's datasets, even if another user owns it.
     case release(version: Int)
     /// Withdraws the given versions from use, or all versions for nil, which also invalidates all derived versions.
     ///
     /// `successor` is a new version without the withdrawn files.
     case withdraw(versions: [Int]?, successor: NewDatasetVersion?, search: WithdrawalSearch? = nil)
-    /// Removes a version, or the whole data set.
+    /// Removes a version, or the whole dataset.
     case remove(version: Int?)
     /// Keeps a version at a site, or the newest usable one for nil; requires state format 11.
     case copy(version: Int?, site: SiteID)
@@ -120,7 +120,7 @@ package enum DatasetChange: Sendable, Codable, Equatable {
 }
 
 extension Reason.Code {
-    /// A data set or a version was created, released or removed.
+    /// A dataset or a version was created, released or removed.
     package static let datasetChanged = Self(rawValue: "datasetChanged")
     /// A grant was given, revoked or has expired.
     package static let datasetGrantChanged = Self(rawValue: "datasetGrantChanged")
@@ -128,27 +128,27 @@ extension Reason.Code {
     package static let datasetUsed = Self(rawValue: "datasetUsed")
     /// A version was withdrawn, or is derived from one that was.
     package static let datasetWithdrawn = Self(rawValue: "datasetWithdrawn")
-    /// The data set does not exist, or the user lacks the grant.
+    /// The dataset does not exist, or the user lacks the grant.
     package static let datasetDenied = Self(rawValue: "datasetDenied")
     /// The version does not exist or was removed, or no site may have all data of the job.
     package static let datasetUnavailable = Self(rawValue: "datasetUnavailable")
 }
 
 extension Refusal {
-    /// A refusal whose reason names a data set.
+    /// A refusal whose reason names a dataset.
     package init(_ code: Code, _ reason: Reason.Code, dataset: DatasetID, _ message: String) {
         self.init(code, message, reason: Reason(reason, names: ["dataset": dataset.rawValue]))
     }
 
-    /// The refusal for both a missing and a forbidden data set, so that it does not reveal which names exist.
+    /// The refusal for both a missing and a forbidden dataset, so that it does not reveal which names exist.
     package static func noDataset(_ name: DatasetID, for user: UserID) -> Refusal {
         Refusal(
             .notFound,
             .datasetDenied,
             dataset: name,
-            "There is no data set '\(name)' that \(user) may use. `godwit dataset list` shows yours, and an owner "
+            "There is no dataset '\(name)' that \(user) may use. `godwit dataset list` shows yours, and an owner "
                 + "gives access with `godwit dataset grant`."
-                + (name.personalOwner ?? user == user ? "" : " Your personal data sets are named \(user)~NAME.")
+                + (name.personalOwner ?? user == user ? "" : " Your personal datasets are named \(user)~NAME.")
         )
     }
 }

@@ -1,11 +1,11 @@
 package import JobModel
 package import StateCore
 
-/// Metadata that a node stores beside the files of a data set version.
+/// Metadata that a node stores beside the files of a dataset version.
 ///
 /// If the cluster state is restored from a backup that lacks the version, its record can be rebuilt from this note.
 package struct DatasetSidecar: Sendable, Codable, Equatable {
-    /// The data set, without its versions and grants.
+    /// The dataset, without its versions and grants.
     package var dataset: Dataset
     /// The version, without its holders and readers.
     package var version: DatasetVersion
@@ -40,12 +40,12 @@ extension Dataset {
         Dataset(name: name, owner: owner, created: created, sites: sites, replicas: replicas)
     }
 
-    /// Whether the data set has a record of the noted version, even a withdrawn or removed one.
+    /// Whether the dataset has a record of the noted version, even a withdrawn or removed one.
     package func hasVersionRecord(_ note: DatasetSidecar) -> Bool {
         versions.contains { $0.created == note.version.created && $0.content == note.version.content }
     }
 
-    /// The data set as if it were not removed; its grants still give readers access to their jobs' logs.
+    /// The dataset as if it were not removed; its grants still give readers access to their jobs' logs.
     package var beforeRemoval: Dataset {
         var dataset = self
         dataset.removed = nil
@@ -54,12 +54,12 @@ extension Dataset {
 }
 
 extension DatasetTable {
-    /// Whether a data set is restricted to sites that include one of these.
+    /// Whether a dataset is restricted to sites that include one of these.
     package func restrictsData(at sites: [SiteID]) -> Bool {
         all.contains { $0.sites?.contains(where: sites.contains) == true }
     }
 
-    /// Recreates a version from its note, and also its data set if that is missing.
+    /// Recreates a version from its note, and also its dataset if that is missing.
     ///
     /// The version keeps its old number unless that number is now taken.
     package mutating func adopt(_ note: DatasetSidecar, holders: [NodeID]) throws(Refusal) -> DatasetVersion {

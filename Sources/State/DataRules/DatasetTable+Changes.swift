@@ -1,7 +1,7 @@
 package import ClusterModel
 package import StateCore
 
-/// An audit entry about a data set, without its author and time.
+/// An audit entry about a dataset, without its author and time.
 package struct DatasetEvent: Sendable {
     package let reason: Reason
     /// The message of the audit entry.
@@ -13,7 +13,7 @@ package struct DatasetEvent: Sendable {
     }
 }
 
-// The operations of a data set's owner. The caller has checked the user's permission.
+// The operations of a dataset's owner. The caller has checked the user's permission.
 extension DatasetTable {
     /// Adds a grant, or replaces the one to the same grantee.
     package mutating func grant(
@@ -22,7 +22,7 @@ extension DatasetTable {
         at time: Timestamp
     ) throws(Refusal) -> [DatasetEvent] {
         let others = dataset.grants.filter { $0.grantee != grant.grantee }
-        guard dataset.removed == nil else { throw Refusal(.conflict, "Data set '\(dataset.name)' was removed.") }
+        guard dataset.removed == nil else { throw Refusal(.conflict, "Dataset '\(dataset.name)' was removed.") }
         guard !grant.isExpired(at: time) else {
             throw Refusal(.invalid, "The end of the grant is in the past. Give a later time, or none.")
         }
@@ -30,11 +30,11 @@ extension DatasetTable {
             throw Refusal(.invalid, "\(dataset.owner) owns '\(dataset.name)', and needs no grant.")
         }
         guard others.count < Dataset.grantLimit else {
-            throw Refusal(.exhausted, "A data set has at most \(Dataset.grantLimit) grants. Grant it to an account.")
+            throw Refusal(.exhausted, "A dataset has at most \(Dataset.grantLimit) grants. Grant it to an account.")
         }
         update(dataset.name) { $0.grants = others + [grant] }
         let until = grant.until.map { " until \($0.secondsText)" } ?? ""
-        let message = "Granted \(grant.grantee) \(grant.access) access to data set \(dataset.name)\(until)."
+        let message = "Granted \(grant.grantee) \(grant.access) access to dataset \(dataset.name)\(until)."
         return [DatasetEvent(.datasetGrantChanged, dataset.name, message)]
     }
 
@@ -46,7 +46,7 @@ extension DatasetTable {
             throw Refusal(.notFound, "'\(name)' has no grant to \(grantee). `godwit dataset show \(name)` lists them.")
         }
         update(name) { $0.grants.removeAll { $0.grantee == grantee } }
-        return [DatasetEvent(.datasetGrantChanged, name, "Revoked the grant of data set \(name) to \(grantee).")]
+        return [DatasetEvent(.datasetGrantChanged, name, "Revoked the grant of dataset \(name) to \(grantee).")]
     }
 
     /// Deletes the grants that match `hasEnded`.
@@ -57,20 +57,20 @@ extension DatasetTable {
         for dataset in all where dataset.grants.contains(where: hasEnded) {
             update(dataset.name) { $0.grants.removeAll(where: hasEnded) }
             for grant in dataset.grants where hasEnded(grant) {
-                let message = "The grant of data set \(dataset.name) to \(grant.grantee) \(cause)."
+                let message = "The grant of dataset \(dataset.name) to \(grant.grantee) \(cause)."
                 events.append(DatasetEvent(.datasetGrantChanged, dataset.name, message))
             }
         }
         return events
     }
 
-    /// Transfers a data set to a new owner, and deletes that user's now redundant grant.
+    /// Transfers a dataset to a new owner, and deletes that user's now redundant grant.
     package mutating func transfer(_ name: DatasetID, from old: UserID, to new: UserID) -> DatasetEvent {
         update(name) { dataset in
             dataset.owner = new
             dataset.grants.removeAll { $0.grantee == .user(name: new) }
         }
-        return DatasetEvent(.datasetChanged, name, "Transferred data set \(name) from \(old) to \(new).")
+        return DatasetEvent(.datasetChanged, name, "Transferred dataset \(name) from \(old) to \(new).")
     }
 
     /// The user who may lift a restriction, in addition to administrators.
@@ -83,16 +83,16 @@ extension DatasetTable {
         isAdministrator: Bool
     ) throws(Refusal) -> [DatasetEvent] {
         guard let first = version.restrictions.first else {
-            throw Refusal(.conflict, "Data set \(version.id) is not restricted to any sites.")
+            throw Refusal(.conflict, "Dataset \(version.id) is not restricted to any sites.")
         }
         let lifted = version.restrictions.filter { isAdministrator || owner(of: $0) == user }
         guard !lifted.isEmpty else {
-            let who = owner(of: first).map { "\($0), whose data set restricts it," } ?? "an administrator"
+            let who = owner(of: first).map { "\($0), whose dataset restricts it," } ?? "an administrator"
             throw Refusal(.conflict, .datasetDenied, dataset: version.id.name, "Only \(who) can release \(version.id).")
         }
         update(version.id) { $0.restrictions.removeAll(where: lifted.contains) }
         let sources = lifted.map { $0.source?.rawValue ?? "its job" }.joined(separator: ", ")
-        let message = "Released data set \(version.id) from the site restriction of \(sources)."
+        let message = "Released dataset \(version.id) from the site restriction of \(sources)."
         return [DatasetEvent(.datasetChanged, version.id.name, message)]
     }
 
@@ -120,9 +120,9 @@ extension DatasetTable {
         return events
     }
 
-    /// Removes one version, or the whole data set if `number` is nil.
+    /// Removes one version, or the whole dataset if `number` is nil.
     ///
-    /// With `keepsGrants`, the readers of a removed data set can still access the logs of jobs that used it.
+    /// With `keepsGrants`, the readers of a removed dataset can still access the logs of jobs that used it.
     package mutating func remove(
         _ number: Int?,
         of name: DatasetID,
@@ -140,6 +140,6 @@ extension DatasetTable {
             }
         }
         guard self[name] != before else { return [] }
-        return [DatasetEvent(.datasetChanged, name, "Removed data set \(DatasetReference(name, number)).")]
+        return [DatasetEvent(.datasetChanged, name, "Removed dataset \(DatasetReference(name, number)).")]
     }
 }

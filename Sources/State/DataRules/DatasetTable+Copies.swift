@@ -12,12 +12,12 @@ extension DatasetTable {
         guard version.content.origin == .stored else {
             throw Refusal(
                 .invalid,
-                "Data set \(id) refers to a bucket or a shared folder, so no node stores its files."
+                "Dataset \(id) refers to a bucket or a shared folder, so no node stores its files."
             )
         }
         guard version.sites?.contains(site) != false else {
             let allowed = (version.sites ?? []).map(\.rawValue).joined(separator: ", ")
-            throw Refusal(.conflict, "Data set \(id) may not leave \(allowed). `godwit dataset release` lifts that.")
+            throw Refusal(.conflict, "Dataset \(id) may not leave \(allowed). `godwit dataset release` lifts that.")
         }
         let sites = version.copySites ?? []
         guard !sites.contains(site) else { return [] }
@@ -25,7 +25,7 @@ extension DatasetTable {
             throw Refusal(.exhausted, "A version has copies at up to \(Self.copyLimit) sites. Remove one first.")
         }
         update(id) { $0.copySites = (sites + [site]).sorted() }
-        return [DatasetEvent(.datasetChanged, id.name, "Asked for a copy of data set \(id) at site \(site).")]
+        return [DatasetEvent(.datasetChanged, id.name, "Asked for a copy of dataset \(id) at site \(site).")]
     }
 
     /// Gives up the copy at a site, and drops the holders that were needed only for it.
@@ -35,6 +35,6 @@ extension DatasetTable {
             version.copySites = rest.isEmpty ? nil : rest
             version.holders.removeAll(where: dropping.contains)
         }
-        return DatasetEvent(.datasetChanged, id.name, "Gave up the copy of data set \(id) at site \(site).")
+        return DatasetEvent(.datasetChanged, id.name, "Gave up the copy of dataset \(id) at site \(site).")
     }
 }

@@ -7,7 +7,7 @@ package struct WithdrawalMail: Sendable, Codable, Hashable {
     package var time: Timestamp
 }
 
-// Notifies users when data set versions that they own or have read are withdrawn from use.
+// Notifies users when dataset versions that they own or have read are withdrawn from use.
 extension DatasetTable {
     private static let noticePeriod = Duration.seconds(30 * 86400)
     private static let noticeLimit = 10

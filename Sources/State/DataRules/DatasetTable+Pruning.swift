@@ -1,12 +1,12 @@
 package import ClusterModel
 
-/// What the leader deletes from personal data sets in one step.
+/// What the leader deletes from personal datasets in one step.
 package struct DatasetPruning: Sendable, Codable, Equatable {
     /// The versions whose files are deleted; their records stay.
     package var removed: [DatasetVersionID] = []
     /// The removed versions whose records are deleted.
     package var forgotten: [DatasetVersionID] = []
-    /// The data sets without any version whose names are deleted.
+    /// The datasets without any version whose names are deleted.
     package var forgottenNames: [DatasetID] = []
 
     package init() {}
@@ -16,13 +16,13 @@ package struct DatasetPruning: Sendable, Codable, Equatable {
 package struct DatasetNeeds: Sendable {
     /// The versions that are pinned or named by number.
     package var versions: Set<DatasetVersionID> = []
-    /// The data sets that are named without a version, or will get one.
+    /// The datasets that are named without a version, or will get one.
     package var names: Set<DatasetID> = []
 
     package init() {}
 }
 
-// Keeps personal data sets, which clients create for each project and run, from filling disks and limits.
+// Keeps personal datasets, which clients create for each project and run, from filling disks and limits.
 extension DatasetTable {
     /// The manual states these times.
     private enum Lifetime {
@@ -56,7 +56,7 @@ extension DatasetTable {
             let newest = dataset.newestUsable?.id
             for version in dataset.versions where !needs.versions.contains(version.id) {
                 if let removed = version.removed {
-                    // A withdrawal of an ordinary data set should list all that was made from it.
+                    // A withdrawal of an ordinary dataset should list all that was made from it.
                     let isOld = time - removed >= Lifetime.record && version.inputs.allSatisfy(\.name.isPersonal)
                     // Nodes delete the files only while the record says that they are removed.
                     let isInTheWay = isCrowded && time - removed >= .seconds(30)

@@ -1,25 +1,25 @@
 package import JobModel
 package import StateCore
 
-/// All data sets, including removed ones.
+/// All datasets, including removed ones.
 package struct DatasetTable: Sendable, Codable, Equatable {
-    /// The maximum number of data sets per owner and per cluster.
+    /// The maximum number of datasets per owner and per cluster.
     package static let datasetLimits = (owner: 1000, cluster: 10_000)
     /// The maximum number of versions per owner and per cluster.
     package static let versionLimits = (owner: 10_000, cluster: 50_000)
 
-    /// The data sets, sorted by name.
+    /// The datasets, sorted by name.
     package internal(set) var all: [Dataset] = []
     /// The unsent withdrawal mails, oldest first and at most one per user.
     package var pendingMails: [WithdrawalMail] = []
-    /// The greatest version number of a personal data set whose name was forgotten.
+    /// The greatest version number of a personal dataset whose name was forgotten.
     ///
     /// New ones begin above it, so that a number in a provenance record never means another version.
     var lastForgottenNumber: Int?
 
     package init() {}
 
-    /// The data set of a name, even if it was removed.
+    /// The dataset of a name, even if it was removed.
     package subscript(name: DatasetID) -> Dataset? { index(of: name).map { all[$0] } }
 
     /// A version, even if it was withdrawn or removed.
@@ -41,9 +41,9 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         update(id.name) { if let index = $0.index(of: id.number) { body(&$0.versions[index]) } }
     }
 
-    /// Adds a data set.
+    /// Adds a dataset.
     ///
-    /// Only the owner of a removed data set may reuse its name, and its version numbers then continue.
+    /// Only the owner of a removed dataset may reuse its name, and its version numbers then continue.
     package mutating func create(_ new: Dataset) throws(Refusal) {
         let sites = new.sites ?? []
         guard DatasetID(text: new.name.rawValue) != nil, sites.count <= 64,
@@ -51,11 +51,11 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         else {
             throw Refusal(
                 .invalid,
-                "A data set can have at most 64 sites, and each name must be 1 to 63 characters of a-z, 0-9 and -."
+                "A dataset can have at most 64 sites, and each name must be 1 to 63 characters of a-z, 0-9 and -."
             )
         }
         guard Dataset.replicaRange.contains(new.replicas) else {
-            throw Refusal(.invalid, "A data set has 1 to \(Dataset.replicaRange.upperBound) replicas.")
+            throw Refusal(.invalid, "A dataset has 1 to \(Dataset.replicaRange.upperBound) replicas.")
         }
         // The refusal does not reveal whether the name exists.
         guard new.name.personalOwner ?? new.owner == new.owner else { throw .noDataset(new.name, for: new.owner) }
@@ -63,7 +63,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
             let old = all[index]
             guard old.owner == new.owner, old.removed != nil else {
                 let update = old.owner == new.owner ? ", or add a version with `godwit dataset update`" : ""
-                throw Refusal(.conflict, "The data set name '\(new.name)' is taken. Choose another\(update).")
+                throw Refusal(.conflict, "The dataset name '\(new.name)' is taken. Choose another\(update).")
             }
             all[index] = new
             all[index].versions = old.versions
@@ -76,7 +76,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         guard owners.count < limits.cluster, owners.count(where: { $0 == new.owner }) < limits.owner else {
             throw Refusal(
                 .exhausted,
-                "A user has at most \(limits.owner) data set names and a cluster \(limits.cluster), including removed "
+                "A user has at most \(limits.owner) dataset names and a cluster \(limits.cluster), including removed "
                     + "ones. Use one of your names again."
             )
         }
@@ -141,7 +141,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
             guard all == before else { continue }
             throw Refusal(
                 .exhausted,
-                "The data sets of a user have at most \(Self.versionLimits.owner) versions, and those of a cluster "
+                "The datasets of a user have at most \(Self.versionLimits.owner) versions, and those of a cluster "
                     + "\(Self.versionLimits.cluster). Remove some with `godwit dataset remove NAME@VERSION`."
             )
         }
@@ -189,18 +189,18 @@ extension Dataset {
     /// The version with a number, in whatever state.
     package func existingVersion(_ number: Int) throws(Refusal) -> DatasetVersion {
         if let version = version(number) { return version }
-        throw refusal(.notFound, .datasetUnavailable, "Data set '\(name)' has no version \(number).")
+        throw refusal(.notFound, .datasetUnavailable, "Dataset '\(name)' has no version \(number).")
     }
 
     /// The version with a number or else the newest usable one, if it may be read.
     package func usableVersion(_ number: Int?) throws(Refusal) -> DatasetVersion {
         guard let number = number ?? (newestUsable ?? versions.last { $0.removed == nil })?.id.number else {
-            throw refusal(.notFound, .datasetUnavailable, "Data set '\(name)' has no version yet.")
+            throw refusal(.notFound, .datasetUnavailable, "Dataset '\(name)' has no version yet.")
         }
         let version = try existingVersion(number)
         if let message = version.withdrawalMessage { throw refusal(.conflict, .datasetWithdrawn, message) }
         guard version.removed == nil else {
-            throw refusal(.notFound, .datasetUnavailable, "Data set \(version.id) was removed.")
+            throw refusal(.notFound, .datasetUnavailable, "Dataset \(version.id) was removed.")
         }
         return version
     }
@@ -215,8 +215,8 @@ extension DatasetVersion {
     package var withdrawalMessage: String? {
         withdrawal.map {
             isWithdrawn
-                ? "Data set \(id) was withdrawn by \($0.by)."
-                : "Data set \(id) is invalid: it is derived from \($0.source), which \($0.by) withdrew."
+                ? "Dataset \(id) was withdrawn by \($0.by)."
+                : "Dataset \(id) is invalid: it is derived from \($0.source), which \($0.by) withdrew."
         }
     }
 }

@@ -33,7 +33,7 @@ package struct DatasetContent: Sendable, Codable, Equatable {
     }
 }
 
-/// One version of a data set; its content never changes.
+/// One version of a dataset; its content never changes.
 package struct DatasetVersion: Sendable, Codable, Equatable {
     /// Why a version must not be used.
     package struct Withdrawal: Sendable, Codable, Equatable {
@@ -51,7 +51,7 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package internal(set) var job: JobID?
     /// The versions that it is directly derived from, sorted.
     package internal(set) var inputs: [DatasetVersionID] = []
-    /// The site restrictions of its data set and of its inputs, unless they were released.
+    /// The site restrictions of its dataset and of its inputs, unless they were released.
     package internal(set) var restrictions: [SiteRestriction] = []
     /// The nodes that keep this version's manifest, sorted.
     ///
@@ -88,9 +88,9 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package var sites: [SiteID]? { SiteRestriction.intersection(of: restrictions.map(\.sites)) }
 }
 
-/// The sites to which a data set confines its versions and all that is derived from them.
+/// The sites to which a dataset confines its versions and all that is derived from them.
 package struct SiteRestriction: Sendable, Codable, Equatable {
-    /// The data set that imposes the restriction, and whose owner may lift it; nil if only administrators may.
+    /// The dataset that imposes the restriction, and whose owner may lift it; nil if only administrators may.
     package var source: DatasetID?
     /// The allowed sites, sorted.
     package var sites: [SiteID]

@@ -1,7 +1,7 @@
 import ClusterModel
 package import StateCore
 
-/// The fingerprints of a data set's withdrawn files, kept so that an update cannot bring them back unnoticed.
+/// The fingerprints of a dataset's withdrawn files, kept so that an update cannot bring them back unnoticed.
 package struct WithdrawnFiles: Sendable, Codable, Equatable {
     /// The maximum number of fingerprints per withdrawal, owner and cluster.
     ///
@@ -16,7 +16,7 @@ package struct WithdrawnFiles: Sendable, Codable, Equatable {
 
 /// The result of a search for files that are to be withdrawn.
 package struct WithdrawalSearch: Sendable, Codable, Equatable {
-    /// The data set's newest version number (``Dataset/lastNumber``) when the search began.
+    /// The dataset's newest version number (``Dataset/lastNumber``) when the search began.
     let lastNumber: Int
     let fingerprints: [UInt64]
 
@@ -32,7 +32,7 @@ extension DatasetTable {
     /// Fingerprints beyond a limit are dropped instead of refused, because a withdrawal must always be possible.
     package mutating func storeFingerprints(_ search: WithdrawalSearch, in dataset: Dataset) throws(Refusal) {
         guard search.lastNumber == dataset.lastNumber else {
-            throw Refusal(.conflict, "Data set '\(dataset.name)' got a version during the search. Repeat the command.")
+            throw Refusal(.conflict, "Dataset '\(dataset.name)' got a version during the search. Repeat the command.")
         }
         var remaining = WithdrawnFiles.limits
         for other in all {

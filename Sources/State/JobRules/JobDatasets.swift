@@ -1,9 +1,9 @@
 package import JobModel
 package import StateCore
 
-/// The data set versions that a job is pinned to, and the details for its provenance record.
+/// The dataset versions that a job is pinned to, and the details for its provenance record.
 package struct JobDatasets: Sendable, Codable, Equatable {
-    /// Why a job may not use its data sets.
+    /// Why a job may not use its datasets.
     package struct Denial: Sendable, Codable, Equatable {
         var reason: Reason?
         var sentence: String
@@ -11,7 +11,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
 
     /// The version for each of the specification's `datasetReferences`; empty if access was denied before pinning.
     package var inputs: [DatasetVersionID]
-    /// The data set versions that the job has written.
+    /// The dataset versions that the job has written.
     package var outputs: [DatasetVersionID] = []
     /// The digests of the images that its containers had.
     package var imageDigests: [String] = []
@@ -19,7 +19,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
     package var firstUse: Timestamp?
     /// Whether the job's provenance record has been passed to the agents for storage.
     package var isRecorded = false
-    /// Set if the job was stopped because it may not use its data sets.
+    /// Set if the job was stopped because it may not use its datasets.
     ///
     /// None of its output may be stored afterwards.
     package internal(set) var denial: Denial?
@@ -39,10 +39,10 @@ extension JobRecord {
         return uses.isEmpty ? specification.datasets : uses
     }
 
-    /// The version that holds the job's image; nil if that is no data set, or until it is pinned.
+    /// The version that holds the job's image; nil if that is no dataset, or until it is pinned.
     package var imageVersion: DatasetVersionID? { specification.imageDataset == nil ? nil : datasets?.inputs.last }
 
-    /// The job's image, with the pinned version number filled in if it is a data set.
+    /// The job's image, with the pinned version number filled in if it is a dataset.
     package var pinnedImage: JobSpecification.ImageSource {
         imageVersion.map { .dataset(DatasetReference($0.name, $0.number)) } ?? specification.image
     }
@@ -54,7 +54,7 @@ extension JobRecord {
 }
 
 extension JobTable {
-    /// Whether the job's data set versions should be chosen now, which happens once its dependencies are met.
+    /// Whether the job's dataset versions should be chosen now, which happens once its dependencies are met.
     ///
     /// Schedules and functions are never pinned, so that each run and call gets the newest data.
     package func isDueForPinning(_ job: JobRecord) -> Bool {
@@ -63,14 +63,14 @@ extension JobTable {
         return job.parent.flatMap { records[$0] }?.hasUnmetDependencies != true
     }
 
-    /// The array or service version from which a job inherits its data set versions.
+    /// The array or service version from which a job inherits its dataset versions.
     package func pinSource(of job: JobRecord) -> JobRecord? {
         guard let parent = job.parent.flatMap({ records[$0] }) else { return nil }
         guard let instance = job.instance, let service = parent.service else { return job.role.isTask ? parent : nil }
         return try? template(instance.version, of: service)
     }
 
-    /// Pins a job to data set versions, and restricts it to the sites at which those data sets are allowed.
+    /// Pins a job to dataset versions, and restricts it to the sites at which those datasets are allowed.
     package mutating func pin(
         _ job: JobRecord,
         to inputs: [DatasetVersionID],
@@ -87,7 +87,7 @@ extension JobTable {
         store(change, into: &acceptance)
     }
 
-    /// Changes what a pinned job has recorded about its data sets.
+    /// Changes what a pinned job has recorded about its datasets.
     package mutating func updateDatasets(of id: JobID, _ body: (inout JobDatasets) -> Void) {
         guard var record = records[id], var datasets = record.datasets else { return }
         body(&datasets)
@@ -95,7 +95,7 @@ extension JobTable {
         records[id] = record
     }
 
-    /// Fails a job that may not use its data sets, and deletes its checkpoints.
+    /// Fails a job that may not use its datasets, and deletes its checkpoints.
     ///
     /// A service waits for usable data instead.
     package mutating func deny(

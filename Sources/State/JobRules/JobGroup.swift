@@ -54,7 +54,7 @@ package enum JobGroup: Sendable, Comparable {
     case withOwnAddress
     /// Live jobs that refer to files by digest, except children that use their parent's files.
     case needingFiles
-    /// Live jobs that read or write data sets.
+    /// Live jobs that read or write datasets.
     case usingDatasets
     /// Jobs that hold the volume with this key; see ``JobRecord/holdsVolumes``.
     case holdingVolume(String)

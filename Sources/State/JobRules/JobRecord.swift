@@ -196,7 +196,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 10.
     @BoxedOptional package internal(set) var mirror: MirrorStatus?
-    /// The job's data set versions; nil if it uses none or is not pinned yet.
+    /// The job's dataset versions; nil if it uses none or is not pinned yet.
     ///
     /// Stored since state format 10.
     @BoxedOptional package internal(set) var datasets: JobDatasets?

@@ -15,7 +15,7 @@ package enum JobRole: Sendable {
     case task
     /// One invocation of a function.
     case call
-    /// One replica of a service, or the container of a work space.
+    /// One replica of a service, or the container of a workspace.
     case instance
     /// One container of a gang.
     case member
@@ -29,7 +29,7 @@ package enum JobRole: Sendable {
     case schedule
     /// The parent of steps that depend on each other.
     case workflow
-    /// The parent of the versions and instances of a service or work space.
+    /// The parent of the versions and instances of a service or workspace.
     case service
     /// The parent of calls.
     case function
@@ -197,7 +197,7 @@ extension JobRole {
         }
     }
 
-    /// Whether the record is pinned to versions of its data sets.
+    /// Whether the record is pinned to versions of its datasets.
     ///
     /// If not, each of its children chooses its own versions.
     package var pinsDatasets: Bool {

@@ -5,7 +5,7 @@ package import NodeRules
 extension NodeOwner {
     /// Whether a job may run on the nodes that this user owns; `submitter` is nil if unknown.
     ///
-    /// Services are excluded because user-owned nodes are outside the cluster network. Jobs with data sets are excluded
+    /// Services are excluded because user-owned nodes are outside the cluster network. Jobs with datasets are excluded
     /// because withdrawn data can be reliably deleted only from the cluster's own nodes.
     package func admits(_ job: JobSpecification, of submitter: UserID?) -> Bool {
         guard let submitter, !job.type.servesRequests, !job.execution.runsInService, !job.usesDatasets else {

@@ -70,7 +70,7 @@ extension JobRecord {
 }
 
 extension JobChange {
-    /// Adds the end of a job, or of the session of a work space, if this transition is one.
+    /// Adds the end of a job, or of the session of a workspace, if this transition is one.
     func addActivities(after old: JobRecord, to activities: inout [JobActivity]) {
         switch record.role {
         case .instance where record.specification.isWorkspace:

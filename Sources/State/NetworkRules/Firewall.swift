@@ -220,9 +220,9 @@ package struct Firewall: Sendable, Equatable {
         ]
     }
 
-    /// Drops incoming TCP connections to work spaces and GPU servers, which do no authentication of their own.
+    /// Drops incoming TCP connections to workspaces and GPU servers, which do no authentication of their own.
     ///
-    /// A work space's owner is not affected, because the owner's connections originate inside its network namespace. A
+    /// A workspace's owner is not affected, because the owner's connections originate inside its network namespace. A
     /// GPU server's client is exempt, and its packets go on to the other rules.
     private var workspaceRules: [String] {
         let opening = "tcp flags & (syn | ack) == syn counter drop"

@@ -8,7 +8,7 @@ extension ShareAccount {
     /// Whether a user is one of the account's teachers.
     package func isTaught(by user: UserID?) -> Bool { user.map { teachers?.contains($0) == true } ?? false }
 
-    /// The number of work spaces to expect in a lesson, which is never more than one for each member.
+    /// The number of workspaces to expect in a lesson, which is never more than one for each member.
     package func seatCount(of lesson: Course.Lesson) -> Int {
         min(lesson.seats ?? students.count, members.count, Course.seatLimit)
     }

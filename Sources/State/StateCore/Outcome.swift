@@ -26,9 +26,9 @@ package struct Acceptance: Sendable, Equatable {
     package var archived: [ArchivedRecord] = []
     /// The new usage records, for the agents to store.
     package var usage: [UsageRecord] = []
-    /// The provenance of ended jobs that used data sets, for the agents to store.
+    /// The provenance of ended jobs that used datasets, for the agents to store.
     package var provenance: [ProvenanceRecord] = []
-    /// The ends of jobs and of work spaces' sessions.
+    /// The ends of jobs and of workspaces' sessions.
     ///
     /// The state takes them out, and writes those of courses to the audit log.
     package var activities: [JobActivity] = []

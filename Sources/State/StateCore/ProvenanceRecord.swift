@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// The command, inputs and outputs of a job that read or wrote data sets.
+/// The command, inputs and outputs of a job that read or wrote datasets.
 ///
 /// Agents keep these records permanently.
 package struct ProvenanceRecord: Sendable, Codable, Equatable {
@@ -22,7 +22,7 @@ package struct ProvenanceRecord: Sendable, Codable, Equatable {
     package var command: [String] = []
     package var inputs: [DatasetVersionID] = []
     package var outputs: [DatasetVersionID] = []
-    /// The places other than data sets that the job could write to: its output folder or bucket, and writable mounts.
+    /// The places other than datasets that the job could write to: its output folder or bucket, and writable mounts.
     package var destinations: [String] = []
     package var state = JobState.running
     package var started: Timestamp

@@ -98,9 +98,9 @@ package enum StateFeature: Sendable {
     case credentialOrigins
     /// A read-only key sees only its user's work.
     case limitedReadKeys
-    /// A new user cannot get a name that still has a grant on a data set.
+    /// A new user cannot get a name that still has a grant on a dataset.
     case reservedGranteeNames
-    /// A removed data set keeps its grants, so that its readers can still read their jobs' logs.
+    /// A removed dataset keeps its grants, so that its readers can still read their jobs' logs.
     case grantsAfterRemoval
     /// Refused requests and reads of other users' data have their own audit command.
     case requestAudit
@@ -139,7 +139,7 @@ package enum StateFeature: Sendable {
     case userDatabases
     /// Only voters and standbys have the log, and every other node has a view of the state.
     case workerViews
-    /// A version of a data set records whether it holds an image.
+    /// A version of a dataset records whether it holds an image.
     case imageFacts
     /// A service has a stable address, and a freed address is not handed out again at once.
     case stableAddresses

@@ -24,7 +24,7 @@ package enum UserCommand: SubsystemCommand {
     case disableUser(UserID, isDisabled: Bool, by: UserID, time: Timestamp)
     /// Records the ID of a user's set-up job, or why it was refused.
     case finishSetup(UserID, result: LoginMembership.Setup, time: Timestamp)
-    /// Transfers a user's data sets and volumes to another user: those in `only`, or all if it is empty.
+    /// Transfers a user's datasets and volumes to another user: those in `only`, or all if it is empty.
     ///
     /// Needs state format 11.
     case transferData(of: UserID, to: UserID, only: [String], by: UserID, time: Timestamp)
@@ -79,9 +79,9 @@ package enum UserCommand: SubsystemCommand {
 /// An administrator's request to remove a disabled user and everything that the user owns.
 package struct UserRemoval: Sendable, Codable, Equatable {
     package var user: UserID
-    /// The user who inherits the data sets and volumes.
+    /// The user who inherits the datasets and volumes.
     package var successor: UserID?
-    /// Whether the data sets and volumes may be deleted if there is no successor.
+    /// Whether the datasets and volumes may be deleted if there is no successor.
     package var deletesData = false
     package var by: UserID
     package var time: Timestamp

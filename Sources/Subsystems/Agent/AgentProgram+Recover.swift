@@ -94,7 +94,7 @@ extension AgentProgram {
         Workers without a log restart and join by themselves.
         On every other node, move the directory 'state' within folders.state aside, and start the agent with --join. It joins as a new \
         member. Leave its other files in place.
-        Then `godwit cluster unknown list` shows the newer checkpoints, data sets and volumes. Repeat later revocations and withdrawals.
+        Then `godwit cluster unknown list` shows the newer checkpoints, datasets and volumes. Repeat later revocations and withdrawals.
 
         """
     }

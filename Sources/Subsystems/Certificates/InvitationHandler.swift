@@ -78,7 +78,7 @@ struct InvitationHandler: Sendable {
         if state.hasData(for: name) {
             throw RPCFailure(
                 .conflict,
-                "the name \(name) has volumes, data sets or grants, which `godwit user show \(name)` lists; choose "
+                "the name \(name) has volumes, datasets or grants, which `godwit user show \(name)` lists; choose "
                     + "another name, or add --existing if they are meant for this person"
             )
         }

@@ -85,7 +85,7 @@ struct SharedOutputQuery: StateQuery {
     }
 }
 
-/// The data sets that count towards a user's share of a disk.
+/// The datasets that count towards a user's share of a disk.
 struct OwnedDatasetsQuery: StateQuery {
     static let name = "ownedDatasets"
     let user: UserID

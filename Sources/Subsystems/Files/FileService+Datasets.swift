@@ -41,7 +41,7 @@ package struct Bucket: Sendable {
     }
 }
 
-// Applies the network policy and the disk limits to data set transfers.
+// Applies the network policy and the disk limits to dataset transfers.
 extension FileService {
     /// Opens a bucket for a user.
     ///
@@ -83,7 +83,7 @@ extension FileService {
                 )
             }
             if let refusal = share?.refusal(of: additionalUse.bytes, by: user, free: free) {
-                throw FileProblem(refusal + ", and `godwit dataset remove` frees data sets")
+                throw FileProblem(refusal + ", and `godwit dataset remove` frees datasets")
             }
         }
     }

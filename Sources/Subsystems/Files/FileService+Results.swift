@@ -78,7 +78,7 @@ extension FileService {
         guard job.state == .completed else {
             throw RPCFailure(.conflict, "\(name) is \(job.state.rawValue), and only a completed call has a result")
         }
-        // Check the data set grants of the function's owner, because permitted callers need no grants of their own.
+        // Check the dataset grants of the function's owner, because permitted callers need no grants of their own.
         try await replica.requireDatasetAccess(to: job, for: call.request, as: job.submitter, at: now())
         if let output = job.specification.files.output {
             throw RPCFailure(.conflict, "\(name) was started by its trigger; its result is in \(output.destination)")

@@ -73,7 +73,7 @@ package final class FileStore: Sendable {
     /// The space on the store's disk, measured at the parent because the store's folder may not exist yet.
     var space: FileSystem.Space? { try? FileSystem.space(at: FileSystem.parent(of: folder)) }
 
-    /// Where the agent keeps data sets.
+    /// Where the agent keeps datasets.
     var datasetsFolder: String { FileSystem.parent(of: folder) + "/datasets" }
 
     /// Whether a folder is on the store's disk.

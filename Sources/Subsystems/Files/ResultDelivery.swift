@@ -37,7 +37,7 @@ struct ResultDelivery {
         switch destination {
         case .folder(let path): return try await emptyWarning + store(newFiles, inFolder: path, modified: modified)
         case .storage(let bucket): return try await emptyWarning + store(newFiles, inBucket: bucket.appending(name))
-        case .dataset: throw FileProblem("the result of a call cannot become a data set")
+        case .dataset: throw FileProblem("the result of a call cannot become a dataset")
         }
     }
 

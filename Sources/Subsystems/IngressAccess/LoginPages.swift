@@ -73,7 +73,7 @@ struct LoginPages: Sendable {
         secret: String
     ) -> Response {
         let isPage = request.method == .GET && request.headers["accept"].contains { $0.contains("text/html") }
-        // The web page signs in, and then follows the link that it gets for this name, as for a work space.
+        // The web page signs in, and then follows the link that it gets for this name, as for a workspace.
         let address = isPage ? loginURL.map { "\($0.hasSuffix("/") ? $0 : $0 + "/")#/workspaces/\(signIn)" } : nil
         var response: Response
         switch verdict {

@@ -106,7 +106,7 @@ final class PortService: Sendable {
         guard !job.specification.type.isOwnerOnly || job.submitter.rawValue == call.peer.commonName else {
             throw RPCFailure(
                 .forbidden,
-                "'\(name)' is a work space of \(job.submitter), and only its owner can enter it"
+                "'\(name)' is a workspace of \(job.submitter), and only its owner can enter it"
             )
         }
         guard !job.specification.scansImage else {

@@ -48,13 +48,13 @@ enum PortTarget: Sendable, Equatable {
     func denial(from node: NodeID, isForAdmin: Bool, in state: ClusterState) -> RPCFailure? {
         switch self {
         case .job(let id, _), .command(let id, _, _):
-            // Refuse a work space that is stopping or migrating, because open connections would delay its checkpoint.
+            // Refuse a workspace that is stopping or migrating, because open connections would delay its checkpoint.
             if let job = state.job(id), job.specification.isWorkspace,
                 job.instance?.retirement != nil || job.state.isFinal || job.state == .migrating
             {
                 return RPCFailure(
                     .notFound,
-                    "the work space is asleep or migrating; `godwit workspace open` waits until it runs"
+                    "the workspace is asleep or migrating; `godwit workspace open` waits until it runs"
                 )
             }
             // A job that has just ended on this node is allowed too, because its last output may still be in transit.

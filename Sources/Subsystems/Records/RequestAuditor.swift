@@ -74,7 +74,7 @@ package final class RequestAuditor: CallAuditing, Service {
 
     /// The kind of data that a request reads and the job that it belongs to; nil if the request is not audited here.
     ///
-    /// Data set downloads, `job exec` and port forwarding write their own audit entries.
+    /// Dataset downloads, `job exec` and port forwarding write their own audit entries.
     private static func data(readBy request: RPCRequest) -> (data: String, job: String)? {
         switch request.method {
         case .jobLogs: try? ("logs", request.decode(WireJobLogsRequest.self).job.nameOrID)

@@ -76,7 +76,7 @@ struct UserHandler: Sendable {
         {
             throw RPCFailure(
                 .conflict,
-                "until all nodes are upgraded, this fails the jobs of \(name) that use data sets and deletes their "
+                "until all nodes are upgraded, this fails the jobs of \(name) that use datasets and deletes their "
                     + "checkpoints; add --force to accept that"
             )
         }

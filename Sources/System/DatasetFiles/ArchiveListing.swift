@@ -1,6 +1,6 @@
 internal import LinuxSystem
 
-/// What the upload of a folder as an archive holds; unlike a data set, that may be any kind of file.
+/// What the upload of a folder as an archive holds; unlike a dataset, that may be any kind of file.
 package struct ArchiveListing: Sendable {
     /// The relative paths in archive order; nil if nothing is left out.
     package let paths: [String]?

@@ -1,12 +1,12 @@
 internal import LinuxSystem
 
-/// Why the files of a data set could not be read or written.
+/// Why the files of a dataset could not be read or written.
 package struct ContentError: Error, CustomStringConvertible {
     /// The message, without a file name or a full stop.
     package let description: String
-    /// The file's path within the data set.
+    /// The file's path within the dataset.
     ///
-    /// Show it only to users who may read the data set.
+    /// Show it only to users who may read the dataset.
     package let path: String?
     /// Whether the received data does not match the manifest.
     package private(set) var isMismatch = false

@@ -155,7 +155,7 @@ package struct FolderSnapshot: Sendable {
             if let link = realPath.flatMap({ direct(entry, within: $0) }) { return link }
             guard rules.isWorkingFolder else {
                 throw ContentError(
-                    "\(path)/\(entry.path) is a link that would lead out of the data set; leave it out with --exclude, "
+                    "\(path)/\(entry.path) is a link that would lead out of the dataset; leave it out with --exclude, "
                         + "or upload a copy made with `cp -rL`"
                 )
             }
@@ -163,7 +163,7 @@ package struct FolderSnapshot: Sendable {
             return nil
         }
         if !dropped.isEmpty {
-            let remedy = "copy what the program needs into it, or make that a data set"
+            let remedy = "copy what the program needs into it, or make that a dataset"
             report(.warning("links that lead out of \(path) are not uploaded (\(shortList(dropped))); \(remedy)"))
         }
         return kept
@@ -201,7 +201,7 @@ package struct FolderSnapshot: Sendable {
         let notes = [
             (filter.notablePaths, "not uploaded, since they may hold secrets; see `godwit secret set`"),
             (filter.specialPaths, "sockets, pipes and devices are not uploaded"),
-            (large, "each run copies all files; make large ones a data set, and name them in .godwitignore"),
+            (large, "each run copies all files; make large ones a dataset, and name them in .godwitignore"),
         ]
         return notes.filter { !$0.0.isEmpty }.map { "\(shortList($0.0)): \($0.1)" }
     }

@@ -2,7 +2,7 @@ internal import Digests
 internal import Glibc
 internal import LinuxSystem
 
-/// The files, folders and links of one version of a data set.
+/// The files, folders and links of one version of a dataset.
 ///
 /// The encoding is a header followed by five fields per entry. The header and every field end with a zero byte.
 package struct Manifest: Sendable {
@@ -18,7 +18,7 @@ package struct Manifest: Sendable {
         package var size: Int64
         /// The SHA-256 of a file, or the target of a link.
         package var content: String
-        /// The ETag or modification time, if the data set refers to an external source; otherwise empty.
+        /// The ETag or modification time, if the dataset refers to an external source; otherwise empty.
         package var stamp: String
 
         package init(_ kind: Kind, path: String, size: Int64 = 0, content: String = "", stamp: String = "") {

@@ -108,7 +108,7 @@ package final class SourceFolder: Sendable {
                 all.append(.init(.link, path: path, content: target))
             case .folder:
                 guard status.device == device ?? status.device else {
-                    throw ContentError("a folder is on another file system; make it a data set of its own", path: path)
+                    throw ContentError("a folder is on another file system; make it a dataset of its own", path: path)
                 }
                 all.append(.init(.folder, path: path))
                 try ContentError.redactingPath(path) {
@@ -121,7 +121,7 @@ package final class SourceFolder: Sendable {
                         into: &all
                     )
                 }
-            case .other: throw ContentError("a data set cannot hold a device, pipe or socket; remove it", path: path)
+            case .other: throw ContentError("a dataset cannot hold a device, pipe or socket; remove it", path: path)
             }
         }
     }

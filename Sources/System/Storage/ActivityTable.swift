@@ -8,7 +8,7 @@ package struct ActivityQuery: Sendable {
     package var user: UserID?
     /// The times at which the activities were recorded.
     package var period: Range<Timestamp>
-    /// Whether tallies include secrets, volumes and data sets, which belong to no account.
+    /// Whether tallies include secrets, volumes and datasets, which belong to no account.
     package var includesPersonalObjects = true
 
     package init(account: AccountID, user: UserID?, period: Range<Timestamp>) {

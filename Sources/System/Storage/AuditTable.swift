@@ -136,7 +136,7 @@ enum AuditTable {
 
     private static func words(of entry: AuditEntry) -> [String] {
         var names = [entry.what, entry.reason?.node?.rawValue, entry.reason?.job?.rawValue]
-        // Index the data set's bare name too, because the message has only `NAME@VERSION`.
+        // Index the dataset's bare name too, because the message has only `NAME@VERSION`.
         names.append(entry.reason?.names["dataset"])
         // A personal account is left out, or a search for a user's name would find all of that user's jobs.
         if let activity = entry.activity, activity.account != entry.by { names.append(activity.account) }

@@ -1,7 +1,7 @@
 package import ClusterModel
 package import StateCore
 
-/// Provenance records on disk, indexed by job and by the data set versions that the job read.
+/// Provenance records on disk, indexed by job and by the dataset versions that the job read.
 ///
 /// They never expire.
 enum ProvenanceTable {
@@ -123,7 +123,7 @@ extension RecordStore {
         }
     }
 
-    /// The ended jobs that read any of the given data set versions, newest first and without duplicates.
+    /// The ended jobs that read any of the given dataset versions, newest first and without duplicates.
     ///
     /// Fewer than `limit` are returned if the records are large.
     package func readers(

@@ -196,7 +196,7 @@ extension Invariant {
             job.state != .running
                 || job.node.flatMap(state.node)?.isInAllowedSites(job.specification.allowedSites) != false
         },
-        .job("no running job reads a withdrawn data set") { job, state in
+        .job("no running job reads a withdrawn dataset") { job, state in
             job.state != .running || job.instance?.retirement != nil
                 || (job.datasets?.inputs ?? []).allSatisfy { state.datasets[$0]?.isUsable == true }
         },

@@ -245,7 +245,7 @@ extension RandomCluster {
         return .createInvitation(invitation)
     }
 
-    // MARK: Data sets and volumes
+    // MARK: Datasets and volumes
 
     func content() -> DatasetContent {
         DatasetContent(manifest: dice.digest, size: dice.bytes, fileCount: dice.value(3, or: 0, 1_000_000))

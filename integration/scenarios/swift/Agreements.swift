@@ -3,7 +3,7 @@ struct Agreements: PythonScenario {
     static let name = "Agreements"
     static let promise =
         "an account's jobs and machines go to its preferred site up to its limit there, and to no other site; "
-        + "a data set is copied to a site ahead of its jobs"
+        + "a dataset is copied to a site ahead of its jobs"
     static let folder = "residency"
     static let module = "agreements"
     static let nodes = ["north1", "north2", "south1"]

@@ -2,7 +2,7 @@
 struct DataStaysAtSite: PythonScenario {
     static let name = "DataStaysAtSite"
     static let promise =
-        "a capture on the link shows nothing of a restricted data set, also in a drain; placement compares sites"
+        "a capture on the link shows nothing of a restricted dataset, also in a drain; placement compares sites"
     static let folder = "residency"
     static let module = "residency"
     static let nodes = ["north1", "north2", "north3", "south1"]

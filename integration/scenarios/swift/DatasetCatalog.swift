@@ -2,7 +2,7 @@
 struct DatasetAccess: PythonScenario {
     static let name = "DatasetAccess"
     static let promise =
-        "a user without a grant gets no byte of a data set, a revocation stops its jobs, a result has a lineage, "
+        "a user without a grant gets no byte of a dataset, a revocation stops its jobs, a result has a lineage, "
         + "and a restricted one stays at its site"
     static let folder = "datasets"
     static let module = "access"

@@ -1,8 +1,8 @@
-/// The files of data sets on four nodes at two sites.
+/// The files of datasets on four nodes at two sites.
 struct DatasetContent: PythonScenario {
     static let name = "DatasetContent"
     static let promise =
-        "a data set is uploaded, mounted, repaired and downloaded intact; only changes travel; a changed source is "
+        "a dataset is uploaded, mounted, repaired and downloaded intact; only changes travel; a changed source is "
         + "refused; a withdrawn file leaves every node"
     static let folder = "datasets"
     static let module = "content"
@@ -12,11 +12,11 @@ struct DatasetContent: PythonScenario {
     static let isLong = true
 }
 
-/// What a project's run needs of data sets, on two nodes.
+/// What a project's run needs of datasets, on two nodes.
 struct DatasetUploads: PythonScenario {
     static let name = "DatasetUploads"
     static let promise =
-        "uploads leave out what is excluded, personal data sets are hidden, a job's copy of a version moves with it, "
+        "uploads leave out what is excluded, personal datasets are hidden, a job's copy of a version moves with it, "
         + "and a failed job can store its output"
     static let folder = "datasets"
     static let module = "uploads"
@@ -26,7 +26,7 @@ struct DatasetUploads: PythonScenario {
     static let isLong = true
 }
 
-/// The figures of data sets on the page of performance.
+/// The figures of datasets on the page of performance.
 struct DatasetBenchmark: PythonScenario {
     static let name = "DatasetBenchmark"
     static let promise = "none; it compares a first fetch with tar over TLS, and times starts, when it is named"

@@ -11,7 +11,7 @@ struct SSHCommands: PythonScenario {
 struct SSHSessions: PythonScenario {
     static let name = "SSHSessions"
     static let promise =
-        "ssh wakes a work space and keeps it awake, ends in words at a migration, and passes a reverse proxy"
+        "ssh wakes a workspace and keeps it awake, ends in words at a migration, and passes a reverse proxy"
     static let folder = "ssh"
     static let module = "sessions"
     static let nodes = ["north2", "north3"]

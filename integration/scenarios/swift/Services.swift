@@ -38,7 +38,7 @@ struct ServiceFeatures: PythonScenario {
 struct ServiceScaling: PythonScenario {
     static let name = "ServiceScaling"
     static let promise =
-        "an idle service or work space sleeps and wakes with its memory, and a busy or slow service gets more instances"
+        "an idle service or workspace sleeps and wakes with its memory, and a busy or slow service gets more instances"
     static let module = "scaling"
     static let nodes = ["north3"]
 }

@@ -1,8 +1,8 @@
-/// Single files of volumes and data sets, through the command line and the HTTP API.
+/// Single files of volumes and datasets, through the command line and the HTTP API.
 struct StoredFiles: PythonScenario {
     static let name = "StoredFiles"
     static let promise =
-        "owners list, get and put files, and save and restore volumes, within quotas, grants and sites; data sets are "
+        "owners list, get and put files, and save and restore volumes, within quotas, grants and sites; datasets are "
         + "uploaded over HTTP, and only changes travel"
     static let folder = "datasets"
     static let module = "stored_files"

@@ -1,9 +1,9 @@
-/// Uploads OCI layouts as data sets, and uses the real skopeo, docker-registry and osv-scanner on them.
+/// Uploads OCI layouts as datasets, and uses the real skopeo, docker-registry and osv-scanner on them.
 struct StoredImages: PythonScenario {
     static let name = "StoredImages"
     static let isLong = true
     static let promise =
-        "every kind of work runs on an image in a data set, and only changed layers travel; image rules, scans and "
+        "every kind of work runs on an image in a dataset, and only changed layers travel; image rules, scans and "
         + "pushes hold for such images"
     static let folder = "images"
     static let module = "stored"

@@ -2,7 +2,7 @@
 struct UnknownData: PythonScenario {
     static let name = "UnknownData"
     static let promise =
-        "checkpoints, data sets and volumes that are newer than a restored backup are kept, reported and adopted; a "
+        "checkpoints, datasets and volumes that are newer than a restored backup are kept, reported and adopted; a "
         + "storage can be repointed; a damaged replica is found"
     static let folder = "datasets"
     static let module = "unknown"

@@ -14,7 +14,7 @@ struct Volumes: PythonScenario {
 /// The page's views of data.
 struct WebData: BrowserScenario {
     static let name = "WebData"
-    static let promise = "the page shows and changes data sets and volumes, and draws their lineage"
+    static let promise = "the page shows and changes datasets and volumes, and draws their lineage"
     static let module = "page_data"
     static let nodes = ["north3"]
     static let isLong = true

@@ -1,8 +1,8 @@
-/// The rules of work spaces, with a small server as their program.
+/// The rules of workspaces, with a small server as their program.
 struct Workspaces: BrowserScenario {
     static let name = "Workspaces"
     static let promise =
-        "only its owner reaches a work space, and it keeps its memory through sleeps, drains, a new leader and a failed "
+        "only its owner reaches a workspace, and it keeps its memory through sleeps, drains, a new leader and a failed "
         + "checkpoint"
     static let module = "workspace_rules"
     static let nodes = ["north1", "north2", "north3"]

@@ -142,7 +142,7 @@ def reuse(_: World) -> None:
 
 
 def datasets(_: World) -> None:
-    """A job reads a data set, which is read-only, and its output becomes a version."""
+    """A job reads a dataset, which is read-only, and its output becomes a version."""
     expect_datasets(NODE[0], "scans")
 
 

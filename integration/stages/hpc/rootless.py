@@ -168,7 +168,7 @@ def reuse(world: World) -> None:
 
 
 def datasets(world: World) -> None:
-    """A job reads a data set, which is read-only, and its output becomes a version."""
+    """A job reads a dataset, which is read-only, and its output becomes a version."""
     expect_datasets(client(world), "scans")
 
 

@@ -115,7 +115,7 @@ def expect_reuse(client: Client) -> None:
 
 
 def expect_datasets(client: Client, name: str, **keys: Any) -> None:
-    """Runs a job that reads a data set, cannot change it and writes its next version; then withdraws both."""
+    """Runs a job that reads a dataset, cannot change it and writes its next version; then withdraws both."""
     home = client.world.user_home
     client.run("dataset", "create", name, client.world.write(f"{name}/scan", "original\n").parent)
     script = "echo changed >/in/scan; umask 77; cat /in/scan /in/scan >/tmp/twice"

@@ -308,7 +308,7 @@ def post_copy(setting: Setting) -> None:
 
 
 def data(setting: Setting) -> None:
-    """An isolated job reads a data set and writes a volume, also after a restore, and is held to the quota."""
+    """An isolated job reads a dataset and writes a volume, also after a restore, and is held to the quota."""
     node = setting.cluster()
     node.run(
         "mkdir -p /srv/volumes scans; echo scan >scans/a; "

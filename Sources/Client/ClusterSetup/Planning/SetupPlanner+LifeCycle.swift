@@ -58,7 +58,7 @@ extension SetupPlanner {
         } else {
             if !found.cluster.isSuspended {
                 plan.then(.tryCheckpoints(isForced: isForced), "check that the running jobs can be stopped")
-                plan.then(.sleepWorkspaces(isForced: isForced), "put the work spaces to sleep")
+                plan.then(.sleepWorkspaces(isForced: isForced), "put the workspaces to sleep")
             }
             plan.then(.vacateNodes, "stop the jobs with checkpoints")
             plan.then(.stopAutoscaled, "stop the autoscaled machines")
@@ -153,16 +153,16 @@ extension SetupPlanner {
         guard let (status, datasets) = contents else {
             let mayHaveData = file.nodes.contains { found.identity(of: $0) != nil && !mustStay($0) } || !lines.isEmpty
             let warning =
-                "lost: all jobs, checkpoints, data sets, secrets, and volumes in clouds; the cluster does not "
+                "lost: all jobs, checkpoints, datasets, secrets, and volumes in clouds; the cluster does not "
             return lines + (mayHaveData ? [warning + "answer or is suspended, so they cannot be listed"] : [])
         }
         let jobs = status.jobsRunning + status.jobsQueued + status.jobsSuspended
         lines.append("lost: the certificate authority, the secrets, the audit log, and all logs and checkpoints")
         if jobs > 0 { lines.append("lost: jobs that have not ended (\(jobs))") }
         let stored = datasets.datasets.filter { $0.versions.first?.source.isEmpty != false }.map(\.name)
-        if !stored.isEmpty { lines.append("lost: the data sets \(listed(stored))") }
+        if !stored.isEmpty { lines.append("lost: the datasets \(listed(stored))") }
         if datasets.personalCount > 0 {
-            lines.append("lost: users' code, images and results (personal data sets: \(datasets.personalCount))")
+            lines.append("lost: users' code, images and results (personal datasets: \(datasets.personalCount))")
         }
         for storage in found.cluster.volumes.storages where storage.volumeCount > 0 {
             let site = storage.node.isEmpty ? storage.site : found.member(NodeID(rawValue: storage.node))?.site

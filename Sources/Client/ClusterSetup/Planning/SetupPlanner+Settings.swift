@@ -99,8 +99,8 @@ extension SetupPlanner {
         let set = ["workspace", "template", "set"]
         return switch workspace {
         case .packaged(let name):
-            SetupStep(.command(set + ["/usr/share/godwit/workspaces/\(name).yaml"]), "offer the work space \(name)")
-        case .file(let path): SetupStep(.command(set + ["-"], input: path), "offer the work space of \(path)")
+            SetupStep(.command(set + ["/usr/share/godwit/workspaces/\(name).yaml"]), "offer the workspace \(name)")
+        case .file(let path): SetupStep(.command(set + ["-"], input: path), "offer the workspace of \(path)")
         }
     }
 
@@ -169,17 +169,17 @@ extension SetupPlanner {
         var notes: [String] = []
         let homes = file.storages.first(where: \.hasHomes)
         if !file.workspaces.isEmpty, homes == nil {
-            notes.append("Work spaces have no home, so files are lost with them. Add a storage with home: 20GiB.")
+            notes.append("Workspaces have no home, so files are lost with them. Add a storage with home: 20GiB.")
         }
         if case .node(let node)? = homes?.place, file.nodes.count > 1 {
-            notes.append("Only \(node) has the homes, so work spaces run only there. Give the storage a site too.")
+            notes.append("Only \(node) has the homes, so workspaces run only there. Give the storage a site too.")
         }
         for storage in file.storages where !file.classes.isEmpty {
             guard case .exported = storage.place else { continue }
             notes.append("Autoscaled machines do not mount \(storage.name), so jobs with its volumes do not run there.")
         }
         if !file.workspaces.isEmpty, let web = file.web, web.workspaceDomain == nil {
-            notes.append("The page has no workspaceDomain, so work spaces open only with 'godwit workspace open NAME'.")
+            notes.append("The page has no workspaceDomain, so workspaces open only with 'godwit workspace open NAME'.")
         }
         if file.web?.certificate == .selfSigned {
             notes.append("The page's certificate is self-signed, so browsers warn. Give it a certificate, or use acme.")

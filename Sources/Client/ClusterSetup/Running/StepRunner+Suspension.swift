@@ -8,7 +8,7 @@ extension StepRunner {
     /// An earlier checkpoint is not enough: it may be hours old, and after a failed one the reservation tries no other.
     func tryCheckpoints(isForced: Bool) async throws(SetupFailure) {
         let api = try api()
-        // Instances of services start afresh anyway, and work spaces are put to sleep.
+        // Instances of services start afresh anyway, and workspaces are put to sleep.
         let jobs = try await api.jobsOnNodes().filter { $0.kind != "service" && $0.state != "stopping" }
         let unstoppable = SetupFailure("has `checkpoint.recovery: fail`, so it cannot be stopped, even with --force")
         let results = await concurrently(jobs, limit: 8) { (job) async throws(SetupFailure) in
@@ -34,7 +34,7 @@ extension StepRunner {
         try SetupFailure.throwIfAny(problems.prefix(10) + [SetupFailure(remedy)])
     }
 
-    /// Lets work spaces sleep, so that they need no machine after `resume` until somebody opens them.
+    /// Lets workspaces sleep, so that they need no machine after `resume` until somebody opens them.
     func sleepWorkspaces(isForced: Bool) async throws(SetupFailure) {
         let api = try api()
         let reply: WireWorkspaceListReply = try await api.read(["workspace", "list", "--all"])

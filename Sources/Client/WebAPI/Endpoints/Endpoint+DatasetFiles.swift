@@ -17,7 +17,7 @@ extension Endpoint {
             Endpoint(
                 .GET,
                 "/datasets/{name}/files",
-                "List the files of a data set",
+                "List the files of a dataset",
                 calls: reading,
                 fields: ["path", "recursive", "pageSize", "pageToken"],
                 output: .json([WireFileListReply.self]),
@@ -26,7 +26,7 @@ extension Endpoint {
             Endpoint(
                 .GET,
                 "/datasets/{name}/files/{path}",
-                "Download a file of a data set",
+                "Download a file of a dataset",
                 calls: reading,
                 output: .file(mediaType: "application/octet-stream"),
                 handler: getFromDataset
@@ -34,7 +34,7 @@ extension Endpoint {
             Endpoint(
                 .GET,
                 "/datasets/{name}/archive",
-                "Download a data set as an archive",
+                "Download a dataset as an archive",
                 calls: reading,
                 output: .file(mediaType: "application/zip"),
                 handler: archiveDataset

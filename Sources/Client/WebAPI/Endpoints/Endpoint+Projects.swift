@@ -12,7 +12,7 @@ extension Endpoint {
             Endpoint(
                 .GET,
                 "/projects/{project}",
-                "Name the data set to which a project is uploaded",
+                "Name the dataset to which a project is uploaded",
                 calls: [Method.jobSubmit.descriptor],
                 fields: ["fetch"],
                 output: .json([WireProjectReply.self])
@@ -34,7 +34,7 @@ extension Endpoint {
             Endpoint(
                 .GET,
                 "/jobs/{job}/results",
-                "Name the version of a data set that a job has written",
+                "Name the version of a dataset that a job has written",
                 calls: [Method.datasetLineage.descriptor, Method.jobShow.descriptor],
                 output: .json([WireJobResults.self])
             ) { (request: WireJobResultsRequest, call) in

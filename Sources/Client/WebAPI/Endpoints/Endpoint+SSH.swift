@@ -14,7 +14,7 @@ extension Endpoint {
             Endpoint(
                 .GET,
                 "/jobs/{job}/ssh",
-                "Connect to an ssh server in a job or work space",
+                "Connect to an ssh server in a job or workspace",
                 calls: [Method.jobExec.descriptor],
                 fields: [],
                 status: .switchingProtocols,

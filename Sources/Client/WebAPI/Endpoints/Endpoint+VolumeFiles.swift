@@ -44,7 +44,7 @@ extension Endpoint {
             Endpoint(
                 .POST,
                 "/volumes/{name}/save",
-                "Save a volume as a data set",
+                "Save a volume as a dataset",
                 calls: [open, Method.volumeCopy.descriptor, Method.volumeCommit.descriptor],
                 body: .json,
                 fields: ["dataset", "allowInUse", "allowWithdrawn"],
@@ -53,7 +53,7 @@ extension Endpoint {
             Endpoint(
                 .POST,
                 "/volumes/{name}/restore",
-                "Restore a volume from a data set",
+                "Restore a volume from a dataset",
                 calls: [open, Method.volumeCopy.descriptor],
                 body: .json,
                 fields: ["dataset", "replace"],

@@ -142,7 +142,7 @@ struct DatasetUpload {
         open.sites = request.sites
         open.replicas = request.replicas
         guard request.create || request.sites.isEmpty && request.replicas == 0 else {
-            throw APIError(.badRequest, "sites and replicas are settings of a new data set; add create=true")
+            throw APIError(.badRequest, "sites and replicas are settings of a new dataset; add create=true")
         }
         guard request.create else { return try await agent.call(.datasetOpen, open) }
         do {
@@ -151,7 +151,7 @@ struct DatasetUpload {
             guard dataset.removed || request.sites.isEmpty || Set(dataset.sites) == Set(request.sites) else {
                 throw APIError(
                     .conflict,
-                    "the data set exists with other sites, which cannot change; choose a new name"
+                    "the dataset exists with other sites, which cannot change; choose a new name"
                 )
             }
         } catch let failure as RPCFailure where failure.code == .notFound { open.create = true }
@@ -175,7 +175,7 @@ extension Manifest {
                 }
                 guard !entry.leadsOut else {
                     throw ContentError(
-                        "a link could lead out of the data set; give it a relative target with '..' only at its start",
+                        "a link could lead out of the dataset; give it a relative target with '..' only at its start",
                         path: entry.path
                     )
                 }

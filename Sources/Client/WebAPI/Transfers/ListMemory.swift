@@ -17,7 +17,7 @@ final class ListMemory: Sendable {
     func reserve(bytes count: Int) throws {
         try Self.usedBytes.withLock { used in
             guard used + count <= Self.limitBytes else {
-                throw APIError(.tooManyRequests, "the server is busy with other large data sets; try again later")
+                throw APIError(.tooManyRequests, "the server is busy with other large datasets; try again later")
             }
             used += count
             ownBytes.withLock { $0 += count }

@@ -7,9 +7,9 @@ import NIOHTTP1
 import SwiftProtobuf
 import Transport
 
-/// Relays one HTTP request or WebSocket to a work space (an interactive app such as a notebook).
+/// Relays one HTTP request or WebSocket to a workspace (an interactive app such as a notebook).
 struct ProxyExchange: Sendable {
-    /// Each time this many bytes are transferred, the work space is marked as in use, so that it is not stopped as
+    /// Each time this many bytes are transferred, the workspace is marked as in use, so that it is not stopped as
     /// idle.
     private static let transferBytes = 1 << 20
 
@@ -34,7 +34,7 @@ struct ProxyExchange: Sendable {
             let rest = Data(bytes[end.upperBound...])
             return Response(reply.status, headers: reply.headers, body: .stream { try await finish(reply, rest, $0) })
         }
-        throw APIError(.badGateway, "the work space's program sent no HTTP response")
+        throw APIError(.badGateway, "the workspace's program sent no HTTP response")
     }
 
     private func finish(_ reply: ProxyRules.Reply, _ first: Data, _ write: @escaping Response.Writer) async throws {

@@ -2,9 +2,9 @@ import HTTPServer
 import NIOCore
 import NIOHTTP1
 
-/// Filters and rewrites HTTP traffic between browsers and work spaces (interactive apps such as notebooks).
+/// Filters and rewrites HTTP traffic between browsers and workspaces (interactive apps such as notebooks).
 ///
-/// A work space's program is untrusted.
+/// A workspace's program is untrusted.
 enum ProxyRules {
     /// The first segment of the paths that the proxy answers itself.
     static let reservedPath = ".godwit"
@@ -34,7 +34,7 @@ enum ProxyRules {
 
     /// Whether a request is same-origin or a navigation.
     ///
-    /// `SameSite` cookies are not enough, because browsers treat all work spaces as one site.
+    /// `SameSite` cookies are not enough, because browsers treat all workspaces as one site.
     static func isAllowed(_ request: Request, origin: String) -> Bool {
         request.headers["origin"].allSatisfy { $0 == origin }
             && (isNavigation(request)
@@ -54,7 +54,7 @@ enum ProxyRules {
     /// Plain requests use HTTP/1.0, so that the response is never chunked.
     static func head(of request: Request, isSecure: Bool) throws -> String {
         guard !request.headers.contains(name: "transfer-encoding") else {
-            throw APIError(.lengthRequired, "a request to a work space needs a Content-Length")
+            throw APIError(.lengthRequired, "a request to a workspace needs a Content-Length")
         }
         var dropped = hopByHop.union(["cookie", "x-forwarded-proto"])
         // The script cannot be appended to a compressed page.
@@ -80,7 +80,7 @@ enum ProxyRules {
 
     /// Parses and filters a response's status line and headers, given without the final empty line.
     static func reply(_ text: String, to request: Request) throws -> Reply {
-        let invalid = APIError(.badGateway, "the work space's program sent an invalid response")
+        let invalid = APIError(.badGateway, "the workspace's program sent an invalid response")
         let lines = text.split(separator: "\r\n")
         let words = lines.first?.split(separator: " ") ?? []
         guard words.count > 1, words[0].hasPrefix("HTTP/1."), let code = Int(words[1]),
@@ -116,7 +116,7 @@ enum ProxyRules {
             reply.headers.add(name: "content-length", value: "\(length)")
         }
         if request.method == .HEAD { reply.length = 0 }
-        // Forbid caching, because loading the page must reach the proxy in order to resume a sleeping work space.
+        // Forbid caching, because loading the page must reach the proxy in order to resume a sleeping workspace.
         if reply.injectsScript { reply.headers.replaceOrAdd(name: "cache-control", value: "no-store") }
         reply.headers.add(name: "content-security-policy", value: "frame-ancestors 'self'")
         for name in ["cross-origin-opener-policy", "cross-origin-resource-policy", "referrer-policy"] {

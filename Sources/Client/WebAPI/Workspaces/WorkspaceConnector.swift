@@ -5,9 +5,9 @@ import NIOHTTP1
 import SwiftProtobuf
 import Transport
 
-/// Connects to the ports of work spaces (interactive apps such as notebooks), as `godwit forward` does.
+/// Connects to the ports of workspaces (interactive apps such as notebooks), as `godwit forward` does.
 ///
-/// A pass is a short-lived permission to connect to a port. Requests to the same work space share a pass, because each
+/// A pass is a short-lived permission to connect to a port. Requests to the same workspace share a pass, because each
 /// new pass adds an entry to the audit log.
 actor WorkspaceConnector {
     typealias Connection = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
@@ -15,7 +15,7 @@ actor WorkspaceConnector {
 
     private static let capacity = 1024
 
-    /// By the ID of the work space.
+    /// By the ID of the workspace.
     private var passes: [String: (attempt: PassRequest, nextNumber: UInt32)] = [:]
 
     /// Opens a connection through `dedicatedClient`, or through `agent` if that is nil, and reads its first reply.
@@ -42,7 +42,7 @@ actor WorkspaceConnector {
                 _ = try await connection.nextReply()
                 return connection
             } catch let failure as RPCFailure where [.notFound, .unavailable].contains(failure.code) {
-                // The pass has expired, or the work space has stopped or moved. No byte was sent yet.
+                // The pass has expired, or the workspace has stopped or moved. No byte was sent yet.
                 discard(attempt, of: workspace)
                 guard retries > 0 else { throw failure }
                 retries -= 1
@@ -64,7 +64,7 @@ actor WorkspaceConnector {
     }
 
     private static func requestPass(to id: String, _ agent: PooledConnection) async throws -> WirePortOpenReply {
-        // Wait in case the work space is being migrated.
+        // Wait in case the workspace is being migrated.
         let workspace = try await agent.call(
             .workspaceShow,
             .with {
@@ -73,7 +73,7 @@ actor WorkspaceConnector {
             }
         )
         guard workspace.state == "running" else {
-            throw APIError(.serviceUnavailable, "the work space is \(workspace.state); reload the page to resume it")
+            throw APIError(.serviceUnavailable, "the workspace is \(workspace.state); reload the page to resume it")
         }
         return try await agent.call(
             .portOpen,

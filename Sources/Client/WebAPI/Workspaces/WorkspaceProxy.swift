@@ -12,9 +12,9 @@ import TLS
 import Transport
 import Waiting
 
-/// A reverse proxy that serves each work space (an interactive app such as a notebook) under its own host name.
+/// A reverse proxy that serves each workspace (an interactive app such as a notebook) under its own host name.
 ///
-/// A browser signs in with a single-use link that only the work space's owner can create.
+/// A browser signs in with a single-use link that only the workspace's owner can create.
 final class WorkspaceProxy: Sendable {
     private typealias Session = WorkspaceSessions.Session
 
@@ -33,11 +33,11 @@ final class WorkspaceProxy: Sendable {
 
     private var isSecure: Bool { settings.address?.isSecure == true }
     private var scheme: String { isSecure ? "https://" : "http://" }
-    /// The parent domain of work spaces.
+    /// The parent domain of workspaces.
     ///
     /// Without HTTPS it is `localhost`, whose subdomains browsers resolve without DNS.
     private var domain: String? { isSecure ? settings.workspaceDomain : "localhost" }
-    /// The `__Host-` prefix keeps other work spaces from setting this cookie.
+    /// The `__Host-` prefix keeps other workspaces from setting this cookie.
     private var cookieName: String { isSecure ? "__Host-godwit-workspace" : "godwit-workspace" }
 
     private func host(of request: Request) -> String {
@@ -51,7 +51,7 @@ final class WorkspaceProxy: Sendable {
 
     // MARK: Signing in and out
 
-    /// Creates a single-use URL that signs a browser in to the work space.
+    /// Creates a single-use URL that signs a browser in to the workspace.
     func link(to workspace: WireWorkspace, _ call: APICall) throws -> String {
         guard let domain else {
             throw APIError(
@@ -60,7 +60,7 @@ final class WorkspaceProxy: Sendable {
             )
         }
         guard try call.agent.user == workspace.user else {
-            throw APIError(.forbidden, "only its owner can enter a work space")
+            throw APIError(.forbidden, "only its owner can enter a workspace")
         }
         // On localhost the host name must be unguessable. Otherwise any local user could listen on another port and
         // receive the cookie.
@@ -96,7 +96,7 @@ final class WorkspaceProxy: Sendable {
 
     // MARK: Requests
 
-    /// Answers a request for a work space's host name, or returns nil for any other host.
+    /// Answers a request for a workspace's host name, or returns nil for any other host.
     func respond(to request: Request) async -> Response? {
         let host = host(of: request)
         let port = port(of: request)
@@ -123,7 +123,7 @@ final class WorkspaceProxy: Sendable {
         }
         guard let cookie = cookies.first(where: { self.session($0, at: host) != nil }),
             let session = session(cookie, at: host)
-        else { throw APIError(.unauthorized, "open the work space from Godwit's page") }
+        else { throw APIError(.unauthorized, "open the workspace from Godwit's page") }
         let agent = try await PooledConnection(session.credential, from: pool)
         request.countAgainstUser(session.user)
         switch request.path {
@@ -152,7 +152,7 @@ final class WorkspaceProxy: Sendable {
     }
 
     private static func wake(_ session: Session, _ agent: PooledConnection) async throws {
-        // Check the state first, so that a running work space stays reachable without a leader.
+        // Check the state first, so that a running workspace stays reachable without a leader.
         guard try await state(session, agent, isUsed: true) != "running" else { return }
         let workspace = try await agent.call(
             .workspaceOpen,
@@ -162,7 +162,7 @@ final class WorkspaceProxy: Sendable {
             }
         )
         guard workspace.state != "running" else { return }
-        throw APIError(.serviceUnavailable, "The work space is \(workspace.state). \(workspace.message)")
+        throw APIError(.serviceUnavailable, "The workspace is \(workspace.state). \(workspace.message)")
     }
 
     /// Forwards a request, and retries a GET that a migration interrupted.
@@ -211,21 +211,21 @@ final class WorkspaceProxy: Sendable {
             return try await exchange.response(sending: head)
         } catch {
             await dedicatedClient?.close()
-            // After a failover, the pool may use an agent at a site that must not handle this work space's data. Such
+            // After a failover, the pool may use an agent at a site that must not handle this workspace's data. Such
             // an agent refuses the connection, so go back to the configured agents.
             if (error as? RPCFailure)?.code == .forbidden { await pool.returnToFirstAgent(session.credential) }
             throw error
         }
     }
 
-    /// The error page shown in place of the work space.
+    /// The error page shown in place of the workspace.
     ///
     /// It reloads itself if the error is temporary.
     private static func page(for problem: APIError, signIn: String) -> Response {
         let status = HTTPResponseStatus(statusCode: Int(problem.details.status))
         let text =
             status == .unauthorized
-            ? #"You are not signed in here. <a href="\#(signIn)">Open the work space through Godwit</a>."#
+            ? #"You are not signed in here. <a href="\#(signIn)">Open the workspace through Godwit</a>."#
             : problem.details.detail.replacing("&", with: "&amp;").replacing("<", with: "&lt;")
         let head =
             #"<!doctype html><html lang="en"><meta name="color-scheme" content="light dark"><title>Godwit</title>"#

@@ -3,15 +3,15 @@ import Digests
 import Joining
 import TLS
 
-/// The in-memory record of the browsers that are signed in to each work space (an interactive app such as a notebook).
+/// The in-memory record of the browsers that are signed in to each workspace (an interactive app such as a notebook).
 struct WorkspaceSessions {
-    /// One browser's access to one work space.
+    /// One browser's access to one workspace.
     struct Session: Sendable {
         let credential: Credential
         let user: String
-        /// The ID of the work space.
+        /// The ID of the workspace.
         let workspace: String
-        /// The work space's host, with the port unless it is the scheme's default.
+        /// The workspace's host, with the port unless it is the scheme's default.
         let host: String
         /// The path of the first page.
         let path: String

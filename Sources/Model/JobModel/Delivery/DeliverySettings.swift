@@ -5,7 +5,7 @@ package struct DeliverySettings: Sendable, Codable, Equatable {
     /// The default for ``interval``.
     package static let defaultInterval = Duration.seconds(60)
 
-    /// The build job, whose source names the branch and whose output is the data set of the images.
+    /// The build job, whose source names the branch and whose output is the dataset of the images.
     package var job: JobSpecification
     /// The time between two listings of the branch.
     package var interval = defaultInterval
@@ -44,7 +44,7 @@ extension JobSpecification {
     /// Whether it follows a branch and has no image from it yet.
     package var awaitsDelivery: Bool { delivery != nil && imageDataset?.number == nil }
 
-    /// Replaces the image with a version of a data set, or with the data set alone.
+    /// Replaces the image with a version of a dataset, or with the dataset alone.
     package mutating func setImage(_ name: DatasetID, number: Int?) {
         image = .dataset(DatasetReference(name, number))
         if files.imageDigest != nil { files.imageDigest = nil }

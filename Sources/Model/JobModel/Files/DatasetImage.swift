@@ -1,7 +1,7 @@
 package import ClusterModel
 
 extension JobSpecification.ImageSource {
-    /// The start of the short form of an image that is stored as a data set.
+    /// The start of the short form of an image that is stored as a dataset.
     package static let datasetPrefix = "dataset://"
 
     /// The image as users write it in one word.
@@ -17,15 +17,15 @@ extension JobSpecification.ImageSource {
 extension JobSpecification {
     private static let scanKey = "imageScan"
 
-    /// The data set that holds the job's image, if any.
+    /// The dataset that holds the job's image, if any.
     package var imageDataset: DatasetReference? { if case .dataset(let reference) = image { reference } else { nil } }
 
-    /// All data sets that the job is pinned to: the entries of `datasets`, and then its image.
+    /// All datasets that the job is pinned to: the entries of `datasets`, and then its image.
     package var datasetReferences: [DatasetReference] {
         (datasets ?? []).map(\.reference) + [imageDataset].compactMap(\.self)
     }
 
-    /// Whether the job scans its first data set, an image, with the advisories in its second.
+    /// Whether the job scans its first dataset, an image, with the advisories in its second.
     ///
     /// No key of a job file sets this, so that users cannot write a job whose result counts as a scan.
     package var scansImage: Bool {

@@ -1,4 +1,4 @@
-/// A data set that a job sees as a folder.
+/// A dataset that a job sees as a folder.
 package struct DatasetUse: Sendable, Codable, Equatable {
     package var reference: DatasetReference
     /// An absolute path in the container.
@@ -16,18 +16,18 @@ package struct DatasetUse: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// The data set that receives the job's output as a new version.
+    /// The dataset that receives the job's output as a new version.
     package var outputDataset: DatasetID? {
         if hasFiles, case .dataset(let name) = files.output?.destination { name } else { nil }
     }
 
-    /// Whether it names a personal data set, or has a key for copies, exclusions or the output of failed jobs.
+    /// Whether it names a personal dataset, or has a key for copies, exclusions or the output of failed jobs.
     var usesProjectKeys: Bool {
         datasets?.contains { $0.isCopy != nil || $0.reference.name.isPersonal } == true
             || outputDataset?.isPersonal == true || files.output?.isAlwaysStored != nil
             || files.inputs?.contains { $0.exclusions != nil } == true
     }
 
-    /// Whether it reads or writes a data set.
+    /// Whether it reads or writes a dataset.
     package var usesDatasets: Bool { datasets != nil || outputDataset != nil || imageDataset != nil }
 }

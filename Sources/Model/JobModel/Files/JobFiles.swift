@@ -272,7 +272,7 @@ package struct JobOutput: Sendable, Codable, Equatable {
         /// An absolute path on the node.
         case folder(path: String)
         case storage(S3Location)
-        /// A new version of a data set.
+        /// A new version of a dataset.
         ///
         /// Stored since state format 10.
         case dataset(DatasetID)
@@ -290,7 +290,7 @@ package struct JobOutput: Sendable, Codable, Equatable {
             switch self {
             case .folder(let path): path
             case .storage(let place): place.description
-            case .dataset(let name): "data set \(name)"
+            case .dataset(let name): "dataset \(name)"
             }
         }
     }
@@ -303,7 +303,7 @@ package struct JobOutput: Sendable, Codable, Equatable {
     package var paths: [String] = []
     /// The entries of ``paths`` that must exist for the job to succeed, or nil if there are none.
     package var requiredPaths: [String]?
-    /// True if a data set gets its version also when the program fails or is stopped, and otherwise nil.
+    /// True if a dataset gets its version also when the program fails or is stopped, and otherwise nil.
     ///
     /// Stored since state format 11.
     package var isAlwaysStored: Bool?

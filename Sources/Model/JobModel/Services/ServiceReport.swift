@@ -53,7 +53,7 @@ package struct InstanceUsage: Sendable, Codable, Equatable {
     package var allocation: VCPUCount?
     /// The open connections to the instance's ports, which are counted only while it drains.
     package var connections: Int?
-    /// Whether a work space's `busy` command last exited with 0, or another instance that may sleep has a connection.
+    /// Whether a workspace's `busy` command last exited with 0, or another instance that may sleep has a connection.
     package var isBusy: Bool?
 
     package init() {}

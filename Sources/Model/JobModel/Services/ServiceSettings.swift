@@ -25,7 +25,7 @@ package struct ServiceSettings: Sendable, Codable, Equatable {
     /// The metric for autoscaling; nil means CPU use.
     package var target: ScalingTarget?
     package var sleep = SleepPolicy()
-    /// The settings of a work space (one user's interactive service), from its template; nil for other services.
+    /// The settings of a workspace (one user's interactive service), from its template; nil for other services.
     package var workspace: WorkspaceSettings?
     /// Further short names in DNS.
     ///
@@ -74,7 +74,7 @@ extension ServiceSettings {
             && Set(ports.map(\.port)).count == ports.count
     }
 
-    /// Whether the image's `HEALTHCHECK` is part of the readiness check; work spaces run images in their own way.
+    /// Whether the image's `HEALTHCHECK` is part of the readiness check; workspaces run images in their own way.
     package var usesImageHealthCheck: Bool { readiness == nil && port != nil && workspace == nil }
 
     /// The host names of the routes with `tls: acme`, each once.

@@ -1,8 +1,8 @@
-/// The settings of a work space, which is a single-instance service that only its owner can reach.
+/// The settings of a workspace, which is a single-instance service that only its owner can reach.
 ///
-/// An idle work space sleeps: it is checkpointed and stopped, so that its memory is preserved.
+/// An idle workspace sleeps: it is checkpointed and stopped, so that its memory is preserved.
 package struct WorkspaceSettings: Sendable, Codable, Equatable {
-    /// The work space's name, unique per owner.
+    /// The workspace's name, unique per owner.
     ///
     /// The underlying service gets a different name if this one is already taken.
     package var name: String
@@ -10,9 +10,9 @@ package struct WorkspaceSettings: Sendable, Codable, Equatable {
     package var template: String
     /// The URL path that the browser opens first, optionally with a query string.
     package var path = "/"
-    /// A command that exits with 0 while the work space must not sleep.
+    /// A command that exits with 0 while the workspace must not sleep.
     package var busyCommand: [String]?
-    /// The data sets that its owner asked for, sorted.
+    /// The datasets that its owner asked for, sorted.
     package var datasets: [String] = []
 
     package init(name: String, template: String) {
@@ -21,7 +21,7 @@ package struct WorkspaceSettings: Sendable, Codable, Equatable {
     }
 }
 
-/// An administrator's file from which users make work spaces.
+/// An administrator's file from which users make workspaces.
 package struct WorkspaceTemplate: Sendable, Codable, Equatable {
     /// The template's name, a DNS label.
     package var name: String
@@ -38,6 +38,6 @@ package struct WorkspaceTemplate: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// Whether this specification belongs to a work space, one of its versions or its instance.
+    /// Whether this specification belongs to a workspace, one of its versions or its instance.
     package var isWorkspace: Bool { service?.workspace != nil }
 }

@@ -5,7 +5,7 @@ import Elasticity
 /// The working state of one autoscaling pass, which turns observations and orders into machine records and messages.
 ///
 /// A running machine is drained before it is stopped, unless it is lost. It stops only when it has no jobs, is not a
-/// Raft voter and does not hold the last copy of a needed checkpoint or data set. An attempt must also have been made
+/// Raft voter and does not hold the last copy of a needed checkpoint or dataset. An attempt must also have been made
 /// to fetch its jobs' output.
 struct ScalingPass {
     /// A node is reachable if it renewed its lease within this time; it renews once a second.
@@ -291,7 +291,7 @@ struct ScalingPass {
             return blocked("a permanent node has a copy of the checkpoint of '\(job.specification.name)'")
         }
         if state.datasetHeldOnly(by: record.name) != nil {
-            return blocked("a permanent node has a copy of its data sets")
+            return blocked("a permanent node has a copy of its datasets")
         }
         let keepsOutput = state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
         if keepsOutput, !state.has(.keptOutputTransfer) {

@@ -6,7 +6,7 @@ extension Scheduler {
     /// How long before a lesson its machines are to be ready, which allows for a slow boot and for early students.
     private static let lessonLead = Duration.seconds(300)
 
-    /// The work spaces that students are expected to open in the lessons that are on, or begin until `horizon`.
+    /// The workspaces that students are expected to open in the lessons that are on, or begin until `horizon`.
     ///
     /// They are simulated like real ones, so free capacity, the account's quotas and sites, and budgets all apply.
     mutating func expectedSeats(until horizon: Timestamp) -> [(entry: QueueEntry, time: Double)] {
@@ -22,7 +22,7 @@ extension Scheduler {
             submission.flow = Flow()
             submission.flow?.instance = InstanceStatus(version: 1)
             var entry = makeEntry(for: JobRecord(submission))
-            // Work spaces that run or wait are in the queue already.
+            // Workspaces that run or wait are in the queue already.
             var count = state.workspaces.count {
                 $0.record.shareAccount == course.account && $0.instances.contains { !$0.isAsleep }
             }

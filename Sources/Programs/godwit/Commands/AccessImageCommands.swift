@@ -87,7 +87,7 @@ struct AccessImageAdvisories: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        guard !name.isEmpty else { throw ValidationError("Name a data set, or give 'none'") }
+        guard !name.isEmpty else { throw ValidationError("Name a dataset, or give 'none'") }
         return try await options.printAccess(
             .accessImage,
             .with { $0.advisories = name == "none" ? "" : name },

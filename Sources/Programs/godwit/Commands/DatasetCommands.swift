@@ -19,7 +19,7 @@ struct DatasetGroup: ParsableCommand {
     )
 }
 
-/// The arguments that name a data set, and the user or account that a grant is for.
+/// The arguments that name a dataset, and the user or account that a grant is for.
 struct GrantArguments: ParsableArguments {
     @Argument(help: "The dataset.")
     var name: String
@@ -228,7 +228,7 @@ struct DatasetWithdraw: GodwitCommand {
 
     func validate() throws {
         if !files.isEmpty, allVersions || name.contains("@") {
-            throw ValidationError("--file searches all versions; give only the name of the data set")
+            throw ValidationError("--file searches all versions; give only the name of the dataset")
         }
     }
 
@@ -287,7 +287,7 @@ struct DatasetRemove: GodwitCommand {
             },
             in: context
         ) {
-            [$0.outcome("data set \(name) is removed", $1)]
+            [$0.outcome("dataset \(name) is removed", $1)]
         }
     }
 }

@@ -8,7 +8,7 @@ import Methods
 import Reports
 import SwiftProtobuf
 
-/// The arguments that name a data set and the source of the files for its new version.
+/// The arguments that name a dataset and the source of the files for its new version.
 struct DatasetSourceOptions: ParsableArguments {
     @Argument(help: "The name of the dataset.")
     var name: String
@@ -35,7 +35,7 @@ struct DatasetSourceOptions: ParsableArguments {
 
     func validate() throws {
         guard DatasetID(text: name) != nil else {
-            throw ValidationError("The name of a data set has 1 to 63 characters of a-z, 0-9 and -")
+            throw ValidationError("The name of a dataset has 1 to 63 characters of a-z, 0-9 and -")
         }
         let isBucket = source?.contains("://") == true
         if isBucket, source.flatMap(S3Location.init(text:)) == nil {
@@ -73,10 +73,10 @@ struct DatasetSourceOptions: ParsableArguments {
         }
         let verb = isUpload ? "sent" : "read"
         if DatasetID(rawValue: name).isPersonal {
-            context.warn("the versions of a personal data set are removed after 7 to 30 days without use")
+            context.warn("the versions of a personal dataset are removed after 7 to 30 days without use")
         }
         try options.print(reply, in: context) { _ in
-            guard reply.version > 0 else { return ["data set \(name) is created, without a version"] }
+            guard reply.version > 0 else { return ["dataset \(name) is created, without a version"] }
             return [reply.line(reply.unchanged ? "is unchanged" : "is created", verb)]
         }
     }
@@ -87,7 +87,7 @@ extension WireDatasetTransferReply {
         let size = ByteCount.bytes(Int64(clamping: sizeBytes))
         let transferred = ByteCount.bytes(Int64(clamping: transferredBytes))
         let files = fileCount == 1 ? "1 file" : "\(fileCount) files"
-        return printable("data set \(name)@\(version) \(outcome): \(files), \(size) (\(transferred) \(verb))")
+        return printable("dataset \(name)@\(version) \(outcome): \(files), \(size) (\(transferred) \(verb))")
     }
 }
 
@@ -191,7 +191,7 @@ struct DatasetFetch: GodwitCommand {
     private var path: String { String(folder.dropLast(folder.reversed().prefix { $0 == "/" }.count)) }
 
     func validate() throws {
-        if DatasetReference(text: name) == nil { throw ValidationError("For the data set, \(DatasetReference.syntax)") }
+        if DatasetReference(text: name) == nil { throw ValidationError("For the dataset, \(DatasetReference.syntax)") }
         if replace, file == nil { throw ValidationError("--replace needs --file") }
         if file == nil, ["", ".", ".."].contains(path.split(separator: "/").last ?? "") {
             throw ValidationError("Name the folder to create, such as ./scans")
@@ -212,7 +212,7 @@ struct DatasetFetch: GodwitCommand {
 extension DatasetWithdraw {
     /// Finds the versions that contain the files.
     ///
-    /// A node that holds the data set does the search, so that the file names never reach the leader.
+    /// A node that holds the dataset does the search, so that the file names never reach the leader.
     func searchFiles(in context: CommandContext) async throws -> WireDatasetCommitRequest {
         let found = try await options.withConnection(in: context) { agent in
             var search = WireDatasetSearchRequest()
@@ -236,7 +236,7 @@ extension DatasetWithdraw {
         }
         if found.copyCount > 0 {
             context.diagnostics.write(
-                "godwit: other files with the same content stay in the data set (\(found.copyCount))\n"
+                "godwit: other files with the same content stay in the dataset (\(found.copyCount))\n"
             )
         }
         if !dryRun {

@@ -46,7 +46,7 @@ struct DatasetLineage: GodwitCommand {
     @OptionGroup(title: "Global options") var options: GlobalOptions<Format>
 
     func validate() throws {
-        if (name == nil) == (job == nil) { throw ValidationError("Name either a data set or --job") }
+        if (name == nil) == (job == nil) { throw ValidationError("Name either a dataset or --job") }
         if let limit, limit < 1 { throw ValidationError("Give a --limit of at least 1") }
     }
 

@@ -153,7 +153,7 @@ struct ImageRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // This refuses a data set without any image.
+        // This refuses a dataset without any image.
         _ = try await options.image(name, in: context)
         var request = WireDatasetRemoveRequest()
         request.name = String(name.trimmingPrefix(JobSpecification.ImageSource.datasetPrefix))

@@ -53,7 +53,7 @@ struct SSHConfig: GodwitCommand {
         }
         return """
 
-            # Godwit's jobs and work spaces. TLS identifies the cluster and you, so ssh needs no keys for them.
+            # Godwit's jobs and workspaces. TLS identifies the cluster and you, so ssh needs no keys for them.
             Host *\(SSHConnection.hostSuffix)
                 ProxyCommand \(quoted.joined(separator: " ")) -- '%h'
                 StrictHostKeyChecking no

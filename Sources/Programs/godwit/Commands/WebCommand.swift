@@ -58,7 +58,7 @@ struct BrowserOptions: ParsableArguments {
 
     /// Starts a local web server, or with `--link` prints a sign-in link.
     ///
-    /// If `workspace` is an ID, the page opens that work space.
+    /// If `workspace` is an ID, the page opens that workspace.
     func open(
         workspace: String? = nil,
         _ options: ClusterOptions,

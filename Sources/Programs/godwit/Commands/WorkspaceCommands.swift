@@ -84,7 +84,7 @@ struct WorkspaceOpen: GodwitCommand {
             )
         }
         guard detach else { return try await browser.open(workspace: workspace.id, options, in: context) }
-        try options.print(workspace, in: context) { _ in ["work space \(workspace.name) runs on node \(workspace.node)"]
+        try options.print(workspace, in: context) { _ in ["workspace \(workspace.name) runs on node \(workspace.node)"]
         }
         return .success
     }
@@ -110,10 +110,10 @@ struct WorkspaceList: GodwitCommand {
             try await agent.call(.workspaceList, request)
         } table: { reply, style in
             guard !reply.workspaces.isEmpty else {
-                return ["no work spaces; 'godwit workspace template list' shows what you can open"]
+                return ["no workspaces; 'godwit workspace template list' shows what you can open"]
             }
             var table = Table(
-                columns: ["NAME", "ID", "USER", "TEMPLATE", "STATE", "NODE", "DATA SETS"].map { .init(title: $0) }
+                columns: ["NAME", "ID", "USER", "TEMPLATE", "STATE", "NODE", "DATASETS"].map { .init(title: $0) }
             )
             table.rows = reply.workspaces.map { workspace in
                 let cells = [
@@ -212,7 +212,7 @@ struct WorkspaceStop: GodwitCommand {
                 in: context
             )
         }
-        try options.print(workspace, in: context) { _ in ["work space \(workspace.name) is asleep"] }
+        try options.print(workspace, in: context) { _ in ["workspace \(workspace.name) is asleep"] }
         return .success
     }
 }
@@ -245,13 +245,13 @@ struct WorkspaceRemove: GodwitCommand {
                 return workspace
             }
         }
-        try options.print(workspace, in: context) { _ in ["work space \(workspace.name) is removed"] }
+        try options.print(workspace, in: context) { _ in ["workspace \(workspace.name) is removed"] }
         return .success
     }
 }
 
 extension WireWorkspace {
-    /// Waits until the work space reaches a state, and prints its status messages meanwhile.
+    /// Waits until the workspace reaches a state, and prints its status messages meanwhile.
     fileprivate func waitForState(
         _ targetState: String,
         _ agent: any AgentConnection,
@@ -262,7 +262,7 @@ extension WireWorkspace {
         var lastMessage = ""
         let deadline = ContinuousClock.now + (options.timeout ?? .seconds(3600))
         while current.state != targetState {
-            let problem = "work space '\(name)' is \(current.state). \(current.message)"
+            let problem = "workspace '\(name)' is \(current.state). \(current.message)"
             if ["running", "asleep"].contains(current.state) { throw CommandFailure(.failure, problem) }
             if targetState == "running", current.isFailing {
                 let remedy =

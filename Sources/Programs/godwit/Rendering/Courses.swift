@@ -81,8 +81,8 @@ extension Presentation {
     /// Renders the present seats, and then the past sessions.
     func seats(_ reply: WireCourseSeatsReply) -> [String] {
         let all = reply.seats + reply.sessions
-        guard !all.isEmpty else { return ["nobody has opened a work space"] }
-        var table = Table(columns: ["STUDENT", "WORK SPACE", "STATE", "NODE", "SINCE"].map { .init(title: $0) })
+        guard !all.isEmpty else { return ["nobody has opened a workspace"] }
+        var table = Table(columns: ["STUDENT", "WORKSPACE", "STATE", "NODE", "SINCE"].map { .init(title: $0) })
         table.columns.append(.init(title: "UNTIL", isOptional: true))
         table.rows = all.map { seat in
             let until = seat.untilUnixSeconds > 0 ? absoluteTime(seat.untilUnixSeconds) : ""

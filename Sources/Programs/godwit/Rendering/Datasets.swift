@@ -12,9 +12,9 @@ extension Presentation {
             }
             return start + [Table.Cell("\(version.number)")] + cells(version)
         }
-        var lines = table.rows.isEmpty ? ["no data sets; 'godwit dataset create' makes one"] : table.lines(self)
+        var lines = table.rows.isEmpty ? ["no datasets; 'godwit dataset create' makes one"] : table.lines(self)
         if reply.personalCount > 0 {
-            lines.append("--personal lists \(count(reply.personalCount, "personal data set"))")
+            lines.append("--personal lists \(count(reply.personalCount, "personal dataset"))")
         }
         return lines + reply.notices.flatMap { wrapped(message($0), to: width) }.map { paint($0, .warning) }
     }
@@ -61,7 +61,7 @@ extension Presentation {
         printable(text) + (reply.stoppedJobs > 0 ? "; \(count(reply.stoppedJobs, "job")) stopped" : "")
     }
 
-    /// The data set versions affected by a withdrawal.
+    /// The dataset versions affected by a withdrawal.
     func withdrawal(_ reply: WireDatasetReply, isDryRun: Bool) -> [String] {
         guard reply.affectedCount > 0 else { return ["nothing is left to withdraw"] }
         let versions = count(reply.affectedCount, "version")

@@ -2,7 +2,7 @@ import ControlMessages
 import Reports
 
 extension Presentation {
-    /// The entries of a volume or, without times, of a data set.
+    /// The entries of a volume or, without times, of a dataset.
     func files(_ reply: WireFileListReply) -> [String] {
         guard !reply.entries.isEmpty else { return ["no files"] }
         let hasTimes = reply.version == 0

@@ -1,6 +1,6 @@
 package import JobModel
 
-// Whether a job may use its data sets, and where.
+// Whether a job may use its datasets, and where.
 extension ClusterState {
     /// The sites to which a job is confined when it reads these versions.
     private func allowedSites(
@@ -14,9 +14,9 @@ extension ClusterState {
         return SiteRestriction.intersection(of: lists + volumeSites(of: job, for: user))
     }
 
-    /// Refuses jobs that a user submits together if they may not use their data sets.
+    /// Refuses jobs that a user submits together if they may not use their datasets.
     ///
-    /// - Returns: the data sets that are to be created for their output.
+    /// - Returns: the datasets that are to be created for their output.
     package func admitDatasets(
         of jobs: [JobSpecification],
         for user: UserID,
@@ -51,7 +51,7 @@ extension ClusterState {
         return created
     }
 
-    /// The data set versions that a job would be pinned to now, and its allowed sites.
+    /// The dataset versions that a job would be pinned to now, and its allowed sites.
     ///
     /// Versions written by `producers` are preferred over the newest.
     package func pins(
@@ -85,7 +85,7 @@ extension ClusterState {
         for (use, version) in zip(job.datasets ?? [], versions) where use.isCopy == true {
             guard let version, case .folder = version.content.origin else { continue }
             let message =
-                "Data set \(version.id) is a shared folder, which cannot be copied. Remove `copy`, and copy the files "
+                "Dataset \(version.id) is a shared folder, which cannot be copied. Remove `copy`, and copy the files "
                 + "in the job's command."
             throw Refusal(.invalid, .datasetUnavailable, dataset: version.id.name, message)
         }
@@ -98,17 +98,17 @@ extension ClusterState {
             guard let dataset = datasets[name], access(of: user, to: dataset, at: time) == nil else { continue }
             let sentence =
                 dataset.removed == nil
-                ? "The access of \(user) to data set '\(name)' has ended. Its owner \(dataset.owner) can grant it again."
-                : "Data set '\(name)' was removed."
+                ? "The access of \(user) to dataset '\(name)' has ended. Its owner \(dataset.owner) can grant it again."
+                : "Dataset '\(name)' was removed."
             throw Refusal(.conflict, .datasetDenied, dataset: name, sentence)
         }
         for id in inputs { _ = try datasets[id.name]?.usableVersion(id.number) }
         if let name = job.specification.outputDataset { _ = try dataset(name, for: user, to: .write, at: time) }
     }
 
-    /// Why a user may not access the logs, files, checkpoints or ports of a job that uses data sets; nil if they may.
+    /// Why a user may not access the logs, files, checkpoints or ports of a job that uses datasets; nil if they may.
     ///
-    /// The user needs access to each of those data sets, even if they own the job.
+    /// The user needs access to each of those datasets, even if they own the job.
     package func refusal(ofDataOf job: JobRecord, to user: UserID, at time: Timestamp) -> Refusal? {
         var names: [DatasetID] = job.specification.datasetReferences.map(\.name)
         if let output = job.specification.outputDataset, user != job.submitter { names.append(output) }
@@ -135,7 +135,7 @@ extension ClusterState {
                 access(of: user, to: dataset.beforeRemoval, at: time) == nil
             else { continue }
             let remedy = dataset.removed == nil ? "Ask its owner for a grant." : "It was removed; ask an administrator."
-            let message = "\(title) uses data set '\(name)', which \(user) may not read. \(remedy)"
+            let message = "\(title) uses dataset '\(name)', which \(user) may not read. \(remedy)"
             return Refusal(.conflict, .datasetDenied, dataset: name, message)
         }
         for id in inputs {

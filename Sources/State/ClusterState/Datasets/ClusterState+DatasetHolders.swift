@@ -1,14 +1,14 @@
 package import JobModel
 
 extension NodeRecord {
-    /// Whether data set copies on this node count as replicas.
+    /// Whether dataset copies on this node count as replicas.
     ///
     /// The node must be live, and not draining, user-owned or autoscaled.
     package var keepsReplicas: Bool { state.isLive && !isDraining && owner == nil && machineRank == nil }
 }
 
 extension ClusterState {
-    /// A usable data set version whose only replica is on this node, if there is one.
+    /// A usable dataset version whose only replica is on this node, if there is one.
     package func datasetHeldOnly(by holder: NodeID) -> DatasetVersionID? {
         for dataset in datasets.all {
             for version in dataset.versions where version.isUsable && version.holders.contains(holder) {
@@ -53,19 +53,19 @@ extension ClusterState {
             let reference = DatasetReference(dataset.name, number)
             throw Refusal(
                 .notFound,
-                "Data set \(reference) has no copy at site \(site.rawValue.prefix(70)). `godwit dataset show "
+                "Dataset \(reference) has no copy at site \(site.rawValue.prefix(70)). `godwit dataset show "
                     + "\(dataset.name)` lists its copies."
             )
         }
         return events
     }
 
-    /// Refuses a departure that would lose a data set, unless it is forced.
+    /// Refuses a departure that would lose a dataset, unless it is forced.
     func requireDatasetCopies(before departure: NodeDeparture) throws(Refusal) {
         guard !departure.abandonsCheckpoints, let id = datasetHeldOnly(by: departure.node) else { return }
         throw Refusal(
             .conflict,
-            "Node \(departure.node) has the only replica of data set \(id). Drain the node and wait until `godwit "
+            "Node \(departure.node) has the only replica of dataset \(id). Drain the node and wait until `godwit "
                 + "dataset show \(id)` names another holder, or abandon the data with --force."
         )
     }

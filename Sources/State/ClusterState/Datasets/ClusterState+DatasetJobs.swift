@@ -1,9 +1,9 @@
 import JobModel
 
-// Pins jobs to versions of data sets, and stops jobs that lose access. Both happen while the command that causes them
+// Pins jobs to versions of datasets, and stops jobs that lose access. Both happen while the command that causes them
 // is applied, so a change of leader cannot leave them undone.
 extension ClusterState {
-    /// Refuses a submission that may not use its data sets, and returns the data sets to create for its output.
+    /// Refuses a submission that may not use its datasets, and returns the datasets to create for its output.
     func admitDatasets(of command: Command) throws(Refusal) -> [Dataset] {
         let submissions: [Submission]
         switch command {
@@ -25,11 +25,11 @@ extension ClusterState {
         return try admitDatasets(of: submissions.map(\.specification), for: first.submitter, at: first.time)
     }
 
-    /// Pins jobs that are ready for it to data set versions, stops jobs that have lost access, and audits reads.
+    /// Pins jobs that are ready for it to dataset versions, stops jobs that have lost access, and audits reads.
     mutating func reconcileDatasets(after command: Command, creating new: [Dataset], into acceptance: inout Acceptance)
     {
         guard !datasets.all.isEmpty || !new.isEmpty, let time = command.time else { return }
-        // Creation cannot fail here, because `admitDatasets` has already created these data sets in a copy of the
+        // Creation cannot fail here, because `admitDatasets` has already created these datasets in a copy of the
         // state.
         for dataset in new where (try? datasets.create(dataset)) != nil {
             log([DatasetEvent(created: dataset)], by: dataset.owner, at: time)
@@ -113,7 +113,7 @@ extension ClusterState {
         guard let node = job.node, let pinned = job.datasets, !pinned.isRecorded else { return }
         if pinned.firstUse == nil {
             for id in Set(pinned.inputs).sorted() {
-                let message = "Job '\(job.specification.name)' reads data set \(id) on node \(node)."
+                let message = "Job '\(job.specification.name)' reads dataset \(id) on node \(node)."
                 let reason = Reason(.datasetUsed, node: node, names: ["dataset": id.name.rawValue])
                 auditLog.add(message, reason: reason, by: job.submitter, at: time, in: AuditSubject(job))
                 datasets.addReader(job.submitter, to: id)

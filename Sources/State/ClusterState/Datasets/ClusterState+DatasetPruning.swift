@@ -1,7 +1,7 @@
 package import JobModel
 
 extension ClusterState {
-    /// What is due for deletion from personal data sets.
+    /// What is due for deletion from personal datasets.
     package func datasetPruning(at time: Timestamp) -> DatasetPruning {
         datasets.all.contains(where: \.name.isPersonal)
             ? datasets.pruning(sparing: datasetNeeds, at: time) : DatasetPruning()

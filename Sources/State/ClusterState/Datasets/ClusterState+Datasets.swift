@@ -1,8 +1,8 @@
 package import JobModel
 
-// Access checks for data sets, and the commands that change their catalog.
+// Access checks for datasets, and the commands that change their catalog.
 extension ClusterState {
-    /// A user's access to a data set's files; nil if they have none.
+    /// A user's access to a dataset's files; nil if they have none.
     ///
     /// Administrators need a grant like everybody else.
     package func access(of user: UserID, to dataset: Dataset, at time: Timestamp) -> DatasetAccess? {
@@ -22,7 +22,7 @@ extension ClusterState {
         return held.contains { $0.access == .write } ? .write : held.first?.access ?? common
     }
 
-    /// A data set, if the user has this access to it.
+    /// A dataset, if the user has this access to it.
     package func dataset(
         _ name: DatasetID,
         for user: UserID,
@@ -48,7 +48,7 @@ extension ClusterState {
         try dataset(reference.name, for: user, to: .read, at: time).usableVersion(reference.number)
     }
 
-    /// A data set, even a removed one, if the user owns it or is an administrator.
+    /// A dataset, even a removed one, if the user owns it or is an administrator.
     package func managedDataset(
         _ name: DatasetID,
         by user: UserID,
@@ -95,7 +95,7 @@ extension ClusterState {
             _ = try readableVersion(DatasetReference(id.name, id.number), for: user, at: time)
             table.addReader(user, to: id)
             table.markUsed(id, at: time)
-            log([DatasetEvent(.datasetUsed, id.name, "Downloaded data set \(id).")], by: user, at: time)
+            log([DatasetEvent(.datasetUsed, id.name, "Downloaded dataset \(id).")], by: user, at: time)
         case .expireDatasetGrants(let time):
             log(table.endGrants("has expired") { $0.isExpired(at: time) }, by: nil, at: time)
         case .pruneDatasets(let plan, let time):
@@ -130,7 +130,7 @@ extension ClusterState {
 
     private func versionAddedEvent(_ version: DatasetVersion) throws(Refusal) -> DatasetEvent {
         try require(version.holders, mayKeep: version)
-        let message = "Added data set \(version.id) with the manifest \(version.content.manifest)."
+        let message = "Added dataset \(version.id) with the manifest \(version.content.manifest)."
         return DatasetEvent(.datasetChanged, version.id.name, message)
     }
 
@@ -139,7 +139,7 @@ extension ClusterState {
         for holder in holders where node(holder).map({ sites.contains($0.site) }) != true {
             throw Refusal(
                 .conflict,
-                "Node \(holder) is outside the sites of data set \(version.id). Use a node in them."
+                "Node \(holder) is outside the sites of dataset \(version.id). Use a node in them."
             )
         }
     }
@@ -155,7 +155,7 @@ extension ClusterState {
         guard let job = job(id), job.incarnation == incarnation, job.state.mayHaveContainer, let node = job.node,
             let name = job.specification.outputDataset, let pinned = job.datasets, pinned.denial == nil,
             content.origin == .stored
-        else { throw Refusal(.stale, "Job \(id) can no longer write a data set.") }
+        else { throw Refusal(.stale, "Job \(id) can no longer write a dataset.") }
         try requireAccess(of: job, to: pinned.inputs, at: time)
         // Ignore a duplicate, which an agent sends if it restarts after storing the output.
         guard pinned.outputs.last.flatMap({ table[$0] })?.content != content else { return }
@@ -231,6 +231,6 @@ extension ClusterState {
 extension DatasetEvent {
     init(created dataset: Dataset) {
         let sites = dataset.sites.map { ", restricted to " + $0.map(\.rawValue).joined(separator: ", ") } ?? ""
-        self.init(.datasetChanged, dataset.name, "Created data set \(dataset.name)\(sites).")
+        self.init(.datasetChanged, dataset.name, "Created dataset \(dataset.name)\(sites).")
     }
 }

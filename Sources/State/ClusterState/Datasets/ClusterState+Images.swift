@@ -1,11 +1,11 @@
 package import JobModel
 
-// Images that are stored as data sets: whether a job may use one, and the results of their scans.
+// Images that are stored as datasets: whether a job may use one, and the results of their scans.
 extension ClusterState {
     /// The advisories that images are scanned with now; nil if there are none.
     package var currentAdvisories: DatasetVersionID? { access.advisories.flatMap { datasets[$0]?.newestUsable?.id } }
 
-    /// The rule that allows a job's image, which is in `version` if it is a data set; nil when no rule is needed.
+    /// The rule that allows a job's image, which is in `version` if it is a dataset; nil when no rule is needed.
     package func imageRule(for job: JobSpecification, version: DatasetVersionID?) throws(AccessDenial) -> ImageRule? {
         let image = version.flatMap { datasets[$0]?.image }
         let rule = try access.imageRule(for: job, isBuilt: image?.build != nil)
@@ -89,7 +89,7 @@ extension Refusal {
             .invalid,
             .datasetUnavailable,
             dataset: id.name,
-            "Data set \(id) holds no image. Upload a complete OCI layout with one image for one platform, as "
+            "Dataset \(id) holds no image. Upload a complete OCI layout with one image for one platform, as "
                 + "`skopeo copy IMAGE oci:FOLDER` writes it, with `godwit dataset update \(id.name) FOLDER`."
         )
     }

@@ -2,7 +2,7 @@ package import JobModel
 
 // The typed form of audit entries.
 extension ClusterState {
-    /// An action on a job, service, function or work space; nil until all nodes store activities.
+    /// An action on a job, service, function or workspace; nil until all nodes store activities.
     package func activity(_ action: Activity.Action?, on record: JobRecord) -> Activity? {
         guard let action, has(.activities) else { return nil }
         // Without an account, a workflow of several accounts would count in every course.
@@ -37,7 +37,7 @@ extension ClusterState {
     }
 
     private static func message(of activity: Activity) -> String {
-        if let since = activity.since { return "Used work space '\(activity.object)' since \(since.secondsText)." }
+        if let since = activity.since { return "Used workspace '\(activity.object)' since \(since.secondsText)." }
         let outcome =
             switch activity.action {
             case .jobFail: "failed"
@@ -111,7 +111,7 @@ extension Activity {
         self.init(action, account.rawValue, account: account.rawValue)
     }
 
-    /// A personal data set is named without its owner, so that one step fits all students.
+    /// A personal dataset is named without its owner, so that one step fits all students.
     fileprivate init(_ action: Action, _ dataset: DatasetID) {
         self.init(action, dataset.rawValue.split(separator: "~").last.map(String.init) ?? "")
     }
@@ -125,6 +125,6 @@ extension JobRecord {
 }
 
 extension Reason.Code {
-    /// A job or the session of a work space has ended in the account of a course.
+    /// A job or the session of a workspace has ended in the account of a course.
     static let courseActivity = Self(rawValue: "courseActivity")
 }

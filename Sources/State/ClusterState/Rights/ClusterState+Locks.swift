@@ -1,7 +1,7 @@
 import JobModel
 
 // Locks jobs, so that they cannot start, when their owner loses access or an account or queue membership.
-// `reconcileDatasets` makes the corresponding check for data set grants.
+// `reconcileDatasets` makes the corresponding check for dataset grants.
 extension ClusterState {
     /// A warning that a lost node may not learn of a revocation; empty if no node is lost.
     package var revocationWarnings: [String] {

@@ -43,13 +43,13 @@ extension ClusterState {
         return all
     }
 
-    /// Whether a new user of this name would get data: a volume, a data set or a grant.
+    /// Whether a new user of this name would get data: a volume, a dataset or a grant.
     package func hasData(for user: UserID) -> Bool {
         volumes.all.contains { $0.id.owner == user }
             || datasets.all.contains { $0.owner == user || $0.grants.contains { $0.grantee == .user(name: user) } }
     }
 
-    /// Transfers the named data sets and volumes to another user, or all of them if `names` is empty.
+    /// Transfers the named datasets and volumes to another user, or all of them if `names` is empty.
     mutating func transferData(
         of user: UserID,
         to successor: UserID,
@@ -61,7 +61,7 @@ extension ClusterState {
         let sets = datasets.all.filter { $0.owner == user }.map(\.name)
         let ids = volumes.all.filter { $0.id.owner == user && $0.state != .removing }.map(\.id)
         if let name = Set(names).subtracting(sets.map(\.rawValue) + ids.map(\.name)).min() {
-            let message = "\(user) has no data set or volume '\(name.prefix(70))'. See `godwit user show \(user)`."
+            let message = "\(user) has no dataset or volume '\(name.prefix(70))'. See `godwit user show \(user)`."
             throw Refusal(.notFound, message)
         }
         for name in sets where names.isEmpty || names.contains(name.rawValue) {
@@ -144,7 +144,7 @@ extension ClusterState {
         guard ownsData, !removal.deletesData else { return }
         throw Refusal(
             .conflict,
-            "\(user) owns data sets or volumes, which `godwit user show \(user)` lists. Add --to USER to transfer them, "
+            "\(user) owns datasets or volumes, which `godwit user show \(user)` lists. Add --to USER to transfer them, "
                 + "or --delete-data."
         )
     }
@@ -156,7 +156,7 @@ extension ClusterState {
             account.formerMembers?.removeAll { $0 == user }
             account.teachers?.removeAll { $0 == user }
         }
-        // Keep the secrets and the Unix user that remaining data set versions need: versions in S3 or on a shared file
+        // Keep the secrets and the Unix user that remaining dataset versions need: versions in S3 or on a shared file
         // system are read with their creator's credentials.
         let origins = datasets.all.flatMap(\.versions).filter { $0.creator == user && $0.isUsable }.map(
             \.content.origin

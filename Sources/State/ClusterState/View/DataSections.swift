@@ -1,7 +1,7 @@
 import JobModel
 
 extension ViewSections {
-    /// The sections for volumes, data sets, keys, clones and machines.
+    /// The sections for volumes, datasets, keys, clones and machines.
     static let data: [any ViewSection.Type] = [
         KeysSection.self, SealingSection.self, MachineSection.self, OwnedNodesSection.self, CloneSection.self,
         StoragesSection.self, VolumesSection.self, VolumeDutiesSection.self,

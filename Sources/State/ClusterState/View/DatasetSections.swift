@@ -1,6 +1,6 @@
 package import JobModel
 
-/// A data set that a node keeps a replica of, or that one of its jobs uses.
+/// A dataset that a node keeps a replica of, or that one of its jobs uses.
 struct DatasetSection: ViewSection {
     static let name = "dataset"
     let dataset: Dataset
@@ -30,7 +30,7 @@ struct DatasetSection: ViewSection {
     }
 }
 
-/// Refers to the data sets of which a node keeps or must fetch a replica.
+/// Refers to the datasets of which a node keeps or must fetch a replica.
 struct DatasetReplicasSection: ViewSection {
     static let name = "datasetReplicas"
 
@@ -78,12 +78,12 @@ struct DatasetPurgesSection: ViewSection {
     static func changedScopes(in delta: StateDelta) -> ViewScopes { .when(delta.differs(\.datasets.all)) }
 }
 
-/// Some data sets, with the records of the nodes that keep their replicas.
+/// Some datasets, with the records of the nodes that keep their replicas.
 package struct DatasetExcerpt: Sendable, Codable {
     fileprivate let datasets: [Dataset]
     fileprivate let nodes: [NodeRecord]
 
-    /// Copies the named data sets from the whole state.
+    /// Copies the named datasets from the whole state.
     package init(_ names: Set<DatasetID>, in state: ClusterState) {
         let found = names.compactMap { state.datasets[$0]?.withoutReaders }
         datasets = found
@@ -92,10 +92,10 @@ package struct DatasetExcerpt: Sendable, Codable {
 }
 
 extension ClusterState {
-    /// In a worker's view, a value that changes when any data set or version is withdrawn or removed.
+    /// In a worker's view, a value that changes when any dataset or version is withdrawn or removed.
     package var datasetPurgeChecksum: UInt64? { viewValue(DatasetPurgesSection.self)?.checksum }
 
-    /// A copy of a view that has the excerpt's data sets in place of its own.
+    /// A copy of a view that has the excerpt's datasets in place of its own.
     package func replacingDatasets(by excerpt: DatasetExcerpt) -> ClusterState {
         var view = self
         view.datasets = DatasetTable(excerpt.datasets)

@@ -5,7 +5,7 @@ package struct VolumeAccess: Sendable, Codable, Equatable {
     /// What is done with the files.
     package enum Purpose: Sendable, Codable, Equatable {
         case list, get, put
-        /// Copies all files to a new version of a data set.
+        /// Copies all files to a new version of a dataset.
         case save(dataset: DatasetID, allowsWriters: Bool)
         /// Gives the volume exactly the files of a version.
         case restore(version: DatasetVersionID)

@@ -37,7 +37,7 @@ package enum VolumeCommand: SubsystemCommand {
     case createHomeVolume(user: UserID, time: Timestamp)
     /// Checks and audits an access to the files of a volume.
     case accessVolume(access: VolumeAccess, time: Timestamp)
-    /// Adds the files that a node has copied from a volume as a version of a data set.
+    /// Adds the files that a node has copied from a volume as a version of a dataset.
     case saveVolume(access: VolumeAccess, content: DatasetContent, time: Timestamp)
 
     /// The stored names of the commands.

@@ -102,7 +102,7 @@ extension JobChange {
             )
         }
         if !record.specification.datasetReferences.isEmpty, record.datasets?.firstUse ?? time > newest.taken {
-            try warnAboutFiles("Checkpoint \(newest.generation) may have read other versions of its data sets.")
+            try warnAboutFiles("Checkpoint \(newest.generation) may have read other versions of its datasets.")
         }
         try requestRestore(newest.generation, by: user)
     }

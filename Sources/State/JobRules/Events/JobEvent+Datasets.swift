@@ -6,7 +6,7 @@ extension JobEvent {
         return Self(
             .transferred,
             code: "datasetsPinned",
-            "It reads the data set\(inputs.count > 1 ? "s" : "") \(list)."
+            "It reads the dataset\(inputs.count > 1 ? "s" : "") \(list)."
         )
     }
 

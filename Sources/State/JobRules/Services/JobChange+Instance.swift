@@ -226,7 +226,7 @@ extension JobChange {
         retireAllCheckpoints()
     }
 
-    /// Cancels the sleep of a work space whose container was lost, so that it resumes from its previous checkpoint.
+    /// Cancels the sleep of a workspace whose container was lost, so that it resumes from its previous checkpoint.
     mutating func cancelSleepOfLostWorkspace() {
         guard !record.isReplaceable, record.instance?.retirement?.purpose == .sleep, record.request == nil else {
             return
@@ -235,7 +235,7 @@ extension JobChange {
         record.flow?.instance?.isStopping = false
     }
 
-    /// Handles a failed sleep checkpoint: a work space keeps running, and any other instance is stopped.
+    /// Handles a failed sleep checkpoint: a workspace keeps running, and any other instance is stopped.
     private mutating func sleepFailed() {
         guard !record.isReplaceable, var instance = record.instance, instance.retirement?.purpose == .sleep else {
             return signalInstance()

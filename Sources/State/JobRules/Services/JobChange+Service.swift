@@ -97,7 +97,7 @@ extension JobChange {
 
     mutating func setAwake(_ isAwake: Bool, by user: UserID) throws(Refusal) {
         guard record.specification.isWorkspace else {
-            throw Refusal(.invalid, "Service \(record.id) is not a work space.")
+            throw Refusal(.invalid, "Service \(record.id) is not a workspace.")
         }
         guard isAwake == (record.service?.desired == 0) else { return }
         record.flow?.service?.desired = isAwake ? 1 : 0
@@ -106,7 +106,7 @@ extension JobChange {
 
     mutating func setBounds(to bounds: ServiceSettings.Instances, by user: UserID) throws(Refusal) {
         guard !record.specification.isWorkspace else {
-            throw Refusal(.conflict, "A work space cannot be scaled. Use `godwit workspace open` or `stop`.")
+            throw Refusal(.conflict, "A workspace cannot be scaled. Use `godwit workspace open` or `stop`.")
         }
         try record.specification.service?.check(bounds)
         guard bounds != .everyNode || record.specification.instanceVolumes.isEmpty else {
@@ -135,7 +135,7 @@ extension JobChange {
         guard guarantee.rawValue.isFinite, guarantee >= .zero else {
             throw Refusal(.invalid, "A guarantee is a finite number of vCPUs, at least 0.")
         }
-        // The owner of a work space may have opened or stopped it since the leader decided.
+        // The owner of a workspace may have opened or stopped it since the leader decided.
         let isOutdated = record.specification.isWorkspace && cause != .idle && desired != status.desired
         guard desired == clamped(desired), !isOutdated else {
             throw Refusal(.stale, "The bounds of service \(record.id) have changed.")

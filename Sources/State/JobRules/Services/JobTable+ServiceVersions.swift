@@ -31,7 +31,7 @@ extension JobTable {
                 throw Refusal(.conflict, "Service '\(name)' belongs to \(existing.submitter). Choose another name.")
             }
             guard !existing.specification.isWorkspace, settings.workspace == nil else {
-                throw Refusal(.conflict, "'\(name)' is the name of a work space. Choose another name.")
+                throw Refusal(.conflict, "'\(name)' is the name of a workspace. Choose another name.")
             }
             try existing.requireMembership(member)
             id = existing.id

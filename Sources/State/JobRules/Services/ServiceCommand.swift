@@ -41,7 +41,7 @@ package enum ServiceCommand: SubsystemCommand {
     case promoteService(service: JobID, version: Int, by: UserID?, time: Timestamp)
     /// Overrides the minimum and maximum number of instances.
     case setServiceBounds(service: JobID, instances: ServiceSettings.Instances, by: UserID, time: Timestamp)
-    /// Wakes a work space, or lets it sleep now.
+    /// Wakes a workspace, or lets it sleep now.
     case setWorkspaceAwake(service: JobID, isAwake: Bool, by: UserID, time: Timestamp)
     /// Creates a stack or adds a version to it, with all of its services, steps and volumes.
     indirect case applyStack(StackApplication)

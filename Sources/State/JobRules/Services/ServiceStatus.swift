@@ -156,7 +156,7 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     package var restarts = 0
     /// The last failure of a check or of its program.
     package var lastFailure: String?
-    /// When a work space last failed to take its sleep checkpoint, and therefore kept running.
+    /// When a workspace last failed to take its sleep checkpoint, and therefore kept running.
     package var sleepFailed: Timestamp?
     /// True if a request has arrived during the checkpoint for a sleep, which the node then aborts.
     ///
@@ -206,7 +206,7 @@ extension JobRecord {
     package var instance: InstanceStatus? { flow?.instance }
     /// Whether this is a service instance whose memory may be discarded.
     ///
-    /// A work space is not replaceable, because its memory is preserved like a job's.
+    /// A workspace is not replaceable, because its memory is preserved like a job's.
     package var isReplaceable: Bool { instance != nil && !specification.isWorkspace }
     /// Whether this is a service that scales to zero while it is idle.
     package var maySleep: Bool {

@@ -6,7 +6,7 @@ import Jobs
 import Peers
 import Services
 
-/// The services for the files and data sets of jobs.
+/// The services for the files and datasets of jobs.
 ///
 /// They are made before the other parts of an agent, because the container host calls them.
 struct FileServices: Sendable {

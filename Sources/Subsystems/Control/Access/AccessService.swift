@@ -182,7 +182,7 @@ struct AccessService: Sendable {
         if let dataset = await replica.state.datasets[name], dataset.removed == nil { return }
         throw RPCFailure(
             .notFound,
-            "there is no data set '\(name.rawValue.prefix(130))'; create it first, so that its owner is known"
+            "there is no dataset '\(name.rawValue.prefix(130))'; create it first, so that its owner is known"
         )
     }
 

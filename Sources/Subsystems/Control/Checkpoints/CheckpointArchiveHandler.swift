@@ -173,7 +173,7 @@ struct CheckpointArchiveHandler: Sendable {
             guard target.pinnedDatasets == specification.datasets else {
                 throw RPCFailure(
                     .conflict,
-                    "the checkpoint's data sets differ from those of '\(existing.name)'; import it as a job of its own"
+                    "the checkpoint's datasets differ from those of '\(existing.name)'; import it as a job of its own"
                 )
             }
             try await requireUsedVolumes(of: existing, owner: target.submitter)

@@ -32,7 +32,7 @@ extension Subsystem {
 
 /// Answers `godwit cluster unknown` on the leader.
 ///
-/// Unknown data is checkpoints, data sets and volumes that are on a node's disk but missing from the cluster state.
+/// Unknown data is checkpoints, datasets and volumes that are on a node's disk but missing from the cluster state.
 struct UnknownDataHandler: Sendable {
     /// One node's description of an item, as JSON.
     private typealias Report = (node: NodeID, record: Data)
@@ -70,7 +70,7 @@ struct UnknownDataHandler: Sendable {
                 ]
             }
         }
-        // A user-owned node stores no data sets or volumes, and must not be able to forge them for other users.
+        // A user-owned node stores no datasets or volumes, and must not be able to forge them for other users.
         if record.owner != nil { reply.items.removeAll { $0.kind == .dataset || $0.kind == .volume } }
         for index in reply.items.indices { reply.items[index].nodes = [record.node.rawValue] }
         return reply
@@ -143,7 +143,7 @@ struct UnknownDataHandler: Sendable {
         let name = note.dataset.name
         let version = note.version
         guard item.name.hasPrefix("\(name)/") else {
-            throw RPCFailure(.conflict, "the metadata of \(item.id) names another data set; copy its files by hand")
+            throw RPCFailure(.conflict, "the metadata of \(item.id) names another dataset; copy its files by hand")
         }
         if note.dataset.owner.rawValue.isEmpty {
             guard isDNSLabel(owner) else { throw RPCFailure(.invalid, "name the owner of \(item.id) with --user") }

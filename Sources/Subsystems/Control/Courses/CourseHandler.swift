@@ -54,12 +54,12 @@ struct CourseHandler: Sendable {
         }
     }
 
-    /// A work space as a student would get it; throws if the account would refuse it.
+    /// A workspace as a student would get it; throws if the account would refuse it.
     private func seat(from template: String, in account: ShareAccount, _ state: ClusterState) throws -> JobSpecification
     {
         let file = try WorkspaceHandler.read(WorkspaceHandler.template(template, in: state).text)
         var seat = try file.specification(named: "seat", account: account.name.rawValue, mountsHome: false, now: now())
-        // Real work spaces are bound to the nodes that have their homes.
+        // Real workspaces are bound to the nodes that have their homes.
         let homes = state.volumes.storages.filter { $0.homeQuota > .zero }
         if file.home != nil, seat.constraints == JobSpecification.Constraints(), homes.count == 1 {
             seat.constraints = homes[0].nodes
@@ -71,7 +71,7 @@ struct CourseHandler: Sendable {
         do throws(Refusal) {
             return try state.shares.admit(seat, of: student, isAdministrator: false, at: now())
         } catch {
-            throw RPCFailure(.invalid, "students could not open the work space '\(template)'. \(error.message)")
+            throw RPCFailure(.invalid, "students could not open the workspace '\(template)'. \(error.message)")
         }
     }
 
@@ -152,7 +152,7 @@ struct CourseHandler: Sendable {
     }
 
     private func command(toStop record: JobRecord, in state: ClusterState, by user: UserID) throws(Refusal) -> Command {
-        // A work space only goes to sleep, so that its student loses nothing.
+        // A workspace only goes to sleep, so that its student loses nothing.
         if record.specification.isWorkspace {
             return .service(.setWorkspaceAwake(service: record.id, isAwake: false, by: user, time: now()))
         }

@@ -7,7 +7,7 @@ extension ClusterState {
         place == .cluster || nodes.remotePlaces(for: shares.effectiveSettings(of: account)).contains(place)
     }
 
-    /// Whether a new call of the function would be restricted to sites, as it is by the data set of its image.
+    /// Whether a new call of the function would be restricted to sites, as it is by the dataset of its image.
     func restrictsCalls(of function: JobSpecification, for owner: UserID, at time: Timestamp) -> Bool {
         function.usesDatasets && (try? pins(of: function, for: owner, at: time))?.sites != nil
     }

@@ -53,7 +53,7 @@ struct OutputHandler: Sendable {
         guard record.specification.usesDatasets else {
             return try await sendOutput(of: record, request, call, history: history)
         }
-        // Check access before each message, since a data set grant may end while the log is being followed.
+        // Check access before each message, since a dataset grant may end while the log is being followed.
         let replicas = FullReplicas.current
         let nextCheck = Mutex(ContinuousClock.now)
         let sink = CheckedSink(call.sink) { [record] in

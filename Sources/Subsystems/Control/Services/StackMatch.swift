@@ -105,7 +105,7 @@ extension StackFile.Member {
         let old = service.record.specification
         let claims = service.settings.routes.map(\.claim)
         let folders = old.mounts.filter { !$0.isReadOnly }.map(\.source)
-        // A plan does not know the data set of an image that is still to be built.
+        // A plan does not know the dataset of an image that is still to be built.
         return specification.image.family == old.image.family
             || specification.image == .unbuilt && old.imageDataset != nil
             || (specification.service?.routes ?? []).contains { claims.contains($0.claim) }

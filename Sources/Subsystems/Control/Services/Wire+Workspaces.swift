@@ -4,7 +4,7 @@ import JobModel
 import SwiftProtobuf
 
 extension ServiceView {
-    /// The state of a work space, as shown to its owner.
+    /// The state of a workspace, as shown to its owner.
     enum WorkspaceState: String {
         case starting, restoring, running, stopping, asleep, removing
     }

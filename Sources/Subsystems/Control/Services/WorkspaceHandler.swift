@@ -12,11 +12,11 @@ import YAML
 
 /// Answers `godwit workspace`.
 ///
-/// A work space is a personal service, made from a template, that is checkpointed while idle. It passes the same
+/// A workspace is a personal service, made from a template, that is checkpointed while idle. It passes the same
 /// admission checks as any service of the user who opens it.
 struct WorkspaceHandler: Sendable {
     private static let waitLimitSeconds: UInt32 = 20
-    /// The most work spaces per user, since each keeps a checkpoint and an address while it sleeps.
+    /// The most workspaces per user, since each keeps a checkpoint and an address while it sleeps.
     private static let countLimit = 16
 
     let services: ServiceHandler
@@ -35,7 +35,7 @@ struct WorkspaceHandler: Sendable {
     func open(_ request: WireWorkspaceOpenRequest, _ call: RPCCall) async throws -> WireWorkspace {
         if await ownWorkspace(request.workspace, of: call.user) == nil {
             do { try await create(request, call) } catch {
-                // Another request may have created the work space meanwhile.
+                // Another request may have created the workspace meanwhile.
                 guard await ownWorkspace(request.workspace, of: call.user) != nil else { throw error }
             }
         }
@@ -56,10 +56,10 @@ struct WorkspaceHandler: Sendable {
         let name = request.workspace
         let file = try Self.read(Self.template(request.template.isEmpty ? name : request.template, in: state).text)
         guard isDNSLabel(name) else {
-            throw RPCFailure(.invalid, "the name of a work space has 1 to 63 of a-z, 0-9 and -")
+            throw RPCFailure(.invalid, "the name of a workspace has 1 to 63 of a-z, 0-9 and -")
         }
         guard state.workspaces.count(where: { $0.record.submitter == call.user }) < Self.countLimit else {
-            throw RPCFailure(.conflict, "a user has at most \(Self.countLimit) work spaces; remove one first")
+            throw RPCFailure(.conflict, "a user has at most \(Self.countLimit) workspaces; remove one first")
         }
         var job: JobSpecification
         do throws(DocumentProblems) {
@@ -93,12 +93,12 @@ struct WorkspaceHandler: Sendable {
             all.isEmpty
             ? "an administrator adds a template with `godwit workspace template apply`"
             : "the templates are \(all.map(\.name).joined(separator: ", "))"
-        throw RPCFailure(.notFound, "there is no work space or template \(quoted(name)); \(remedy)")
+        throw RPCFailure(.notFound, "there is no workspace or template \(quoted(name)); \(remedy)")
     }
 
     /// Refuses a request whose template, datasets, account or size differ from those of the existing workspace.
     ///
-    /// A work space cannot change, because a restore needs the mounts that its checkpoint was taken with.
+    /// A workspace cannot change, because a restore needs the mounts that its checkpoint was taken with.
     private static func requireMatch(_ workspace: ServiceView, _ request: WireWorkspaceOpenRequest) throws {
         let wire = workspace.wireWorkspace
         guard ["", wire.template].contains(request.template), request.datasets.allSatisfy(wire.datasets.contains),
@@ -106,7 +106,7 @@ struct WorkspaceHandler: Sendable {
         else {
             throw RPCFailure(
                 .conflict,
-                "work space '\(wire.name)' exists with another template or account, or other data sets; remove it "
+                "workspace '\(wire.name)' exists with another template or account, or other datasets; remove it "
                     + "first, or choose another name"
             )
         }
@@ -147,7 +147,7 @@ struct WorkspaceHandler: Sendable {
         }
     }
 
-    /// Finds one of the caller's work spaces; administrators may also name another user's, by ID or as `USER/NAME`.
+    /// Finds one of the caller's workspaces; administrators may also name another user's, by ID or as `USER/NAME`.
     private func find(_ reference: String, _ call: RPCCall) async throws -> ServiceView {
         if let found = await ownWorkspace(reference, of: call.user) { return found }
         let other = await replica.state.workspaces.first {
@@ -155,10 +155,10 @@ struct WorkspaceHandler: Sendable {
                 || "\($0.record.submitter)/\($0.settings.workspace?.name ?? "")" == reference
         }
         if let other, call.peer.right == .admin { return other }
-        throw RPCFailure(.notFound, "you have no work space \(quoted(reference)); `godwit workspace list` shows yours")
+        throw RPCFailure(.notFound, "you have no workspace \(quoted(reference)); `godwit workspace list` shows yours")
     }
 
-    /// Waits until the work space is running, asleep or removed, or until the timeout, and then describes it.
+    /// Waits until the workspace is running, asleep or removed, or until the timeout, and then describes it.
     private func waitForSteadyState(
         _ workspace: ServiceView,
         withinSeconds seconds: UInt32

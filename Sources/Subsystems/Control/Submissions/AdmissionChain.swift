@@ -22,7 +22,7 @@ package struct AdmissionChain: Sendable {
         case isolation
         /// Checks that some node offers the network and the devices that the job needs.
         case network
-        /// Checks that the owner may use the job's data sets, and fills in their sites for the start forecast.
+        /// Checks that the owner may use the job's datasets, and fills in their sites for the start forecast.
         case datasets
         /// Checks that the owner has the job's volumes, and binds the job to their nodes.
         case volumes
@@ -167,7 +167,7 @@ package struct AdmissionChain: Sendable {
                 if isExempt, owner != user { continue }
                 do {
                     var checked = job
-                    // A plan checks the job as it will be, with its image in a data set.
+                    // A plan checks the job as it will be, with its image in a dataset.
                     if job.image == .unbuilt {
                         checked.image = .dataset(DatasetReference(DatasetID(rawValue: "image")))
                     }

@@ -52,7 +52,7 @@ struct FlowSubmitter: Sendable {
     {
         // The workflow's own record never runs, but a specification requires an image.
         var specification = JobSpecification(name: name, kind: .batch, image: jobs[0].specification.image)
-        // It must not use a data set, whose version may be written only later.
+        // It must not use a dataset, whose version may be written only later.
         if specification.imageDataset != nil { specification.image = .registry(reference: "docker://scratch") }
         specification.objective = due.map { .deadline(frame: $0.timeToDeadline) }
         specification.dailyDeadline = due?.timeOfDay

@@ -17,7 +17,7 @@ extension JobSpecification {
         job.resources.copyGPUChoice(from: stored.resources)
         job.container.isIsolated = stored.container.isIsolated
         if job.hasOnlyLoopback, stored.network == Network() { job.network = stored.network }
-        // A client names the data set and the build job while the image is built, and the version afterwards.
+        // A client names the dataset and the build job while the image is built, and the version afterwards.
         if let name = stored.awaitedImage, name == imageDataset?.name, let given = stored.after?.dropLast(),
             (after ?? []).dropLast(awaitedImage == nil ? 0 : 1) == given
         {
@@ -30,6 +30,6 @@ extension JobSpecification {
         return job == stored.withoutValues()
     }
 
-    /// The data set of an image that the job's last dependency may be building.
+    /// The dataset of an image that the job's last dependency may be building.
     var awaitedImage: DatasetID? { after != nil && imageDataset?.number == nil ? imageDataset?.name : nil }
 }

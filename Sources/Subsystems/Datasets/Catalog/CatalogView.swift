@@ -3,7 +3,7 @@ import ControlMessages
 import JobModel
 import Transport
 
-/// The data set catalog as one caller may see it, whether or not `privacy` is enforced.
+/// The dataset catalog as one caller may see it, whether or not `privacy` is enforced.
 struct CatalogView {
     /// The maximum number of versions in one reply.
     static let versionLimit = 1000
@@ -12,7 +12,7 @@ struct CatalogView {
     let viewer: Viewer
     let time: Timestamp
 
-    /// Whether the caller sees a data set's grants and all its uses: as its owner, an administrator or an auditor.
+    /// Whether the caller sees a dataset's grants and all its uses: as its owner, an administrator or an auditor.
     func mayAudit(_ name: DatasetID) -> Bool {
         viewer.seesAll || viewer.user != nil && state.datasets[name]?.owner == viewer.user
     }
@@ -35,7 +35,7 @@ struct CatalogView {
         throw Refusal.noDataset(name, for: viewer.user ?? UserID(rawValue: "the caller"))
     }
 
-    /// Describes a data set for one row of `godwit dataset list`.
+    /// Describes a dataset for one row of `godwit dataset list`.
     func summary(_ dataset: Dataset) -> WireDataset {
         var wire = WireDataset()
         wire.name = dataset.name.rawValue
@@ -129,7 +129,7 @@ struct CatalogView {
         return wire
     }
 
-    /// Whether the caller may see a job's details; access to one of the job's output data sets is enough.
+    /// Whether the caller may see a job's details; access to one of the job's output datasets is enough.
     func maySeeJob(_ record: ProvenanceRecord) -> Bool {
         state.visibility(for: viewer).includes(owner: record.user, account: record.account)
             || record.outputs.contains { maySee($0.name) }

@@ -8,7 +8,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Answers the requests about data sets that touch no files.
+/// Answers the requests about datasets that touch no files.
 struct DatasetCatalog: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp
@@ -117,7 +117,7 @@ struct DatasetCatalog: Sendable {
             let jobs = count == 1 ? "one job" : "\(count) jobs"
             throw RPCFailure(.conflict, "removing \(reference) would stop \(jobs); wait, or give --force")
         }
-        // Upgrade the state format first, so that readers of a removed data set keep access to the logs of their jobs.
+        // Upgrade the state format first, so that readers of a removed dataset keep access to the logs of their jobs.
         let state = await replica.state
         if reference.number == nil, state.datasets[reference.name]?.grants.isEmpty == false,
             let formatUpgrade = state.versionRaise(for: .grantsAfterRemoval)

@@ -15,7 +15,7 @@ struct LineageHandler: Sendable {
 
     func lineage(_ request: WireLineageRequest, _ call: RPCCall) async throws -> WireLineageReply {
         guard request.name.isEmpty != request.job.isEmpty else {
-            throw RPCFailure(.invalid, "name either a data set or a job")
+            throw RPCFailure(.invalid, "name either a dataset or a job")
         }
         guard ["", "up", "down"].contains(request.direction) else {
             throw RPCFailure(.invalid, "the direction is up or down; leave it out for both")
@@ -71,7 +71,7 @@ struct LineageHandler: Sendable {
         if let found, view.maySeeJob(found) || found.inputs.contains(where: { view.mayAudit($0.name) }) { return found }
         throw RPCFailure(
             .notFound,
-            "no job '\(reference.prefix(100))' has started with a data set; check its name or ID"
+            "no job '\(reference.prefix(100))' has started with a dataset; check its name or ID"
         )
     }
 }

@@ -2,7 +2,7 @@ import ClusterModel
 import ClusterState
 import SubsystemCore
 
-/// Removes the old versions of personal data sets.
+/// Removes the old versions of personal datasets.
 struct PruningController: LeaderController {
     let name = "dataset.pruning"
     let period = Duration.seconds(60)

@@ -8,7 +8,7 @@ package import Replication
 package import SubsystemCore
 
 extension Subsystem {
-    /// Lists and manages data sets, traces their lineage, ends expired grants, and prunes personal data sets.
+    /// Lists and manages datasets, traces their lineage, ends expired grants, and prunes personal datasets.
     package static func datasetCatalog(
         replica: Replica,
         notifier: Notifier,

@@ -8,7 +8,7 @@ import Logging
 import Replication
 import Synchronization
 
-// A node verifies its copies of data set versions periodically, and whenever a receiver reports corrupt data from it.
+// A node verifies its copies of dataset versions periodically, and whenever a receiver reports corrupt data from it.
 extension ContentService {
     /// The least time between requested checks of one copy, so that requests cannot keep the disk busy.
     private static let minimumVerificationInterval = Duration.seconds(3600)
@@ -110,7 +110,7 @@ extension ContentService {
 
     private func warnReaders(of version: DatasetVersion) async throws {
         let state = await replica.state
-        let text = "The copy of data set \(version.id) on node \(node) was damaged while the job could read it."
+        let text = "The copy of dataset \(version.id) on node \(node) was damaged while the job could read it."
         for job in state.activeJobs(on: node)
         where job.state.mayHaveContainer && job.datasets?.inputs.contains(version.id) == true {
             _ = try await replica.propose(.checkpoint(.warnAboutFiles(job: job.id, text: text, time: now())))

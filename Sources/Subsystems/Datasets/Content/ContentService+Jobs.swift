@@ -16,7 +16,7 @@ extension ContentService: DatasetSupplier {
         for (version, target, isCopy) in try await inputs(of: job) {
             // The agent copies as root, so it must not read a folder that a user can change meanwhile.
             guard !isCopy || !version.isInFolder else {
-                let reason = "Data set \(version.id) is a shared folder, which cannot be copied."
+                let reason = "Dataset \(version.id) is a shared folder, which cannot be copied."
                 throw ContainerError(.settingInvalid, reason, remedy: "Remove `copy`, and copy it in the command.")
             }
             try await download(version, for: job)
@@ -24,7 +24,7 @@ extension ContentService: DatasetSupplier {
             let entry = entry(of: version)
             entry.touch()
             guard !entry.isDamaged else {
-                throw Self.failure("The only copy of data set \(version.id) is damaged; \(Self.damageRemedy)")
+                throw Self.failure("The only copy of dataset \(version.id) is damaged; \(Self.damageRemedy)")
             }
             // The first entry gives the folder to the container's user, even if the image has it.
             copies += [ContainerFile(.folder, at: target), ContainerFile(.copy(of: entry.treePath), at: target)]
@@ -34,7 +34,7 @@ extension ContentService: DatasetSupplier {
 
     private func download(_ version: DatasetVersion, for job: JobRecord) async throws {
         if has(version), entry(of: version).hasTree || version.isInFolder { return }
-        try await files.withInputProgress("data set \(version.id)", to: job) { progress in
+        try await files.withInputProgress("dataset \(version.id)", to: job) { progress in
             try await fetch(version, for: job.id, progress, retries: TransferRetries())
             guard case .storage(_, let login) = version.content.origin else { return }
             try await cacheBucket(of: version, key: key(named: login, of: version, for: job.id), progress)
@@ -75,7 +75,7 @@ extension ContentService: DatasetSupplier {
                     )
                 )
             } catch {
-                throw Self.failure("Node \(node) cannot provide data set \(version.id): \(error)")
+                throw Self.failure("Node \(node) cannot provide dataset \(version.id): \(error)")
             }
         }
         return mounts
@@ -117,7 +117,7 @@ extension ContentService: DatasetSupplier {
             }
         }
         guard usable.count == job.specification.datasets?.count, job.datasets?.denial == nil else {
-            throw Self.failure("It may no longer read its data sets")
+            throw Self.failure("It may no longer read its datasets")
         }
         return usable
     }

@@ -46,7 +46,7 @@ extension ContentService {
             return try await retryingCheck(of: name) { try $0.version(for: request, of: caller) }
         }
         do { return try state.version(for: request, of: caller) } catch {
-            // Most nodes that are asked have nothing of the data set, and need not ask the leader.
+            // Most nodes that are asked have nothing of the dataset, and need not ask the leader.
             guard await storedNames().contains(name) || state.datasets[name] != nil else { throw error }
             let query = DatasetAccessQuery(
                 version: request.id,
@@ -153,7 +153,7 @@ extension ContentService {
         return manifest
     }
 
-    /// Returns a version's current data set, or throws if the version was purged and must not be written again.
+    /// Returns a version's current dataset, or throws if the version was purged and must not be written again.
     func requireUnpurged(_ version: DatasetVersion) async throws -> Dataset {
         let dataset = try await dataset(version.id.name)
         guard dataset.version(version.id.number)?.keepsFiles == true else {
@@ -222,7 +222,7 @@ extension ClusterState {
             let siblings = datasets[version.id.name]?.versions ?? []
             if !request.hasFiles, siblings.contains(where: { $0.holders.contains(caller) }) { return version }
         }
-        throw RPCFailure(.forbidden, "node \(caller) neither keeps this data set nor runs a job that reads it")
+        throw RPCFailure(.forbidden, "node \(caller) neither keeps this dataset nor runs a job that reads it")
     }
 
     /// Whether a job needs a version on a node, and still may read it.

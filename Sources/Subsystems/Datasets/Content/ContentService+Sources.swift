@@ -96,7 +96,7 @@ extension ContentService {
             }
         }
         defer { reporter.cancel() }
-        // Omit file names from the errors of a restricted data set: errors pass through the leader, which may be at
+        // Omit file names from the errors of a restricted dataset: errors pass through the leader, which may be at
         // another site.
         let digest = try await withTransferSlot(for: user, showsNames: dataset.sites == nil) {
             // Reuse digests only from this user's own earlier scan, which proved that the user can read those files.

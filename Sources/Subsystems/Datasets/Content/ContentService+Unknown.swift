@@ -9,7 +9,7 @@ import Logging
 import Replication
 import Synchronization
 
-// Data set versions that are on this node's disk but not in the catalog. An administrator can adopt (re-register) or
+// Dataset versions that are on this node's disk but not in the catalog. An administrator can adopt (re-register) or
 // delete them.
 extension ContentService: UnknownDataStore {
     package var kind: WireUnknownItem.Kind { .dataset }

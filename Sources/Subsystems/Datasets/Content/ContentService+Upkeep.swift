@@ -117,7 +117,7 @@ extension ContentService: Service {
     // MARK: Replicas
 
     private func beginFetches(in table: DatasetTable) -> [DatasetVersion] {
-        // Fetch one version per data set at a time, newest first, so that the older versions can hard-link its files.
+        // Fetch one version per dataset at a time, newest first, so that the older versions can hard-link its files.
         let wanted = table.all.compactMap { $0.versions.last { $0.wantedHolders.contains(node) } }
         return reconcileState.withLock { upkeep in
             let busyDatasets = upkeep.fetches.keys.map(\.name)
@@ -172,7 +172,7 @@ extension ContentService: Service {
         }
     }
 
-    /// The data sets that have an entry in this node's store.
+    /// The datasets that have an entry in this node's store.
     func storedNames() async -> Set<DatasetID> { await onThread { [store] in Set(store.entries().map(\.name)) } }
 
     /// Moves entries to the trash; without a `limit`, it purges but does not evict.
@@ -224,19 +224,19 @@ extension ContentService: Service {
     func problems() async -> [Problem] {
         var problems: [Problem] = []
         if reconcileState.withLock(\.hasFailed) {
-            let message = "Files of data sets cannot be deleted here. See dataset.purge.failed in the agent's log."
+            let message = "Files of datasets cannot be deleted here. See dataset.purge.failed in the agent's log."
             problems.append(Problem(Reason(.datasetStorage, node: node), message: message))
         }
         if case let count = reconcileState.withLock(\.damagedCount), count > 0 {
             let message =
-                "Versions of data sets are damaged and have no other replica (\(count)). dataset.damaged in the "
+                "Versions of datasets are damaged and have no other replica (\(count)). dataset.damaged in the "
                 + "agent's log names them; \(Self.damageRemedy)."
             problems.append(Problem(Reason(.datasetStorage, node: node), message: message))
         }
         guard await replica.leadingTerm != nil, case let count = await replica.state.underReplicatedCount, count > 0
         else { return problems }
         let message =
-            "Versions of data sets lack replicas (\(count)). If this lasts, bring lost nodes back, or look for "
+            "Versions of datasets lack replicas (\(count)). If this lasts, bring lost nodes back, or look for "
             + "dataset.replica.failed in the agents' logs."
         return problems + [Problem(Reason(.datasetStorage), message: message)]
     }

@@ -100,7 +100,7 @@ extension ContentService {
                 throw RPCFailure(
                     .notFound,
                     "no version of '\(name)' has '\(unknown.prefix(200))', so nothing was withdrawn; give the path "
-                        + "relative to the data set's root"
+                        + "relative to the dataset's root"
                 )
             }
             var reply = WireDatasetSearchReply()
@@ -191,7 +191,7 @@ extension ContentService {
         }
         let entry = store.entry(order.manifest, of: name)
         // An uncommitted version (draft) from before a withdrawal may contain withdrawn files, and may not have been
-        // deleted yet. Such a draft has a lower purge count than the data set, and is rejected.
+        // deleted yet. Such a draft has a lower purge count than the dataset, and is rejected.
         let purgeCount = try await dataset(name).purgeCount(for: order.manifest)
         guard
             let draft = matchingDrafts.last(where: { $0.content.origin == origin && $0.base ?? 0 == Int(order.base) }),

@@ -17,7 +17,7 @@ import TLS
 import Transport
 import Waiting
 
-/// Stores the files of data sets, moves them between nodes, and gives them to jobs and users.
+/// Stores the files of datasets, moves them between nodes, and gives them to jobs and users.
 ///
 /// Each version has a manifest that lists its files and their digests. Its holders are the nodes that keep a replica,
 /// and other nodes may cache it.
@@ -95,7 +95,7 @@ package final class ContentService: Sendable {
 
     func dataset(_ name: DatasetID) async throws -> Dataset {
         guard let dataset = try await replica.state(withDataset: name, on: node).datasets[name] else {
-            throw ContentError("the data set is unknown")
+            throw ContentError("the dataset is unknown")
         }
         return dataset
     }
@@ -111,12 +111,12 @@ package final class ContentService: Sendable {
         return try check(await replica.state(withDataset: name, on: node))
     }
 
-    /// Returns the data set, or throws if the user may not add a version on this node.
+    /// Returns the dataset, or throws if the user may not add a version on this node.
     func writableDataset(_ name: String, by user: UserID) async throws -> Dataset {
         try await retryingCheck(of: DatasetID(rawValue: name)) { state in
             let dataset = try state.dataset(DatasetID(rawValue: name), for: user, to: .write, at: now())
             guard state.node(node)?.isInAllowedSites(dataset.sites) == true else {
-                throw RPCFailure(.forbidden, "node \(node) is outside the sites of data set '\(name)'")
+                throw RPCFailure(.forbidden, "node \(node) is outside the sites of dataset '\(name)'")
             }
             return dataset
         }
@@ -193,7 +193,7 @@ package final class ContentService: Sendable {
         try writer.finish()
     }
 
-    /// Throws unless the additional use fits the disk and the disk quota of the data set's owner.
+    /// Throws unless the additional use fits the disk and the disk quota of the dataset's owner.
     typealias SpaceCheck = @Sendable (DiskUse) throws -> Void
 
     /// Ensures that `additionalUse` fits, evicting cached versions if needed, and returns a check for later writes.
@@ -216,7 +216,7 @@ extension DatasetContent {
 }
 
 extension Subsystem {
-    /// Stores, replicates, repairs and serves the files of data sets.
+    /// Stores, replicates, repairs and serves the files of datasets.
     package static func datasetContent(_ service: ContentService) -> Subsystem {
         let leader = TransferHandler(service: service)
         let routes: [Route] = [

@@ -6,11 +6,11 @@ import Glibc
 import LinuxSystem
 import Waiting
 
-/// This node's store of data set versions: their manifests (file lists) and their files.
+/// This node's store of dataset versions: their manifests (file lists) and their files.
 ///
 /// Each version is in a folder `NAME/DIGEST` that only the agent can enter.
 ///
-/// Versions of one data set share identical files as hard links, so deleting a folder frees only the files that no
+/// Versions of one dataset share identical files as hard links, so deleting a folder frees only the files that no
 /// other version needs.
 package final class ContentStore: Sendable {
     /// The folder of one manifest.
@@ -26,7 +26,7 @@ package final class ContentStore: Sendable {
         var hasTree: Bool { FileSystem.exists(treePath) }
         var hasManifest: Bool { FileSystem.exists(path + "/manifest") }
         var lastUse: Timestamp? { FileSystem.status(path)?.modified }
-        /// The data set's count of withdrawals and removals (`purgeCount`) when this entry was last written.
+        /// The dataset's count of withdrawals and removals (`purgeCount`) when this entry was last written.
         var purgeCount: Int { (try? FileSystem.readLine(path + "/purges")).flatMap { Int($0) } ?? 0 }
 
         /// A marker file that exists until the upload is committed as a version.

@@ -4,7 +4,7 @@ import JobModel
 import Replication
 import SwiftProtobuf
 
-/// What a worker with a view asks the leader about data sets.
+/// What a worker with a view asks the leader about datasets.
 package enum DatasetQueries {
     /// The queries that the leader must answer.
     package static let all: [any StateQuery.Type] = [
@@ -13,7 +13,7 @@ package enum DatasetQueries {
     ]
 }
 
-/// The records of data sets, and of those that their versions were derived from.
+/// The records of datasets, and of those that their versions were derived from.
 struct DatasetsQuery: StateQuery {
     static let name = "datasets"
     let names: Set<DatasetID>
@@ -62,7 +62,7 @@ struct DatasetSourcesQuery: StateQuery {
     }
 }
 
-/// Whether any data set is restricted to sites that include one of these.
+/// Whether any dataset is restricted to sites that include one of these.
 struct RestrictedDataQuery: StateQuery {
     static let name = "restrictedData"
     let sites: [SiteID]
@@ -73,7 +73,7 @@ struct RestrictedDataQuery: StateQuery {
 }
 
 extension Replica {
-    /// The state with the current records of these data sets; in a worker's copy, other data sets are missing.
+    /// The state with the current records of these datasets; in a worker's copy, other datasets are missing.
     nonisolated func state(
         withDatasets names: Set<DatasetID>,
         on node: NodeID,
@@ -84,7 +84,7 @@ extension Replica {
         return state.replacingDatasets(by: try await answer(DatasetsQuery(names: names), for: node, retries: retries))
     }
 
-    /// The state with the record of a data set; a worker asks the leader only if its view lacks that record.
+    /// The state with the record of a dataset; a worker asks the leader only if its view lacks that record.
     nonisolated func state(withDataset name: DatasetID, on node: NodeID) async throws -> ClusterState {
         let state = await self.state
         return state.datasets[name] != nil ? state : try await self.state(withDatasets: [name], on: node)

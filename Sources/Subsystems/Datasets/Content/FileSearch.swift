@@ -2,7 +2,7 @@ import ClusterState
 import DatasetFiles
 import JobModel
 
-/// Finds the files to withdraw in the manifests of a data set, including copies under other names.
+/// Finds the files to withdraw in the manifests of a dataset, including copies under other names.
 ///
 /// The "named" files are those that the user has listed for withdrawal. Copies are matched by content only if no other
 /// file of the same version has that content, because unrelated files can be identical, such as the label files of two
@@ -81,7 +81,7 @@ extension Dataset {
         for file in manifest.entries where !withdrawnFingerprints.isEmpty && file.isFile {
             guard let fingerprint = FileSearch.fingerprint(file.content), withdrawnFingerprints.contains(fingerprint)
             else { continue }
-            throw ContentError("a file was withdrawn from this data set before; \(remedy)", path: file.path)
+            throw ContentError("a file was withdrawn from this dataset before; \(remedy)", path: file.path)
         }
         if let identicalVersion = versions.last(where: { $0.content.manifest == manifest.digest }),
             identicalVersion.isWithdrawn

@@ -3,7 +3,7 @@ import JobModel
 import Logging
 import SubsystemCore
 
-/// Chooses the nodes that keep a replica of each data set version (its holders), and replaces lost or draining ones.
+/// Chooses the nodes that keep a replica of each dataset version (its holders), and replaces lost or draining ones.
 ///
 /// For a version with too few replicas, or none at a site that its owner has named, it asks the best candidates to
 /// fetch a copy. A holder that is still a member is dropped only when enough other nodes have reported complete
@@ -90,7 +90,7 @@ struct ReplicaController: LeaderController {
         return (wanted.sorted(), version.holders.filter { !kept.contains($0) })
     }
 
-    /// Ranks nodes by earlier failures, then by transfer cost, and breaks ties by a hash to spread the data sets.
+    /// Ranks nodes by earlier failures, then by transfer cost, and breaks ties by a hash to spread the datasets.
     private func candidates(
         for version: DatasetVersion,
         among availableNodes: [NodeRecord],

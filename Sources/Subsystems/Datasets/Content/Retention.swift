@@ -1,7 +1,7 @@
 import ClusterState
 import JobModel
 
-/// The decision to keep or delete one entry of a node's data set store.
+/// The decision to keep or delete one entry of a node's dataset store.
 enum Retention: Equatable {
     /// This node keeps a replica of the version, or a job here needs it.
     case keep

@@ -10,7 +10,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Coordinates data set transfers on the leader.
+/// Coordinates dataset transfers on the leader.
 ///
 /// It authorizes the user, chooses a node and records the result, but never sees a manifest.
 struct TransferHandler: Sendable {
@@ -23,7 +23,7 @@ struct TransferHandler: Sendable {
     func open(_ request: WireDatasetOpenRequest, _ call: RPCCall) async throws -> WireDatasetOpenReply {
         guard let reference = DatasetReference(text: request.name),
             reference.number == nil || request.purpose == .download
-        else { throw RPCFailure(.invalid, "the name of a data set has 1 to 63 of a-z, 0-9 and -") }
+        else { throw RPCFailure(.invalid, "the name of a dataset has 1 to 63 of a-z, 0-9 and -") }
         let user = call.requester
         let name = reference.name
         let now = service.now()
@@ -65,7 +65,7 @@ struct TransferHandler: Sendable {
             let dataset = try state.managedDataset(name, by: user, isAdministrator: call.peer.right == .admin, at: now)
             let keptVersions = dataset.versions.filter(\.keepsFiles)
             guard let newest = dataset.newestUsable ?? keptVersions.last else {
-                throw RPCFailure(.conflict, "data set '\(name)' has no files; withdraw its versions by their numbers")
+                throw RPCFailure(.conflict, "dataset '\(name)' has no files; withdraw its versions by their numbers")
             }
             let sites = SiteRestriction.intersection(of: keptVersions.map(\.sites))
             version = newest
@@ -101,7 +101,7 @@ struct TransferHandler: Sendable {
         try await propose(.createDataset(new, first: nil))
     }
 
-    /// Creates a personal data set at its first upload; a removed one keeps its sites.
+    /// Creates a personal dataset at its first upload; a removed one keeps its sites.
     private func createIfMissing(_ name: DatasetID, for user: UserID) async throws {
         let old = await replica.state.datasets[name]
         guard old == nil || old?.removed != nil else { return }
@@ -114,7 +114,7 @@ struct TransferHandler: Sendable {
 
     /// Returns the nodes that can serve a transfer, preferring the agent that the user has contacted and its site.
     ///
-    /// Throws if that agent is outside the data set's allowed sites, because the transfer passes through it.
+    /// Throws if that agent is outside the dataset's allowed sites, because the transfer passes through it.
     private func ranked(_ nodes: [NodeID], within sites: [SiteID]?, in state: ClusterState) throws -> [NodeID] {
         let contactedNode = AuditedOperation.currentRequest?.origin.agent ?? service.node
         let allowedNodes = state.members.filter { $0.state == .active && $0.isInAllowedSites(sites) }
@@ -123,7 +123,7 @@ struct TransferHandler: Sendable {
             let example = allowedNodes.first.map { ", such as node \($0.node) with --agent \($0.address)" } ?? ""
             throw RPCFailure(
                 .forbidden,
-                "the data set must not leave its sites (\(names)), and node \(contactedNode) is outside them; ask an agent "
+                "the dataset must not leave its sites (\(names)), and node \(contactedNode) is outside them; ask an agent "
                     + "there\(example)"
             )
         }
@@ -142,7 +142,7 @@ struct TransferHandler: Sendable {
                 return node
             } catch let failure as RPCFailure { reason = failure.message }
         }
-        throw RPCFailure(.conflict, "no node can serve data set '\(order.name)': \(reason)")
+        throw RPCFailure(.conflict, "no node can serve dataset '\(order.name)': \(reason)")
     }
 
     private func send(_ order: WireDatasetOrder, to node: NodeID) async throws -> WireDatasetTransferReply {
@@ -186,7 +186,7 @@ struct TransferHandler: Sendable {
         let caller = try call.request.callingNode()
         let state = await replica.state
         guard let version = state.datasets[request.id], state.job(request.job, reads: version, on: caller) else {
-            throw RPCFailure(.forbidden, "node \(caller) runs no job that reads this data set")
+            throw RPCFailure(.forbidden, "node \(caller) runs no job that reads this dataset")
         }
         let key = try await key(version.content.origin, of: version.creator)
         return .with { $0.data = key }

@@ -15,7 +15,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// What a node does with the images in its data sets, besides running them.
+// What a node does with the images in its datasets, besides running them.
 extension ContentService {
     /// The digest of the image in an uploaded version, if it holds one.
     func imageDigest(in entry: ContentStore.Entry) async throws -> String? {

@@ -8,7 +8,7 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Lists the images that are stored as data sets, and starts their scans.
+/// Lists the images that are stored as datasets, and starts their scans.
 struct ImageCatalog: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp
@@ -31,7 +31,7 @@ struct ImageCatalog: Sendable {
         guard let advisories = state.currentAdvisories else {
             throw RPCFailure(
                 .conflict,
-                "the cluster has no advisories; an administrator uploads them as a data set, and names that with "
+                "the cluster has no advisories; an administrator uploads them as a dataset, and names that with "
                     + "`godwit access images advisories`"
             )
         }

@@ -4,7 +4,7 @@ import SubsystemCore
 
 /// Submits a scan for each image in use that lacks one with the current advisories.
 ///
-/// An image is in use if it is the newest version of its data set, or if a live job is pinned to it.
+/// An image is in use if it is the newest version of its dataset, or if a live job is pinned to it.
 struct ScanController: LeaderController {
     /// How many scans a user has at a time, so that new advisories do not fill the user's queue.
     static let limitPerUser = 2

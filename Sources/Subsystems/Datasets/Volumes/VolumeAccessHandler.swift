@@ -38,7 +38,7 @@ struct VolumeAccessHandler: Sendable {
             order.access = try JSONEncoder().encode(access)
             order.request = request
             if case .restore(let id) = purpose, let version = state.datasets[id] {
-                try require(contacted, within: version.sites, of: "data set \(id)", in: state)
+                try require(contacted, within: version.sites, of: "dataset \(id)", in: state)
                 order.source = try await openSource(of: version, order, near: node, in: state)
             }
             do { order.ticket = try await issue(order, on: node) } catch let refusal as RPCFailure {
@@ -87,12 +87,12 @@ struct VolumeAccessHandler: Sendable {
         case .put: return .put
         case .save:
             guard let reference = DatasetReference(text: request.dataset), reference.number == nil else {
-                throw RPCFailure(.invalid, "name the data set with 1 to 63 of a-z, 0-9 and -, and without a version")
+                throw RPCFailure(.invalid, "name the dataset with 1 to 63 of a-z, 0-9 and -, and without a version")
             }
             return .save(dataset: reference.name, allowsWriters: request.allowInUse)
         case .restore:
             guard let reference = DatasetReference(text: request.dataset) else {
-                throw RPCFailure(.invalid, "for the data set, \(DatasetReference.syntax)")
+                throw RPCFailure(.invalid, "for the dataset, \(DatasetReference.syntax)")
             }
             let version = try state.readableVersion(reference, for: volume.id.owner, at: content.now())
             // The node checks the exact amount, but only after the volume has inherited the restriction.
@@ -144,7 +144,7 @@ struct VolumeAccessHandler: Sendable {
                 reason = failure.message
             }
         }
-        throw RPCFailure(.conflict, "no node can serve data set \(version.id): \(reason)")
+        throw RPCFailure(.conflict, "no node can serve dataset \(version.id): \(reason)")
     }
 
     private func issue(_ order: WireVolumeOrder, on node: NodeID) async throws -> WireVolumeTicket {

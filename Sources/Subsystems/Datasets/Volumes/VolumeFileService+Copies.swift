@@ -14,9 +14,9 @@ import Synchronization
 import Transport
 import Waiting
 
-// Saves a volume as a version of a data set, and restores it from one. No file passes through the user's machine.
+// Saves a volume as a version of a dataset, and restores it from one. No file passes through the user's machine.
 extension VolumeFileService {
-    private static let lossWarning = "a data set keeps no owners, times, hard links or modes other than 'executable'"
+    private static let lossWarning = "a dataset keeps no owners, times, hard links or modes other than 'executable'"
 
     func copy(_ wire: WireVolumeTicket, _ replies: Replies<WireVolumeCopyReply>) async throws {
         let progress = Progress()

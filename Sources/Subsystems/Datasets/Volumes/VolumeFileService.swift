@@ -16,7 +16,7 @@ import Transport
 import Waiting
 
 extension Subsystem {
-    /// Lets users list, get and put the files of their volumes, and save and restore them as data sets.
+    /// Lets users list, get and put the files of their volumes, and save and restore them as datasets.
     package static func volumeFiles(_ content: ContentService) -> Subsystem {
         let service = VolumeFileService(content: content)
         let leader = VolumeAccessHandler(service: service)

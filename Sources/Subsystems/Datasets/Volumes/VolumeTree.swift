@@ -134,7 +134,7 @@ struct VolumeTree: Sendable {
         return try VolumeFile(held, status: status, at: path.text)
     }
 
-    /// All entries that a data set can hold, with modification times, and the paths of the others.
+    /// All entries that a dataset can hold, with modification times, and the paths of the others.
     func walk(proceed: StorageThreads.Proceed) throws -> (entries: [Manifest.Entry], skipped: [String]) {
         var entries: [Manifest.Entry] = []
         var skipped: [String] = []

@@ -133,7 +133,7 @@ struct BuildHook: JobHook {
 }
 
 extension ClusterState {
-    /// Whether a build reads no data set of another user, who could end the access or withdraw the files.
+    /// Whether a build reads no dataset of another user, who could end the access or withdraw the files.
     fileprivate func hasOwnSource(_ build: JobRecord) -> Bool {
         (build.datasets?.inputs ?? []).allSatisfy { datasets[$0.name]?.owner == build.submitter }
     }

@@ -106,9 +106,9 @@ struct HealthHook: JobHook {
         return !ports.isEmpty
     }
 
-    /// Runs a work space's busy command several times per idle timeout.
+    /// Runs a workspace's busy command several times per idle timeout.
     ///
-    /// While that command succeeds, the work space counts as in use and is not suspended.
+    /// While that command succeeds, the workspace counts as in use and is not suspended.
     private func pollBusyCommand(
         _ command: [String],
         idleTime: Duration,

@@ -25,7 +25,7 @@ struct OutputHook: JobHook {
             record.incarnation == key.incarnation, record.node == node, record.isFinalExit(with: exit)
         else { return [] }
         let isDataset = record.specification.outputDataset != nil
-        // A data set version must be complete, so by default it is stored only after a successful exit. In a multi-node
+        // A dataset version must be complete, so by default it is stored only after a successful exit. In a multi-node
         // job (gang), only the first member writes the version.
         let output = record.specification.files.output
         let isWanted = output?.isAlwaysStored == true || exit.isSuccess && record.state != .stopping

@@ -57,7 +57,7 @@ struct ImageHook: JobHook {
     }
 }
 
-/// Fetches the job's input files, its data sets and the stored secrets that it names.
+/// Fetches the job's input files, its datasets and the stored secrets that it names.
 struct FilesHook: JobHook {
     let host: any ContainerHost
 

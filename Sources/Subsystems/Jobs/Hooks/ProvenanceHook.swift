@@ -2,7 +2,7 @@ import ClusterState
 import Containers
 import JobModel
 
-/// Records the image digest of a job that uses data sets, before its program can read or write them.
+/// Records the image digest of a job that uses datasets, before its program can read or write them.
 struct ProvenanceHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
         guard let recordedDigests = record.datasets?.imageDigests else { return }

@@ -133,7 +133,7 @@ package struct OutputReport: Sendable {
     var failure: String?
     /// Whether the node keeps the output that could not be stored.
     var isKept = false
-    /// Whether there was nothing to store in a data set with `output.always`.
+    /// Whether there was nothing to store in a dataset with `output.always`.
     var isEmpty = false
 
     /// A report of complete success.

@@ -2,15 +2,15 @@ package import JobModel
 package import Containers
 package import DatasetFiles
 
-/// Provides the data sets of jobs, and stores their output as new versions; `Datasets` implements it.
+/// Provides the datasets of jobs, and stores their output as new versions; `Datasets` implements it.
 package protocol DatasetSupplier: Sendable {
-    /// Downloads the data set versions of a job that this node lacks, and returns those to copy into its container.
+    /// Downloads the dataset versions of a job that this node lacks, and returns those to copy into its container.
     func datasetCopies(of job: JobID) async throws -> [ContainerFile]
-    /// Downloads the job's data sets if necessary, and opens them for mounting.
+    /// Downloads the job's datasets if necessary, and opens them for mounting.
     func datasetMounts(of job: JobID) async throws -> [SuppliedMount]
-    /// Downloads the data set with the job's image if necessary, and returns its folder.
+    /// Downloads the dataset with the job's image if necessary, and returns its folder.
     func imageLayout(of job: JobID) async throws -> String
-    /// The files of a build's data set, which this node has already downloaded.
+    /// The files of a build's dataset, which this node has already downloaded.
     func buildSource(of job: JobID) async throws -> (manifest: Manifest, folder: String)
     /// Stores a local folder as a version of the job's `output.dataset`; may be repeated.
     func storeDataset(_ folder: String, of key: ContainerKey) async throws

@@ -58,7 +58,7 @@ struct ContainerStatus {
     var hasStartedProgram = false
     /// Whether the container's health checks have started.
     var hasStartedHealthChecks = false
-    /// The last result of the `busy` command, with which an interactive work space reports that it is in use.
+    /// The last result of the `busy` command, with which an interactive workspace reports that it is in use.
     var isBusy: Bool?
     var writtenVolumes: [VolumeID] = []
     /// The exit to report if this agent kills the container.

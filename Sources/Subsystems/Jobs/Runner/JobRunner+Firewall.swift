@@ -6,7 +6,7 @@ import Transport
 extension JobRunner {
     private static let firewallTimeout = Duration.seconds(60)
 
-    /// Waits until this node's firewall drops connections to a work space or a GPU server; other jobs do not wait.
+    /// Waits until this node's firewall drops connections to a workspace or a GPU server; other jobs do not wait.
     ///
     /// The filter is stateless, so a connection that is opened before its rule exists would stay open.
     func awaitFirewall(for job: JobID) async throws {

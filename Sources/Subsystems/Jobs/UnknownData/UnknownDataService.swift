@@ -133,13 +133,13 @@ package actor UnknownDataService: Service {
 extension WireUnknownItem {
     /// The kind of an item, which is the first component of its ID.
     ///
-    /// The cases are in order of adoption, because a job needs its data sets and volumes to exist first.
+    /// The cases are in order of adoption, because a job needs its datasets and volumes to exist first.
     package enum Kind: String, Sendable, CaseIterable {
         case dataset, volume, checkpoint, logs
 
         fileprivate var plural: String {
             switch self {
-            case .dataset: "data sets"
+            case .dataset: "datasets"
             case .volume: "volumes"
             case .checkpoint: "checkpoints"
             case .logs: "logs"

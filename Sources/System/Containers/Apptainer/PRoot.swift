@@ -26,7 +26,7 @@ package struct PRoot: ForegroundEngine {
     /// Starts a container with nothing but godwit-init in it; returns why that failed, or nil.
     package static func problem(of program: String, _ configuration: ContainersConfiguration) async -> String? {
         guard WriteSandbox.isSupported else {
-            return "the kernel lacks the Landlock of Linux 5.19, which keeps images and data sets read-only"
+            return "the kernel lacks the Landlock of Linux 5.19, which keeps images and datasets read-only"
         }
         let root = "\(configuration.stateFolder)/proot-trial-\(ProcessControl.id)"
         defer { bestEffort("remove PRoot's trial root") { try FileSystem.removeAll(root) } }

@@ -2,7 +2,7 @@ internal import Glibc
 internal import JobModel
 package import LinuxSystem
 
-/// A folder or file that the agent has chosen and opened for a container, such as a data set.
+/// A folder or file that the agent has chosen and opened for a container, such as a dataset.
 ///
 /// Unlike a mount that the job names, it is not subject to path rules, and does not make the job run as a Unix user.
 package struct SuppliedMount: Sendable {

@@ -149,6 +149,6 @@ extension GitError {
     static let commitNotOffered = GitError("the repository has no such commit; push it, or name a branch")
 
     static func tooLarge(_ limit: ByteCount) -> GitError {
-        GitError("the commit is larger than the \(limit) that the node can take; keep large files in a data set")
+        GitError("the commit is larger than the \(limit) that the node can take; keep large files in a dataset")
     }
 }

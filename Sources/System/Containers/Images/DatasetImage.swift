@@ -1,9 +1,9 @@
 package import JobModel
 internal import LinuxSystem
 
-/// An image that is stored as a version of a data set.
+/// An image that is stored as a version of a dataset.
 ///
-/// Only versions of one data set share unpacked layers, so that those can be deleted with the data set.
+/// Only versions of one dataset share unpacked layers, so that those can be deleted with the dataset.
 package struct DatasetImage: Sendable {
     private static let mark = "-in-"
 
@@ -37,7 +37,7 @@ extension ImageCache {
         image.map { FileSystem.exists("\(folder)/\($0.key)") } == true
     }
 
-    /// The unpacked images that are from data sets.
+    /// The unpacked images that are from datasets.
     package func datasetImages() -> [DatasetImage] {
         ((try? FileSystem.list(folder)) ?? []).compactMap(DatasetImage.init)
     }

@@ -22,7 +22,7 @@ package struct ImageAccess: Sendable {
     package var loginReference: String?
     /// The digest of an uploaded archive, and a function that returns its local path.
     package var upload: (digest: String, file: @Sendable () async throws -> String)?
-    /// The image, if it is stored as a data set.
+    /// The image, if it is stored as a dataset.
     package var dataset: DatasetImage?
     /// Fetches the image, or its pinned version, from another node; rethrows the given error if no node has it.
     package var fetchFromPeer: (@Sendable (PinnedImage?, ContainerError) async throws -> PreparedImage)?

@@ -4,7 +4,7 @@ package import JobModel
 ///
 /// `sha256-HEX` is an OCI manifest. `tar-HEX` is a root file system tar or SIF file, hashed by path, size, time and
 /// inode. `folder-HEX` is a folder, hashed by path. `node-HEX` is the node's own software. The suffix `-of-UID` marks
-/// an image that was read as a Unix user, `-by-USER` an upload, `-in-NAME` a data set, and `@NODE` a copy from
+/// an image that was read as a Unix user, `-by-USER` an upload, `-in-NAME` a dataset, and `@NODE` a copy from
 /// another node.
 package struct ImageKey: Identifier {
     package let rawValue: String

@@ -114,7 +114,7 @@ class Client:
             query["pageToken"] = page["nextPageToken"]
 
     def dataset(self, name: str) -> Dataset:
-        """The data set `NAME`, or its version `NAME@N`."""
+        """The dataset `NAME`, or its version `NAME@N`."""
         return Dataset(self._connection, name, self._progress)
 
     def volume(self, name: str) -> Volume:

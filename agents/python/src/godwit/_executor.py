@@ -132,7 +132,7 @@ class Executor(concurrent.futures.Executor):
 
     def _run(self, future: _Future[Any], call: bytes, label: str) -> bytes | None:
         """The outcome of a call's job; None if the future was cancelled."""
-        # The file's name is unique, so that no two calls share a version of the data set.
+        # The file's name is unique, so that no two calls share a version of the dataset.
         unique = secrets.token_hex(6)
         path = f"{OUTCOMES}/{unique}"
         attachments = {"godwit-task.zip": self._program, "godwit-call": call}

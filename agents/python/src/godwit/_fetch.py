@@ -1,4 +1,4 @@
-"""Merges the files of a data set into a local folder."""
+"""Merges the files of a dataset into a local folder."""
 
 import contextlib
 import hashlib

@@ -1,4 +1,4 @@
-"""The files of data sets and volumes."""
+"""The files of datasets and volumes."""
 
 import functools
 import hashlib
@@ -104,7 +104,7 @@ class Dataset(_Store):
     def upload(self, folder: StrPath, *, exclude: Sequence[str] = ()) -> int:
         """Makes a folder the newest version, and returns its number. `exclude` has lines as in .gitignore.
 
-        A missing data set is created. Only content that the cluster lacks is sent.
+        A missing dataset is created. Only content that the cluster lacks is sent.
         """
         root = Path(folder).resolve()
         rules = Rules.of_dataset(root, [exclude] if isinstance(exclude, str) else exclude)

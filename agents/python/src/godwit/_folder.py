@@ -1,4 +1,4 @@
-"""Lists a local folder as the entries of a data set."""
+"""Lists a local folder as the entries of a dataset."""
 
 import hashlib
 import json
@@ -34,7 +34,7 @@ def link_target(path: Path) -> str:
 
 
 def leads_out(path: str, target: str) -> bool:
-    """Whether a link may lead out of its data set. `..` after a name may, since that name can be a link too."""
+    """Whether a link may lead out of its dataset. `..` after a name may, since that name can be a link too."""
     parts = [part for part in target.split("/") if part not in ("", ".")]
     ups = parts.count("..")
     is_absolute = target.startswith("/") or IS_WINDOWS and (":" in target or "\\" in target)
@@ -138,7 +138,7 @@ class _Scan:
             entry["target"] = content
             if leads_out(path, content):
                 if not rules.is_project:
-                    raise Error(f"{local} is a link that may lead out of the data set; exclude it, or upload a copy")
+                    raise Error(f"{local} is a link that may lead out of the dataset; exclude it, or upload a copy")
                 self.warnings.append(f"{path} is left out, because it is a link that leads out of the folder")
                 return
         else:

@@ -138,7 +138,7 @@ class Job:
                     cursor.rewind()
 
     def results(self) -> Dataset:
-        """The version of a data set that holds the ended job's results."""
+        """The version of a dataset that holds the ended job's results."""
         version = self._connection.json("GET", f"{self._path}/results")["version"]
         return Dataset(self._connection, version, self._progress)
 

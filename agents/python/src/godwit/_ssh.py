@@ -28,7 +28,7 @@ TEXT, BINARY, CLOSE, PING, PONG = 1, 2, 8, 9, 10
 NORMAL_CLOSE = struct.pack("!H", 1000)
 
 CONFIG = """
-# Godwit's jobs and work spaces. TLS identifies the cluster and you, so ssh needs no keys for them.
+# Godwit's jobs and workspaces. TLS identifies the cluster and you, so ssh needs no keys for them.
 Host *.godwit
     ProxyCommand {}
     StrictHostKeyChecking no

@@ -1,4 +1,4 @@
-"""DatasetAccess: ada owns a data set and bob may read it. Nobody else gets a byte of it."""
+"""DatasetAccess: ada owns a dataset and bob may read it. Nobody else gets a byte of it."""
 
 from cluster import ADMINISTRATOR, Cluster
 from datasets.catalog import HOLD, MARKER, User
@@ -13,7 +13,7 @@ def grants(cluster: Cluster) -> None:
     auditor, target = User(cluster, "auditor", "read"), cluster.folder / "taken"
     cluster.admin("account", "set", "lab", "--add-member", "bob", "--add-member", "carl", "--share-work")
     ada.upload("create scans")
-    bob.refused_job("scans", "no data set")
+    bob.refused_job("scans", "no dataset")
     ada.run("dataset grant scans --user bob")
     job = bob.submit("reader", "scans", HOLD, account="lab", output={"dataset": "result"})
     bob.await_log(job)
@@ -24,7 +24,7 @@ def grants(cluster: Cluster) -> None:
         user.refused(f"job logs {job}", "may not read")
     for user in (colleague, stranger):
         # The node has the files in its cache by now.
-        user.refused_job("scans", "no data set")
+        user.refused_job("scans", "no dataset")
         user.refused(f"job exec {job} -- /bin/sh -c true")
         user.refused(f"job cp {job}:/data {target}")
         user.refused(f"checkpoint export {job} --file {target}")
@@ -32,7 +32,7 @@ def grants(cluster: Cluster) -> None:
         user.refused(f"dataset get scans {target}")
     for line in (f"job logs {job}", "dataset show scans", "dataset lineage scans@1", f"dataset lineage --job {job}"):
         stranger.refused(line)
-    expect(not any(stranger.ask("dataset list").values()) and not (target / MARKER).exists(), "eve sees the data set")
+    expect(not any(stranger.ask("dataset list").values()) and not (target / MARKER).exists(), "eve sees the dataset")
     bob.refused("dataset grant scans --user eve", "Only ada")
     bob.refused_job("scans", "may only read", output={"dataset": "scans"})
     ada.refused("dataset remove scans", "--force")
@@ -41,7 +41,7 @@ def grants(cluster: Cluster) -> None:
     bob.await_state(job, "failed", "has ended")
     eventually("the deletion of the checkpoint", lambda: not bob.ask(f"job show {job}").get("checkpoints"))
     bob.refused(f"job logs {job}", "may not read")
-    bob.refused(f"job restart {job}", "no data set")
+    bob.refused(f"job restart {job}", "no dataset")
     expect(not bob.ask("dataset show result")["dataset"]["versions"], "the stopped job has stored its output")
 
     uses = auditor.ask("audit search --object scans --kind datasetUsed")["events"]
@@ -53,7 +53,7 @@ def grants(cluster: Cluster) -> None:
 
 
 def lineage(cluster: Cluster) -> None:
-    """A job's output names the data set that it came from, and becomes invalid when that is withdrawn."""
+    """A job's output names the dataset that it came from, and becomes invalid when that is withdrawn."""
     ada, bob = shared(cluster, "source")
     bob.await_state(bob.submit("derive", "source", COPY, output=into("derived")), "completed")
     ada.run("dataset withdraw source@1")

@@ -1,4 +1,4 @@
-"""What the checks of grants and provenance share: users, and their jobs that read data sets."""
+"""What the checks of grants and provenance share: users, and their jobs that read datasets."""
 
 import json
 import shutil
@@ -9,7 +9,7 @@ from typing import Any
 from cluster import Cluster
 from expectations import eventually, expect
 
-# Both the name and the content of the one file of each data set.
+# Both the name and the content of the one file of each dataset.
 MARKER = "patient-zq7"
 READ = "cat /data/*; echo"
 HOLD = f"{READ}; exec sleep 600"

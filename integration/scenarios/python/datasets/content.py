@@ -1,4 +1,4 @@
-"""DatasetContent: the files of data sets, on three nodes in the north and one in the south."""
+"""DatasetContent: the files of datasets, on three nodes in the north and one in the south."""
 
 import contextlib
 import hashlib
@@ -146,7 +146,7 @@ def mistakes(cluster: Cluster) -> None:
     ada.refused(f"dataset create odd {folder}/empty", "has no files")
     ada.refused(f"dataset create odd {folder} --site west", "no site")
     os.mkfifo(folder / "strange")
-    ada.refused(f"dataset create odd {folder}", "strange: a data set cannot hold")
+    ada.refused(f"dataset create odd {folder}", "strange: a dataset cannot hold")
     (folder / "strange").unlink()
     (folder / "strange").symlink_to("../elsewhere")
     ada.refused(f"dataset create odd {folder}", "lead out")
@@ -155,7 +155,7 @@ def mistakes(cluster: Cluster) -> None:
     ada.run(f"dataset create odd {folder}")
     ada.refused(f"dataset create odd {folder}", "dataset update")
     ada.refused(f"dataset get odd {folder}", "exists")
-    bo.refused(f"dataset get odd {folder}-copy", "no data set")
+    bo.refused(f"dataset get odd {folder}-copy", "no dataset")
     ada.run("dataset grant odd --user bo")
     expect_download(bo, "odd", folder)
     bo.refused(f"dataset update odd {folder}", "may only read")
@@ -185,7 +185,7 @@ def resumption(cluster: Cluster) -> None:
 
 
 def restricted(cluster: Cluster) -> None:
-    """Only agents in its sites take and give a restricted data set, wherever the leader is."""
+    """Only agents in its sites take and give a restricted dataset, wherever the leader is."""
     ada, folder, south = User(cluster, "ada"), sample(cluster, "local"), at(cluster, "south1")
     ada.refused(f"dataset create local {folder} --site south", "node south1 with --agent")
     ada.run(f"dataset create local {folder} --site south {south}")
@@ -213,7 +213,7 @@ def output(cluster: Cluster) -> None:
 
 
 def migration(cluster: Cluster) -> None:
-    """A job keeps its open file through a migration and a restore on nodes that lacked the data set."""
+    """A job keeps its open file through a migration and a restore on nodes that lacked the dataset."""
     # The administrator's job has no user namespace, so its mounts differ.
     for user, keys in (("ada", {}), (ADMINISTRATOR, {}), ("bo", {"checkpoint": {"portable": True}})):
         owner, folder = User(cluster, user), cluster.folder / "sources" / user
@@ -321,7 +321,7 @@ def withdrawal(cluster: Cluster) -> None:
     eventually("the purge", lambda: not stored(cluster, "study/**/slice*") + stored(cluster, ".trash/*"))
     expect(all(b"slice" not in path.read_bytes() for path in stored(cluster, "study/*/manifest")), "a name is left")
     (folder / MARKER).rename(folder / "again")
-    ada.refused(f"dataset update study {folder}", "withdrawn from this data set before")
+    ada.refused(f"dataset update study {folder}", "withdrawn from this dataset before")
     ada.run(f"dataset update study {folder} --allow-withdrawn")
     shutil.rmtree(folder / "again")
     expect_mounted(ada, "study@3", "south1", folder)

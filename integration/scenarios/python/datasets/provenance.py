@@ -1,4 +1,4 @@
-"""DatasetProvenance: lineage and withdrawals, and data sets with every kind of job."""
+"""DatasetProvenance: lineage and withdrawals, and datasets with every kind of job."""
 
 import contextlib
 import hashlib
@@ -36,7 +36,7 @@ def states(graph: dict[str, Any]) -> dict[str, str]:
 
 
 def shared(cluster: Cluster, name: str) -> tuple[User, User]:
-    """Ada creates a data set that bob may read."""
+    """Ada creates a dataset that bob may read."""
     ada, bob = User(cluster, "ada"), User(cluster, "bob")
     ada.upload(f"create {name}")
     ada.run(f"dataset grant {name.split()[0]} --user bob")
@@ -51,7 +51,7 @@ def restart_all(cluster: Cluster, *settings: str) -> None:
 
 
 def withdrawal(cluster: Cluster) -> None:
-    """A withdrawal reaches a model three steps away, through another user and a removed data set."""
+    """A withdrawal reaches a model three steps away, through another user and a removed dataset."""
     (ada, bob), carl = shared(cluster, "scans --site north"), User(cluster, "carl")
     steps = [
         bob.document("scans", COPY, name="clean", output=into("clean")),
@@ -197,7 +197,7 @@ def arrays_and_schedules(cluster: Cluster) -> None:
     ada.run("dataset revoke tiles --user bob")
     bob.await_state("yearly", "queued")
     eventually("another run", lambda: bob.run("job trigger yearly"))
-    bob.await_state("yearly[2]", "failed", "no data set")
+    bob.await_state("yearly[2]", "failed", "no dataset")
 
 
 def collected_tasks(cluster: Cluster) -> None:
@@ -264,11 +264,11 @@ def functions(cluster: Cluster) -> None:
     keys = {"function": "look", "input": "none", "callers": ["carl"]}
     bob.run("function apply -", json.dumps(bob.document("table", "cat /data/* | wc -c >/godwit/output/size", **keys)))
     carl.run(f"function call look --to {cluster.folder}/answer")
-    expect(int((cluster.folder / "answer/size").read_text()) == len(MARKER), "the call has not read the data set")
+    expect(int((cluster.folder / "answer/size").read_text()) == len(MARKER), "the call has not read the dataset")
     carl.refused("job logs bob/look[1]")
     ada.run("dataset revoke table --user bob")
     carl.refused("function call look")
-    bob.await_state("look[2]", "failed", "no data set")
+    bob.await_state("look[2]", "failed", "no dataset")
     bob.run("function remove look")
 
 

@@ -1,4 +1,4 @@
-"""Single files of volumes and data sets. North has the storage `shared`; south1, a worker, has `local`."""
+"""Single files of volumes and datasets. North has the storage `shared`; south1, a worker, has `local`."""
 
 import concurrent.futures
 import contextlib
@@ -39,7 +39,7 @@ def local(cluster: Cluster, name: str, content: bytes) -> Path:
 
 
 def tree(folder: Path) -> dict[str, object]:
-    """What a data set keeps of a folder."""
+    """What a dataset keeps of a folder."""
 
     def kept(path: Path) -> object:
         if path.is_symlink():
@@ -204,7 +204,7 @@ def save_and_restore(cluster: Cluster) -> None:
     expect_no_leftovers(volume)
     expect_refused(cluster, "quota", "volume", "restore", Volume(cluster, "tiny", "1MiB").name, "backup@1")
     cluster.godwit("volume", "create", "theirs", "--quota", "8MiB", "--storage", "shared", user="bo")
-    expect_refused(cluster, "no data set", "volume", "restore", "theirs", "backup", user="bo")
+    expect_refused(cluster, "no dataset", "volume", "restore", "theirs", "backup", user="bo")
     cluster.godwit("dataset", "grant", "backup", "--user", "bo", user="ada")
     cluster.godwit("volume", "restore", "theirs", "backup@1", user="bo")
     expect_refused(cluster, "may only read", "volume", "save", "theirs", "backup", user="bo")
@@ -217,7 +217,7 @@ def save_and_restore(cluster: Cluster) -> None:
 
 
 def residency(cluster: Cluster) -> None:
-    """A restriction passes from a data set to a volume and on to its copy, and holds for each way to a file."""
+    """A restriction passes from a dataset to a volume and on to its copy, and holds for each way to a file."""
     prepare(cluster)
     source = local(cluster, "scans/scan", b"patient")
     cluster.godwit("dataset", "create", "scans", source.parent, "--site", "north", user="ada")

@@ -45,7 +45,7 @@ def tar_over_tls(cluster: Cluster, source: Path, sender: Node, receiver: Node) -
 
 
 def transfers(cluster: Cluster) -> None:
-    """Times an upload, a first fetch, tar between the same nodes, and short jobs with and without the data set."""
+    """Times an upload, a first fetch, tar between the same nodes, and short jobs with and without the dataset."""
     expect(shutil.which("socat"), "socat is missing; run `agents/packaging/prerequisites datasets`")
     ada, source, (holder, worker) = User(cluster, "ada"), cluster.folder / "source", cluster.nodes.values()
     for number in range(FILES):
@@ -70,13 +70,13 @@ def transfers(cluster: Cluster) -> None:
     os.sync()
     note(f"{FILES} files, {MIB} MiB: uploaded in {godwit(f'dataset create scans {source} --replicas 1'):.1f} s")
     first = job(reads=True)
-    note(f"reports of progress: {ada.run('job explain short').count('fetches data set')}")
+    note(f"reports of progress: {ada.run('job explain short').count('fetches dataset')}")
     copying, flushed = tar_over_tls(cluster, next(holder.folder.glob("state/datasets/scans/*/tree")), holder, worker)
     note(f"first job on another node: {first:.1f} s")
     note(f"tar over TLS: {copying:.1f} s (ratio {first / copying:.2f}), flushed {flushed:.1f} s ({first / flushed:.2f})")
     pairs = [(job(reads=True), job(reads=False)) for _ in range(21)]
     reading, plain = (statistics.median(times) * 1000 for times in zip(*pairs, strict=True))
-    note(f"later jobs, median of 21: {reading:.0f} ms with the data set, {plain:.0f} ms without")
+    note(f"later jobs, median of 21: {reading:.0f} ms with the dataset, {plain:.0f} ms without")
     (source / "new").write_text("new")
     note(f"one more file: updated in {godwit(f'dataset update scans {source}'):.1f} s, first job {job(reads=True):.1f} s")
 

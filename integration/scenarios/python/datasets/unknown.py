@@ -141,7 +141,7 @@ def scrub(cluster: Cluster) -> None:
 
 
 def removed_dataset(cluster: Cluster) -> None:
-    """A reader keeps the logs of his jobs when their data set is removed, until his grant is revoked."""
+    """A reader keeps the logs of his jobs when their dataset is removed, until his grant is revoked."""
     ada, bob = User(cluster, "ada"), User(cluster, "bob")
     ada.upload("create brief")
     ada.run("dataset grant brief --user bob")

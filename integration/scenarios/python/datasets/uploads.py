@@ -1,4 +1,4 @@
-"""DatasetUploads: exclusions, personal data sets, writable copies, and the output of failed jobs."""
+"""DatasetUploads: exclusions, personal datasets, writable copies, and the output of failed jobs."""
 
 import json
 import os
@@ -36,7 +36,7 @@ def copy_of(dataset: str) -> list[dict[str, Any]]:
 
 
 def exclusions(cluster: Cluster) -> None:
-    """Data sets and `files` upload everything with a warning, and `exclude` leaves out what it names."""
+    """Datasets and `files` upload everything with a warning, and `exclude` leaves out what it names."""
     ada = User(cluster, "ada")
     kept = {"a.py": "a", "keep.log": "k", "-odd\\n name\n/b": "b", ".gitignore": "a.py"}
     others = {".git/HEAD": "h", ".env": "KEY=1", "tools/pyvenv.cfg": "", "logs/x.log": "x"}
@@ -58,7 +58,7 @@ def exclusions(cluster: Cluster) -> None:
 
 
 def personal(cluster: Cluster) -> None:
-    """The first upload creates a personal data set. Others can neither take its name nor tell that it exists."""
+    """The first upload creates a personal dataset. Others can neither take its name nor tell that it exists."""
     ada, bo, folder = User(cluster, "ada"), User(cluster, "bo"), make_folder(cluster, "own", {"a": "1"})
     lines = [f"dataset create ada~own {folder}", f"dataset update ada~own {folder}", "dataset show ada~own"]
     before = [cluster.attempt(*line.split(), user="bo") for line in lines]

@@ -1,4 +1,4 @@
-"""OCI layouts and OSV advisories as data sets."""
+"""OCI layouts and OSV advisories as datasets."""
 
 import gzip
 import json

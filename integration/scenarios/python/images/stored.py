@@ -50,7 +50,7 @@ def versions(cluster: Cluster) -> None:
     expect_equal("the pinned version", held.output(), "one")
     expect_equal("the newest version", cluster.godwit("run", "dataset://words", "/bin/cat", "/word").strip(), "two")
     expect(Job(cluster, {"dataset": "words@1"}, "cat /proc/self/uid_map").output().split()[1] != "0", "not isolated")
-    expect_in("no data set 'words'", refusal(cluster, "words", "ada"))
+    expect_in("no dataset 'words'", refusal(cluster, "words", "ada"))
     expect_equal("what ada sees", cluster.ask("image", "list", user="ada"), {"images": []})
     cluster.godwit("dataset", "grant", "words", "--user", "ada")
     Job(cluster, image, "cat /word >/tmp/out", "ada", output={"dataset": "result", "paths": ["/tmp/out"]}).output()
@@ -61,7 +61,7 @@ def versions(cluster: Cluster) -> None:
 
 
 def no_image(cluster: Cluster) -> None:
-    """A layout with a missing or altered blob is no image, and `image remove` leaves such a data set alone."""
+    """A layout with a missing or altered blob is no image, and `image remove` leaves such a dataset alone."""
     for name in ("missing", "altered"):
         folder = write_layout(cluster)
         largest = max((folder / "blobs/sha256").iterdir(), key=lambda path: path.stat().st_size)
@@ -77,7 +77,7 @@ def no_image(cluster: Cluster) -> None:
 
 
 def awaited_image(cluster: Cluster) -> None:
-    """A job waits for the job that writes its image, although the data set has no version yet."""
+    """A job waits for the job that writes its image, although the dataset has no version yet."""
     tools = word_image(cluster, "tools", "made", layer({"bin/cp": "busybox"}))
     output = {"dataset": "made", "paths": ["/tmp/image/*"]}
     datasets = [{"name": "tools", "to": "/layout"}]
@@ -89,7 +89,7 @@ def awaited_image(cluster: Cluster) -> None:
 
 
 def kinds_of_work(cluster: Cluster) -> None:
-    """Arrays, gangs, schedules, services, functions and work spaces run on an image in a data set."""
+    """Arrays, gangs, schedules, services, functions and workspaces run on an image in a dataset."""
     image = word_image(cluster, "kinds", "kind", layer({"web": (cluster.root / "web").read_bytes()}))
     for keys in ({"array": 3}, {"nodes": 2, "constraints": {}}):
         job = Job(cluster, image, "cat /word", **keys)
@@ -168,7 +168,7 @@ def removal(cluster: Cluster) -> None:
 
 
 def rules(cluster: Cluster) -> None:
-    """Once there is an image rule, an uploaded layout runs only under a rule for its data set."""
+    """Once there is an image rule, an uploaded layout runs only under a rule for its dataset."""
     image = word_image(cluster, "ruled", "ruled")
     held = Job(cluster, image, hold=True)
     with rule(cluster, "docker.io/library"), rule(cluster, "builds"):

@@ -81,7 +81,7 @@ def followed_log(cluster: Cluster) -> None:
 
 
 def files(cluster: Cluster) -> None:
-    """Data sets and volumes give back what was stored, and a repeated submission makes one job."""
+    """Datasets and volumes give back what was stored, and a repeated submission makes one job."""
     (cluster.folder / "storage").mkdir()
     cluster.admin(
         "volume", "storage", "set", "shared", cluster.folder / "storage", "--site", "north", "--user-limit", "1GiB"

@@ -38,7 +38,7 @@ def workflow(cluster: Cluster) -> None:
     jobs = [{"name": name, "image": image(folder, name[0])} for name in ("a1", "a2", "b")]
     folder.write({"flow.yaml": json.dumps({"workflow": "flow", "jobs": jobs})})
     expect("would first be built" in folder.godwit("job", "plan", "flow.yaml")[1], "the plan names no build")
-    expect("~flow-" not in folder.godwit("dataset", "list", "--personal")[0], "the plan has made a data set")
+    expect("~flow-" not in folder.godwit("dataset", "list", "--personal")[0], "the plan has made a dataset")
     folder.godwit("job", "submit", "flow.yaml", "--wait")
     for job in ("a1", "a2", "b"):
         expect_equal(f"the output of {job}", folder.godwit("job", "logs", f"flow.{job}")[0], f"one {job[0]}\n")
@@ -60,7 +60,7 @@ def schedule(cluster: Cluster) -> None:
         expect_equal("the named image's text", folder.godwit("run", "dataset://named")[0], f"one {word}\n")
     folder.godwit("dataset", "create", "tables", "timed")
     errors = folder.godwit("image", "build", "timed", "--name", "tables", status=1)[1]
-    expect("holds no image" in errors, f"an image went into a data set of other files: {errors}")
+    expect("holds no image" in errors, f"an image went into a dataset of other files: {errors}")
 
 
 def service(cluster: Cluster) -> None:

@@ -154,7 +154,7 @@ def create(cluster: Cluster, name: str, text: str, *options: object) -> None:
 
 
 def prepare(cluster: Cluster) -> None:
-    """A restricted data set is uploaded while south leads."""
+    """A restricted dataset is uploaded while south leads."""
     route_to_machines(cluster)
     cluster.admin("network", "enable")
     lead_from_south(cluster)
@@ -381,7 +381,7 @@ def visitor(lab: Workspace, node: str) -> Iterator[Visitor]:
 
 
 def workspace(cluster: Cluster) -> None:
-    """A work space runs, sleeps and wakes at north, and a web server at south cannot show it."""
+    """A workspace runs, sleeps and wakes at north, and a web server at south cannot show it."""
     with restricted_workspace(cluster, checkpoint={"otherSite": True}) as lab, visitor(lab, "north1") as inside:
         token, job = inside.visit().json()["token"], lab.show()["jobId"]
         with visitor(lab, "south1") as outside:
@@ -408,7 +408,7 @@ def await_no_machine(cluster: Cluster) -> None:
 
 
 def workspace_on_machine(cluster: Cluster) -> None:
-    """The machine of a sleeping work space stops, and a new one restores it."""
+    """The machine of a sleeping workspace stops, and a new one restores it."""
     with restricted_workspace(cluster, constraints=on_machine(cluster)) as lab, visitor(lab, "north1") as inside:
         token = inside.visit().json()["token"]
         lab.command("stop")
@@ -429,15 +429,15 @@ def machine(cluster: Cluster) -> None:
 
 
 def derived(cluster: Cluster) -> None:
-    """South's disk has no trace of the data, and a derived data set gets there only when released."""
-    with link("a derived data set"):
+    """South's disk has no trace of the data, and a derived dataset gets there only when released."""
+    with link("a derived dataset"):
         submit(cluster, "train", "cat /data/* > /weights", output={"dataset": "model", "paths": ["/weights"]})
         await_state(cluster, "train")
         job = document(cluster, "true", "model") | {"name": "abroad", "constraints": {"site": "south"}}
         said = cluster.attempt("job", "plan", "-", text=json.dumps(job))
         expect("data residency" in " ".join((said.stdout + said.stderr).split()), str(said))
     expect(not traces(cluster, "south1"), f"south has {traces(cluster, 'south1')}")
-    with link("the released data set", carries_data=True):
+    with link("the released dataset", carries_data=True):
         cluster.godwit("dataset", "release", "model@1")
         submit(cluster, "abroad", "true", "model", constraints={"site": "south"})
         await_state(cluster, "abroad")

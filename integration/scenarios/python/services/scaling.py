@@ -75,7 +75,7 @@ def latency(cluster: Cluster) -> None:
 
 
 def workspace(cluster: Cluster) -> None:
-    """A user's work space sleeps when it is idle, and a visit wakes it with its memory."""
+    """A user's workspace sleeps when it is idle, and a visit wakes it with its memory."""
     program = {"image": {"rootfsArchive": image(cluster)}, "command": ["/web", "serve"], "port": 8080}
     template = program | {"workspace": "lab", "resources": {"cpus": 0.5, "memory": "64MiB"}, "sleep": {"after": "3s"}}
     cluster.admin("access", "paths", "add", image(cluster))

@@ -109,7 +109,7 @@ def names(cluster: Cluster) -> None:
     job = olga.submit("study", "cohort")
     admin.refused("user invite miller", "group's account")
     miller = User(cluster, "miller")
-    miller.refused(f"dataset get cohort {cluster.folder}/taken", "no data set")
+    miller.refused(f"dataset get cohort {cluster.folder}/taken", "no dataset")
     miller.refused(f"job show {job}")
     plain = {"name": "plain", "image": cluster.image(), "command": ["/web", "serve"]}
     said = cluster.attempt("job", "submit", "-", text=json.dumps(plain), user="miller").stderr
@@ -120,7 +120,7 @@ def names(cluster: Cluster) -> None:
 
 
 def removed(cluster: Cluster) -> None:
-    """A leaver's work and secrets go, and the successor reads the data set and the volume."""
+    """A leaver's work and secrets go, and the successor reads the dataset and the volume."""
     admin, carl, heir = (User(cluster, name) for name in (ADMINISTRATOR, "carl", "heir"))
     (storage := cluster.folder / "volumes").mkdir()
     admin.run(f"volume storage set shared {storage} --site north --user-limit 1GiB")

@@ -259,7 +259,7 @@ def large_course(cluster: Cluster) -> None:
 
 @contextlib.contextmanager
 def template(cluster: Cluster, memory: str) -> Iterator[None]:
-    """Offers the template `lab`, and afterwards removes all work spaces."""
+    """Offers the template `lab`, and afterwards removes all workspaces."""
     prepare(cluster)
     cluster.admin("access", "paths", "add", cluster.image()["rootfsArchive"])
     # Root, whose processes CRIU restores without CAP_SYS_RESOURCE.
@@ -277,7 +277,7 @@ def template(cluster: Cluster, memory: str) -> Iterator[None]:
     finally:
         for one in workspaces():
             cluster.admin("workspace", "remove", f"{one['user']}/{one['name']}")
-        eventually("the end of the work spaces", lambda: not workspaces())
+        eventually("the end of the workspaces", lambda: not workspaces())
 
 
 def take_seat(cluster: Cluster, user: str) -> None:
@@ -290,7 +290,7 @@ def seat_list(cluster: Cluster, field: str, user: str = TEACHER) -> list[tuple[s
 
 
 def seats(cluster: Cluster) -> None:
-    """The teacher sees who has a seat and who had one. A stopped work space keeps its memory."""
+    """The teacher sees who has a seat and who had one. A stopped workspace keeps its memory."""
     with template(cluster, "64MiB"):
         take_seat(cluster, "ada")
         here = [("ada", cluster.ingress.name)]

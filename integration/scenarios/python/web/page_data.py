@@ -1,4 +1,4 @@
-"""WebData: the page's views of data sets, lineage and volumes."""
+"""WebData: the page's views of datasets, lineage and volumes."""
 
 import json
 

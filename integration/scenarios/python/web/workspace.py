@@ -1,4 +1,4 @@
-"""A cluster with users, homes and templates, and the work spaces on it."""
+"""A cluster with users, homes and templates, and the workspaces on it."""
 
 import contextlib
 import functools
@@ -115,7 +115,7 @@ class Workspace:
 
 @contextlib.contextmanager
 def offered(cluster: Cluster, template: dict[str, Any]) -> Iterator[Workspace]:
-    """Stores a template, and afterwards removes it with all work spaces."""
+    """Stores a template, and afterwards removes it with all workspaces."""
     prepare(cluster)
     cluster.admin("workspace", "template", "set", "-", text=json.dumps(template))
     workspace = Workspace(cluster, template["workspace"])
@@ -149,7 +149,7 @@ def await_copy(cluster: Cluster, job: str) -> None:
 
 
 class Visitor:
-    """Follows a link to a work space as a browser does; the server is on the loopback."""
+    """Follows a link to a workspace as a browser does; the server is on the loopback."""
 
     def __init__(self, link: str, trusted: Path | None = None) -> None:
         address = urllib.parse.urlsplit(link)
@@ -175,14 +175,14 @@ class Visitor:
             return Reply(response.status, response.headers, response.read())
 
     def visit(self, path: str = "/") -> Reply:
-        """Loads a page, which wakes the work space."""
+        """Loads a page, which wakes the workspace."""
 
         def load() -> Reply:
             reply = self.request(path, NAVIGATION)
             expect(reply.status == 200, f"status {reply.status}: {reply.body!r}")
             return reply
 
-        return eventually("the work space's page", load, seconds=120, pause=0.01)
+        return eventually("the workspace's page", load, seconds=120, pause=0.01)
 
     def upgrade(self, path: str = "/") -> socket.socket:
         """A connection after a WebSocket handshake."""

@@ -42,7 +42,7 @@ def wait_for(page: Page, selector: str) -> None:
 
 @contextlib.contextmanager
 def resumed_elsewhere(page: Page, workspace: Workspace) -> Iterator[None]:
-    """Leaves the tab open until the work space sleeps, drains its node, and presses Resume."""
+    """Leaves the tab open until the workspace sleeps, drains its node, and presses Resume."""
     node, button = workspace.show()["node"], page.get_by_role("button", name="Resume")
     button.wait_for()
     photograph(page, f"workspace-{workspace.name}-asleep")

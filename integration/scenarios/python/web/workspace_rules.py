@@ -1,4 +1,4 @@
-"""Workspaces: who reaches a work space, and what keeps its memory. Its program draws a token at each cold start."""
+"""Workspaces: who reaches a workspace, and what keeps its memory. Its program draws a token at each cold start."""
 
 import contextlib
 import functools
@@ -59,7 +59,7 @@ def mistakes(cluster: Cluster) -> None:
         said = cluster.godwit("workspace", "open", "lap", user="ada", status=NOT_FOUND)
         expect("the templates are lab" in said, said)
         lab.command("open", "--dataset", "absent", status=NOT_FOUND)
-        expect(not lab.show(), "a refused work space exists")
+        expect(not lab.show(), "a refused workspace exists")
         said = lab.command("open", "--detach", status=1)
         expect("godwit workspace logs lab" in said, said)
         said = lab.command("open", "--dataset", "other", status=1)
@@ -89,7 +89,7 @@ def only_the_owner(cluster: Cluster) -> None:
         cluster.godwit("workspace", "stop", shown["id"], user="bo", status=NOT_FOUND)
         others["bo"].ask("PUT", "workspaces/lab", {})
         bo = Visitor(lab.link(others["bo"]), certificate)
-        expect(token(bo) != token(ada) and bo.host != ada.host, "Ada and Bo share a work space")
+        expect(token(bo) != token(ada) and bo.host != ada.host, "Ada and Bo share a workspace")
         for path, headers, status in [
             ("/", {"Cookie": ""}, 401),
             ("/", {"Cookie": bo.cookie}, 401),
@@ -167,8 +167,8 @@ def moves(cluster: Cluster) -> None:
         cluster.godwit("service", "restart", "lab", user="ada")
         eventually("a cold start", lambda: token(ada) != first)
         lab.command("remove")
-        expect(ada.request("/", NAVIGATION).status == 404, "a removed work space answers")
-        expect((home(cluster) / "note").read_text() == "kept\n", "the home has gone with the work space")
+        expect(ada.request("/", NAVIGATION).status == 404, "a removed workspace answers")
+        expect((home(cluster) / "note").read_text() == "kept\n", "the home has gone with the workspace")
 
 
 def failed_checkpoint(cluster: Cluster) -> None:
@@ -202,7 +202,7 @@ def obstacles(cluster: Cluster) -> None:
 
 
 def data_sets(cluster: Cluster) -> None:
-    """It reads a data set on any node, and a revocation deletes its memory."""
+    """It reads a dataset on any node, and a revocation deletes its memory."""
     folder = cluster.folder / "scans"
     folder.mkdir()
     (folder / "one").write_text("scan\n")
@@ -213,7 +213,7 @@ def data_sets(cluster: Cluster) -> None:
         lab.command("stop")
         with drained(cluster, node):
             expect(token(ada) == first, "it has lost its memory")
-            expect(shell(lab, "read n </data/scans/one; echo $n") == "scan\n", "it cannot read its data set")
+            expect(shell(lab, "read n </data/scans/one; echo $n") == "scan\n", "it cannot read its dataset")
         lab.command("stop")
         cluster.godwit("dataset", "revoke", "scans", "--user", "ada")
         reply = ada.request("/", NAVIGATION)
@@ -246,11 +246,11 @@ def size(cluster: Cluster) -> None:
 
 
 def shared_names(cluster: Cluster) -> None:
-    """Without privacy, users share the names of jobs, and still each has a work space of the same name."""
+    """Without privacy, users share the names of jobs, and still each has a workspace of the same name."""
     with offered(cluster, template(cluster)) as lab:
         cluster.admin("access", "relax", "privacy")
         other = json.loads(cluster.godwit("workspace", "open", "lab", "--detach", "-o", "json", user="bo"))
-        expect(lab.open()["id"] == lab.open()["id"] != other["id"], "the work spaces are mixed up")
+        expect(lab.open()["id"] == lab.open()["id"] != other["id"], "the workspaces are mixed up")
 
 
 CHECKS = [

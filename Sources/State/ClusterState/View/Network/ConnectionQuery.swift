@@ -2,7 +2,7 @@ package import JobModel
 
 /// Asks which addresses belong to nodes, and which to an account's containers.
 ///
-/// A view has them while its node runs a job of the account, but a node also lists triggers and imports data sets.
+/// A view has them while its node runs a job of the account, but a node also lists triggers and imports datasets.
 package struct ConnectionQuery: StateQuery {
     /// The addresses, as bitmaps.
     package struct Answer: Sendable, Codable {

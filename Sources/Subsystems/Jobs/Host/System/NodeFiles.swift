@@ -133,7 +133,7 @@ package struct NodeFiles: Sendable {
 }
 
 extension JobSpecification.ImageSource {
-    /// A root folder is used in place, and a data set has transfers of its own, which check grants and sites.
+    /// A root folder is used in place, and a dataset has transfers of its own, which check grants and sites.
     fileprivate var isSentToPeers: Bool {
         switch self {
         case .rootFolder, .dataset: false

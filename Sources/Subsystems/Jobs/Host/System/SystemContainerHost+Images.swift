@@ -45,7 +45,7 @@ extension SystemContainerHost {
     func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         let owner = plan.array ?? plan.key.job
         let access = await imageAccess(of: plan.key.job)
-        // The pin of a job with steps may be that of another step. A data set is pinned in the cluster's state.
+        // The pin of a job with steps may be that of another step. A dataset is pinned in the cluster's state.
         if plan.specification.steps == nil, plan.specification.imageDataset == nil,
             let existingPin = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
             let image = await images.image(existingPin.key)
