@@ -72,8 +72,8 @@ extension ClusterState {
         guard sites != [] else {
             throw Refusal(
                 .conflict,
-                "No site may have all the data of '\(job.name)'. `godwit dataset list` shows the sites of each data "
-                    + "set; leave one out, or ask its owner to release it.",
+                "No site may have all the data of '\(job.name)'. `godwit dataset list` shows the sites of each "
+                    + "dataset; leave one out, or ask its owner to release it.",
                 reason: Reason(.datasetUnavailable)
             )
         }
