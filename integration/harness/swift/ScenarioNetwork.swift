@@ -124,8 +124,30 @@ struct ScenarioNetwork: Sendable {
 
     // MARK: Removing
 
+    /// Kills the processes in these namespaces, each of which would keep its namespace after the name is deleted.
+    ///
+    /// Only this finds a gateway's wireguard-go: it outlives its agent, and has neither the scenario's folder in its
+    /// command line nor a cgroup of the scenario.
+    private static func killProcesses(in names: [String]) {
+        let wanted = names.compactMap { FileSystem.status(NetworkNamespace.path($0)) }
+        guard !wanted.isEmpty else { return }
+        let processes: [Int32] = ((try? FileSystem.list("/proc")) ?? []).compactMap { Int32($0) }
+        for pid in processes where pid != getpid() {
+            guard let own = FileSystem.status("/proc/\(pid)/ns/net", followingLinks: true),
+                wanted.contains(where: { $0.device == own.device && $0.inode == own.inode })
+            else { continue }
+            let line: String = (try? FileSystem.readText("/proc/\(pid)/cmdline")) ?? ""
+            let words = line.split(separator: "\0").map { String($0) }
+            kill(pid, SIGKILL)
+            // A killed wireguard-go leaves the socket of its interface.
+            guard words.count == 2, words[0].hasSuffix("wireguard-go") else { continue }
+            try? FileSystem.removeAll("/run/wireguard/\(words[1]).sock")
+        }
+    }
+
     /// Removes what a process made, if anything.
     static func removeAll(of pid: Int32) async {
+        killProcesses(in: namespaces().filter { $0.hasPrefix("\(prefix)\(pid)-") })
         if namespaces().contains("\(prefix)\(pid)-between") {
             try? await mustRun("integration/harness/sites", ["down", "\(prefix)\(pid)"])
         }
