@@ -2,6 +2,10 @@
 
 import {redraw} from "./dom.js";
 
+// The server's own text is for the command line.
+const keyUnknown =
+  "This link, token or session has ended, or is not known. Sign in again, or ask your administrator for a new invitation.";
+
 /** A refusal or a failure: the server's problem document, or status 0 if there was no answer. */
 export class Problem extends Error {
   /**
@@ -9,7 +13,8 @@ export class Problem extends Error {
    * @param {Record<string, any>} body
    */
   constructor(status, body) {
-    super(body.detail ?? body.title ?? `The server answered with status ${status}.`);
+    const detail = body.code === "keyUnknown" ? keyUnknown : body.detail;
+    super(detail ?? body.title ?? `The server answered with status ${status}.`);
     this.status = status;
     this.body = body;
   }

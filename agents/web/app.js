@@ -113,7 +113,7 @@ const sections = {
     all: from("access", "secrets"),
   },
   submit: {label: "Submit", help: "reference/job-file", all: from("submit")},
-  manual: {label: "Manual", all: from("manual"), one: from("manual")},
+  manual: {label: "Manual", isOffered: () => true, all: from("manual"), one: from("manual")},
 };
 
 /** Administrators and screens on the wall start at the cluster, and everybody else at their own work. */
@@ -220,6 +220,10 @@ function viewAt(place) {
   const load = place.name ? section?.one : section?.all;
   const home = h("a.button", {href: address("")}, "Go to the start");
   if (!load) return {title: "No such view", body: h("div.card", null, empty("This address leads nowhere", "", home))};
+  if (session.role === "call" && !section?.isOffered?.()) {
+    const advice = "Your role only lets you use tools. Ask your administrator for an invitation with another role.";
+    return {title: section?.label ?? "", body: h("div.card", null, empty("You may not see this", advice, home))};
+  }
   try {
     return imported(load)?.(place) ?? {title: place.name || (section?.label ?? ""), body: loaded({}, () => "")};
   } catch (error) {

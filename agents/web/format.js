@@ -1,6 +1,7 @@
 // Numbers and times as people read them. The API leaves out zeros, and sends 64-bit numbers as strings.
 
 import {h} from "./dom.js";
+import {viewFor} from "./remedies.js";
 
 export const none = "–";
 export const now = () => Date.now() / 1000;
@@ -100,13 +101,16 @@ export const words = (name = "") => name.replace(/(?<=[a-z])[A-Z]/g, (letter) =>
 
 export const capitalized = (text = "") => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** An agent's message, with its times in the browser's time zone and its quoted commands and keys as code. */
+/**
+ * An agent's message, with its times in the browser's time zone and its quoted commands and keys as code.
+ * A command is followed by a link to the view that does the same.
+ */
 export function message(text = "") {
   const local = text.replace(/\b\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>
     Number.isNaN(Date.parse(time)) ? time : dateTime(Date.parse(time) / 1000),
   );
   const marked = local.replace(/'(godwitd? [^'`]+)'/g, "`$1`");
-  return marked.split(/`([^`]+)`/).map((part, index) => (index % 2 ? h("code", null, part) : part));
+  return marked.split(/`([^`]+)`/).map((part, index) => (index % 2 ? [h("code", null, part), viewFor(part)] : part));
 }
 
 /** A `message` that begins with a capital letter. */

@@ -84,13 +84,36 @@ function userAction({name, state}) {
   return name !== session.user && askButton("Disable", question, () => post(false));
 }
 
+/**
+ * The cluster stores no role for a user with a certificate, so that is taken from their invitation or tokens.
+ * @param {Wire.User} user
+ * @param {Wire.Invitation[]} invitations
+ * @param {Wire.Token[]} tokens
+ */
+function roleOf({name, role, state, issuer}, invitations, tokens) {
+  if (role || issuer) return role ?? none;
+  const own = tokens.filter(({user}) => user === name);
+  const granted = [
+    ...invitations.filter((one) => one.user === name && (state === "invited" ? one.state === "open" : one.usedBy)),
+    ...own.filter((token) => token.isRenewable),
+  ];
+  /** @param {{role?: string}[]} grants */
+  const highest = (grants) => ["admin", "submit", "read", "call"].find((one) => grants.some(({role}) => role === one));
+  const known = highest([...granted, ...own]);
+  if (!known) return "As in the certificate";
+  // A token may have a lesser role than the certificate that made it.
+  return known === "admin" || known === highest(granted) ? known : `At least ${known}`;
+}
+
 /** @returns {View} */
 export function users() {
+  const invitations = read("invitations", {}, freshness).data?.invitations ?? [];
+  const tokens = read("tokens", {all: true}, freshness).data?.tokens ?? [];
   /** @type {Column<Wire.User>[]} */
   const columns = [
     {title: "Name", cell: (user) => h("a", {href: address("jobs", "", {user: user.name})}, user.name)},
     {title: "State", cell: (user) => badge(user.state)},
-    {title: "Role", cell: (user) => user.role ?? none},
+    {title: "Role", cell: (user) => roleOf(user, invitations, tokens)},
     {title: "Signs in with", minor: true, cell: (user) => user.provider ?? "Link or certificate"},
     {title: "Email", minor: true, cell: (user) => user.email ?? none},
     {title: "Accounts", kind: "text", minor: true, cell: (user) => user.accounts?.join(", ") ?? none},
@@ -98,10 +121,7 @@ export function users() {
     {title: "Tokens", kind: "number", minor: true, cell: (user) => user.tokenCount ?? 0},
     actionColumn(userAction),
   ];
-  const nothing = empty(
-    "No users",
-    "Invite somebody with 'godwit user invite', or set up single sign-on with 'godwit access login'.",
-  );
+  const nothing = empty("No users", "Invite somebody, or set up single sign-on with 'godwit access login'.");
   return {
     title: "Users",
     note: "People who have logged in or made a token.",

@@ -143,7 +143,7 @@ function runCard(tool) {
         null,
         one.name,
         one.file && h("small", null, ` ${bytes(one.file.size)}`),
-        one.failure && h("div.tone.bad", {role: "alert"}, capitalized(one.failure)),
+        one.failure && h("div.tone.bad", {role: "alert"}, sentence(one.failure)),
       ),
       button("Remove", () => remove(one), "quiet"),
     ),

@@ -69,7 +69,7 @@ export function datasets({query: {tab}}) {
   const personal = tab === "personal";
   const advice = personal
     ? "They hold the code and the results of 'godwit run --project'."
-    : "Upload files here, or with 'godwit dataset create NAME FOLDER'.";
+    : "Upload files or a folder to create one.";
   /** @param {Wire.DatasetListReply} reply */
   const list = (reply) => [
     reply.notices && notice("warning", "Data was withdrawn", ...reply.notices.map((text) => message(text))),

@@ -7,7 +7,7 @@ import {read} from "../live.js";
 import {badge, card, empty, link, loaded} from "../parts.js";
 import {address} from "../route.js";
 import {table} from "../table.js";
-import {column, explainedName, isJob} from "./job-parts.js";
+import {column, explainedName, readJobs} from "./job-parts.js";
 import {workspaceColumns} from "./workspaces.js";
 
 const [toolCount, rowCount] = [6, 8];
@@ -96,9 +96,9 @@ function ownWork() {
   return [
     excerpt("Your workspaces", workspaceColumns, workspaces, address("workspaces")),
     loaded(
-      read("jobs", {user: session.user}, freshness),
+      readJobs({user: session.user}, freshness),
       (/** @type {Wire.JobSearchReply} */ {jobs = []}) =>
-        excerpt("Your jobs", jobColumns, jobs.filter(isJob), address("jobs", "", {user: session.user})) ||
+        excerpt("Your jobs", jobColumns, jobs, address("jobs", "", {user: session.user})) ||
         card("Your jobs", empty("No jobs yet", advice, submit)),
     ),
     excerpt("Your services", serviceColumns, own, address("services")),

@@ -2,6 +2,7 @@
 
 import {h} from "../dom.js";
 import {capitalized, duration, message, moment, none, now, number, sentence, words} from "../format.js";
+import {read} from "../live.js";
 import {badge, gauge, link} from "../parts.js";
 
 /** @param {{state?: string}} job */
@@ -61,12 +62,34 @@ export const jobLink = (job) => link(sectionOf(job), job.id, job.name);
 /** @param {Wire.JobSummary} job */
 export const isJob = ({kind}) => kind !== "service" && kind !== "function";
 
+const [enoughJobs, pageLimit] = [25, 10];
+
+/**
+ * A search of jobs without services and functions. It reads further pages if those have filled the first.
+ * @param {Query} query
+ * @param {import("../live.js").Freshness} freshness
+ * @returns {{data?: Wire.JobSearchReply, problem?: Problem}}
+ */
+export function readJobs(query, freshness, pageToken = "") {
+  /** @type {Wire.JobSummary[]} */
+  const jobs = [];
+  let next = pageToken;
+  for (let pages = 0; pages < pageLimit && jobs.length < enoughJobs && (next || !pages); pages++) {
+    const found = read("jobs", {...query, pageToken: next}, freshness);
+    if (!found.data && !jobs.length) return found;
+    if (!found.data) break;
+    jobs.push(...(found.data.jobs ?? []).filter(isJob));
+    next = found.data.nextPageToken;
+  }
+  return {data: {jobs: jobs.length ? jobs : undefined, nextPageToken: next}};
+}
+
 /**
  * What it is, unless it is a plain job.
  * @param {Wire.JobSummary} job
  */
 export function kindOf(job) {
-  if (!isJob(job)) return job.parentId ? "" : `${job.kind}`;
+  if (!isJob(job)) return job.counts ? `${job.kind}` : "service instance";
   return job.counts?.nextTurnUnixSeconds ? "schedule" : "";
 }
 
@@ -81,12 +104,14 @@ export function reasonOf(job) {
 }
 
 /** @param {Wire.JobSummary} job */
+const nameAndKind = (job) => [jobLink(job), kindOf(job) && h("small", null, ` ${kindOf(job)}`)];
+
+/** @param {Wire.JobSummary} job */
 export const explainedName = (job) =>
   h(
     "span",
     null,
-    jobLink(job),
-    kindOf(job) && h("small", null, ` ${kindOf(job)}`),
+    nameAndKind(job),
     reasonOf(job) && h("small.reason", {title: reasonOf(job)}, sentence(reasonOf(job))),
   );
 
@@ -137,7 +162,7 @@ export const place = ({node, memberNodes = []}) =>
 
 /** @type {Record<string, Column<Wire.JobSummary>>} */
 export const column = {
-  name: {title: "Name", cell: jobLink, sort: "name"},
+  name: {title: "Name", cell: nameAndKind, csv: (job) => job.name, sort: "name"},
   state: {title: "State", cell: stateBadge},
   progress: {title: "Progress", cell: progress, minor: true},
   deadline: {title: "Deadline", cell: deadline, minor: true},

@@ -36,7 +36,9 @@ import {
   decisionColumns,
   expectedStart,
   hasEnded,
+  isJob,
   isMirrored,
+  kindOf,
   place,
   progress,
   runTime,
@@ -421,7 +423,7 @@ export function job({name, query: {tab = ""}}) {
     title: summary?.name ?? name,
     status: summary && stateBadge(summary),
     note: summary && [
-      `Submitted by ${summary.user} `,
+      isJob(summary) ? `Submitted by ${summary.user} ` : `A ${kindOf(summary)} of ${summary.user}, created `,
       moment(summary.submittedUnixSeconds),
       place(summary) && [" · on ", place(summary)],
     ],

@@ -9,7 +9,7 @@ import {card, empty, loaded} from "../parts.js";
 import {address, route, setQuery} from "../route.js";
 import {allPages, csvButton, filters, pager, table} from "../table.js";
 import {importButton, listActions} from "./job-actions.js";
-import {column, explainedName, isJob, kindOf, reasonOf} from "./job-parts.js";
+import {column, explainedName, isJob, kindOf, readJobs, reasonOf} from "./job-parts.js";
 
 const unfoldedCount = 10;
 const live = ["queued", "starting", "restoring", "running", "checkpointing", "migrating", "suspended", "stopping"];
@@ -44,8 +44,7 @@ function foldingColumns(open) {
     const isOpen = open.includes(row.id ?? "");
     const onclick = () => setQuery({open: (isOpen ? open.filter((id) => id !== row.id) : [...open, row.id]).join(",")});
     const props = {onclick, "aria-expanded": `${isOpen}`, "aria-label": `Children of ${row.name}`};
-    const fold =
-      row.counts || (!isJob(row) && !row.parentId) ? h("button.fold", props, icon("chevron")) : h("span.fold");
+    const fold = row.counts ? h("button.fold", props, icon("chevron")) : h("span.fold");
     return h(
       "span.tree",
       {css: {paddingLeft: `${(row.depth ?? 0) * 1.25}rem`}},
@@ -63,13 +62,13 @@ function foldingColumns(open) {
     {...column.submitted, minor: true},
   ];
   return [
-    {...column.name, cell: name, csv: (row) => row.name},
+    {...column.name, cell: name},
     ...others.map((one) => ({...one, cell: (/** @type {Row} */ row) => !row.remark && one.cell(row)})),
   ];
 }
 
 /**
- * The jobs without a parent, or the children of one.
+ * The batch jobs without a parent, or the children of one.
  * @param {string} title
  * @param {string} [parent]
  */
@@ -92,15 +91,15 @@ export function jobList(title, parent) {
         ]),
     {name: "node", label: "Node"},
   ];
-  const found = read("jobs", {...query, pageToken: page}, freshness);
+  const found = parent ? read("jobs", {...query, pageToken: page}, freshness) : readJobs(query, freshness, page);
   const list = loaded(found, (/** @type {Wire.JobSearchReply} */ reply) => {
     if (reply.jobs) return [table(title, columns, unfold(reply.jobs, opened), sort), pager(reply.nextPageToken)];
-    if (name || user || account || node || state || page) {
+    if (name || user || account || node || state || page || reply.nextPageToken) {
       return [empty("No job matches", "Change or clear the filters."), pager(reply.nextPageToken)];
     }
     if (parent) return empty("None so far");
     const action = maySubmit() && h("a.button.primary", {href: address("submit")}, "Submit a job");
-    return empty("No jobs yet", "Submit a job file here, or with 'godwit job submit FILE'.", action);
+    return empty("No jobs yet", "Submit a job file to run one.", action);
   });
   /** @type {Column<Row>[]} */
   const saved = [
@@ -109,17 +108,14 @@ export function jobList(title, parent) {
     {title: "Kind", cell: kindOf},
     {title: "Reason", cell: reasonOf},
   ];
-  return card(
-    title,
-    [filters(fields), list],
-    [listActions(found.data?.jobs ?? []), csvButton(title, saved, () => allPages("jobs", query, "jobs"))],
-  );
+  const everyRow = async () => (await allPages("jobs", query, "jobs")).filter((job) => parent || isJob(job));
+  return card(title, [filters(fields), list], [listActions(found.data?.jobs ?? []), csvButton(title, saved, everyRow)]);
 }
 
 /** @returns {View} */
 export const jobs = () => ({
   title: "Jobs",
-  note: "Tasks, scheduled runs and the jobs of workflows are folded under their parent.",
+  note: "Tasks, scheduled runs and the jobs of workflows are folded under their parent. Services and functions have their own views.",
   actions: importButton(),
   body: jobList("All jobs"),
 });

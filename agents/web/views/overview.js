@@ -142,6 +142,7 @@ function use({vcpus, memoryBytes, gpus, jobCounts = {}, nodeCounts = {}}) {
       card(
         "Jobs",
         hasJobs ? states(jobCounts, (state) => address("jobs", "", {state})) : empty("No job runs or waits"),
+        hasJobs && h("small", null, "With service instances and function calls"),
       ),
       card(
         "Nodes",

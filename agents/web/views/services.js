@@ -69,7 +69,7 @@ const columns = [
 
 /** @returns {View} */
 export function services() {
-  const nothing = empty("No services", "Submit a service file here, or with 'godwit service apply FILE'.");
+  const nothing = empty("No services", "Submit a service file to start one.");
   return {
     title: "Services",
     note: "Programs that are kept running, updated without downtime, and scaled to their load.",

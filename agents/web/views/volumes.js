@@ -85,7 +85,7 @@ const storageColumns = [
 /** @param {Wire.VolumeListReply} reply */
 function lists({volumes, storages}) {
   const advice = storages
-    ? "Create one here, or with 'godwit volume create'."
+    ? "Create one with New volume."
     : "An administrator first names storage with 'godwit volume storage set'.";
   return [
     volumes?.some(({state}) => state === "full" || state === "locked") &&

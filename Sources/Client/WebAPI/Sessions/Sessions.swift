@@ -138,7 +138,7 @@ actor Sessions {
             return .owner
         }
         guard let token = try? AccessToken(content.secret), token.user != nil else {
-            throw APIError(.unauthorized, "that is not an API token; copy all that 'godwit token create' printed")
+            throw APIError(.unauthorized, "that is not an API token; copy the whole token or link")
         }
         return Credential(token: token)
     }

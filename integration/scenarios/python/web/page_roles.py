@@ -72,6 +72,30 @@ def views_of(role: str) -> list[str]:
     return [view for view in dict.fromkeys([*VIEWS, *FURTHER, *more]) if view not in closed]
 
 
+def expect_only_batch_jobs(page: Page) -> None:
+    visit(page, "jobs")
+    page.get_by_role("link", name="study", exact=True).wait_for()
+    for name in "viewer", "clinic", "count-words":
+        expect(not page.get_by_role("link", name=name, exact=True).count(), f"{name} is listed as a job")
+
+
+def expect_roles(page: Page) -> None:
+    """Both have certificates, and the roles of their tokens."""
+    visit(page, "users")
+    for user, role in (ADMINISTRATOR, "admin"), (USER, "At least submit"):
+        row = page.get_by_role("row").filter(has=page.get_by_role("link", name=user, exact=True))
+        row.get_by_role("cell", name=role, exact=True).wait_for()
+
+
+def use_remedies(page: Page) -> None:
+    """A caller gets remedies that need no command line."""
+    visit(page, "jobs")
+    page.get_by_text("Your role only lets you use tools").wait_for()
+    visit(page, "catalogue/no-such-tool-at-all")
+    page.locator(".failure").get_by_role("link", name="Catalogue").click()
+    page.get_by_role("heading", name="Catalogue").wait_for()
+
+
 def every_role(cluster: Cluster) -> None:
     """Each role has its own start and menu, and none of its views is refused."""
     busy_cluster.add_machines(cluster)
@@ -94,6 +118,12 @@ def every_role(cluster: Cluster) -> None:
                     page.get_by_role("button", name="Run", exact=True).click()
                     page.locator(".results").get_by_text("3", exact=True).wait_for()
                     photograph(page, "role-call-result")
+                with server.step("a caller's remedies"):
+                    use_remedies(page)
+            if role == "admin":
+                with server.step("the lists of jobs and users"):
+                    expect_only_batch_jobs(page)
+                    expect_roles(page)
             for view in views_of(role):
                 with server.step(f"{view} as {role}"):
                     visit(page, view)
