@@ -243,7 +243,7 @@ struct DatasetWithdraw: GodwitCommand {
         if !files.isEmpty {
             let found = try await searchFiles(in: context)
             let successor = found.manifest.isEmpty ? [] : ["\(name)@\(found.lastVersion + 1) has the remaining files"]
-            return try await options.callAndPrint(.datasetWithdrawFiles, found, in: context) {
+            return try await options.callAndPrint(.datasetWithdrawFiles, found, in: context, warnings: \.warnings) {
                 $0.withdrawal($1, isDryRun: dryRun) + successor
             }
         }
@@ -251,7 +251,7 @@ struct DatasetWithdraw: GodwitCommand {
         request.name = name
         request.allVersions = allVersions
         request.dryRun = dryRun
-        return try await options.callAndPrint(.datasetWithdraw, request, in: context) {
+        return try await options.callAndPrint(.datasetWithdraw, request, in: context, warnings: \.warnings) {
             $0.withdrawal($1, isDryRun: dryRun)
         }
     }

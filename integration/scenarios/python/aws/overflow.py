@@ -175,6 +175,21 @@ def restricted_image(cluster: Cluster, aws: AWS) -> None:
 
 
 @with_aws
+def withdrawn_image(cluster: Cluster, _: AWS) -> None:
+    """The withdrawal of an image that ran in AWS warns of the copy there, and that of other data does not."""
+    cluster.godwit("dataset", "create", "copied", write_layout(cluster))
+    Function(cluster, "copied", "true", image={"dataset": "copied"}, runOn=["lambda"]).call()
+    cluster.godwit("function", "remove", "copied")
+    for flag in ("--dry-run", "--yes"):
+        done = cluster.attempt("dataset", "withdraw", "copied@1", flag)
+        expect(done.returncode == 0 and "its copy stays there" in done.stderr, done.stdout + done.stderr)
+    (folder := cluster.folder / "plain").mkdir()
+    (folder / "a.txt").write_text("a")
+    cluster.godwit("dataset", "create", "plain", folder)
+    expect_equal("the warnings", cluster.ask("dataset", "withdraw", "plain@1").get("warnings", []), [])
+
+
+@with_aws
 def scar(cluster: Cluster, aws: AWS) -> None:
     """SCAR's file and script run unchanged: an object in a bucket is processed in Lambda."""
     folder = cluster.folder / "scar"
@@ -202,4 +217,4 @@ def supervisor(_: Cluster) -> None:
 
 
 CHECKS = [same_everywhere, only_when_late, time_limit, cancellation, agent_restart]
-CHECKS += [budget, restricted_image, scar, supervisor]
+CHECKS += [budget, restricted_image, withdrawn_image, scar, supervisor]
