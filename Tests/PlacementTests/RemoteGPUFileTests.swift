@@ -49,12 +49,15 @@ struct RemoteGPUFileTests {
             .deletingLastPathComponent()
         let text = try String(contentsOf: root.appending(path: "agents/remote-gpus/\(name).yaml"), encoding: .utf8)
         #expect(try profile(text).folder?.hasPrefix("/opt/\(name)") == true)
+        let warning: String = try profile(text).warning ?? ""
+        #expect(warning.contains("stack") == (name == "pocl"))
     }
 
     @Test(arguments: [
         ("port: 9000", "port: 0", "port"), ("port: 9000", "", "port"), ("${SERVER}", "host", "clientEnv"),
         ("/server", "{rootfs: /}", "image"), ("/server", "{dataset: a}", "image"),
         ("memory: 1GiB", "gpus: 2", "resources.gpus"), ("port: 9000", "port: 1\nmounts: []", "mounts"),
+        ("port: 9000", "port: 1\nwarning: [a]", "warning"), ("port: 9000", "port: 1\nwarning: ''", "warning"),
     ])
     func aFaultyProfileNamesItsKey(old: String, new: String, key: String) throws {
         let error = try #require(throws: DocumentProblems.self) {

@@ -4,8 +4,7 @@
 #   micromamba create --prefix /opt/pocl --override-channels --channel conda-forge pocl-remote=6
 #
 # Keep version 6: the client of 7.1 drops its connection after the handshake.
-# Warning: the client of version 6 can overwrite its program's stack when it creates a buffer, kernel or other object,
-# above all on a busy node. The program then crashes, and a wrong result cannot be ruled out. Tell your users.
+warning: "PoCL 6 can overwrite your program's stack, so that it crashes or even gives a wrong result. Give the job `retries`, and check its results."
 folder: /opt/pocl
 # The server opens 10998 first, and a client needs both ports.
 port: 10999

@@ -3,12 +3,14 @@ package import JobModel
 extension RemoteGPUProfile {
     /// The keys that describe the server as in a job file.
     private static let serverKeys = ["image", "command", "env", "resources"]
+    /// The most bytes of a warning, which every job with the profile stores.
+    private static let warningLimit = 500
 
     /// Reads a profile's file, in which relative paths start at the absolute path `folder`.
     package init(_ document: DocumentNode, name: String, folder: String) throws(DocumentProblems) {
         var parser = JobSpecificationParser(folder: folder, now: .epoch)
         parser.reader = DocumentReader(
-            keys: Self.serverKeys + ["resources.cpus", "resources.memory", "port", "folder", "clientEnv"]
+            keys: Self.serverKeys + ["resources.cpus", "resources.memory", "port", "folder", "clientEnv", "warning"]
         )
         guard let root = parser.reader.mapping(document, path: "") else {
             throw DocumentProblems(parser.reader.problems)
@@ -23,6 +25,10 @@ extension RemoteGPUProfile {
         if let node = root["clientEnv"], !variables.contains(where: { $0.value.contains(Self.addressPlaceholder) }) {
             parser.reader.report(node.position, "clientEnv", "no value has \(Self.addressPlaceholder); add it to one")
         }
+        let notice: String? = root["warning"].flatMap { parser.reader.text($0, path: "warning") }
+        if let node = root["warning"], let notice, !(1...Self.warningLimit).contains(notice.utf8.count) {
+            parser.reader.report(node.position, "warning", "write a text of 1 to \(Self.warningLimit) bytes")
+        }
         guard let port, parser.reader.problems.isEmpty else { throw DocumentProblems(parser.reader.problems) }
 
         let pairs: [(String, DocumentNode?)] = [("name", .text("server"))] + Self.serverKeys.map { ($0, root[$0]) }
@@ -35,5 +41,6 @@ extension RemoteGPUProfile {
         self.init(name: name, port: port, server: server)
         self.folder = libraries
         clientEnvironment = variables
+        warning = notice
     }
 }

@@ -26,6 +26,8 @@ package struct RemoteGPUProfile: Sendable, Codable, Equatable {
     package var memory: ByteCount?
     /// The variables that lead the job's program to the server.
     package var clientEnvironment: [JobSpecification.EnvironmentVariable] = []
+    /// What the profile's users must know, such as a fault of its libraries.
+    package var warning: String?
 
     /// Takes the image, command, variables, vCPUs and memory from a job that describes the server.
     package init(name: String, port: Int, server: JobSpecification) {

@@ -18,8 +18,12 @@ extension NodeController {
         let folders = job.sharedFolders
         let unwritten = folders.first { folder in !folders.contains { $0.name == folder.name && !$0.isReadOnly } }
             .map { "no container writes the shared folder '\($0.name)', so it stays empty" }
+        let remoteGPU: String? = job.resources.gpuOptions.remoteProfile?.warning.map {
+            "\(job.name) may get a remote GPU: \($0)"
+        }
         let warnings = [
             cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, shortReads, unwritten,
+            remoteGPU,
         ]
         .compactMap(\.self)
         return warnings.isEmpty ? nil : warnings.joined(separator: "; ")

@@ -113,7 +113,14 @@ extension SubmitHandler {
     /// A warning about the first job that is larger than every node; empty if there is none.
     func sizeWarning(_ work: JobFileContents) async -> String {
         let state = await replica.state
-        return work.jobs.compactMap { controller.sizeWarning($0, state) }.first ?? ""
+        for var job in work.jobs {
+            // Only admission adds a remote GPU's profile, which may have a warning.
+            if job.resources.gpuFallback?.remote != nil {
+                job = (try? checks.resourceRules.remoteGPUs.admit(job, in: state)) ?? job
+            }
+            if let warning = controller.sizeWarning(job, state) { return warning }
+        }
+        return ""
     }
 
     private func submissions(

@@ -32,6 +32,7 @@ struct RemoteGPUHook: JobHook {
             plan.specification.environment += profile.environment
             return
         }
+        if let warning = profile.warning { await context.recordEvent(JobEvent(.warned, warning)) }
         let server = try await awaitServer(of: record, port: profile.port, in: context)
         plan.specification.environment = profile.environment(
             ofClient: plan.specification.environment,

@@ -105,6 +105,19 @@ def local_first(cluster: Cluster) -> None:
     end(job)
 
 
+def warning(cluster: Cluster) -> None:
+    """The profile's warning is shown for a job and an array, and is in the history of a job that got a remote GPU."""
+    prepare(cluster)
+    document = {"name": "warned", "image": cluster.image(), "command": ["/web"], "resources": {"gpus": REMOTE}}
+    for keys in ({}, {"array": 2}):
+        said = cluster.attempt("job", "plan", "-", text=json.dumps(document | keys)).stderr
+        expect("may get a remote GPU: PoCL 6" in said, said)
+    client = Client(cluster, "told")
+    client.await_work()
+    expect("PoCL 6" in (history := " ".join(client.command("explain").split())), history)
+    end(client)
+
+
 def two_clients(cluster: Cluster) -> None:
     """Two clients share the GPU, each server admits only its own, and a third starts when one has ended."""
     clients = [Client(cluster, "left"), Client(cluster, "right")]
@@ -163,6 +176,6 @@ def restarted_agents(cluster: Cluster) -> None:
 
 CHECKS = [without_a_profile, optional]
 if (pocl.PREFIX / "bin/pocld").exists():
-    CHECKS += [local_first, two_clients, results_and_usage, killed_server, restarted_agents]
+    CHECKS += [local_first, warning, two_clients, results_and_usage, killed_server, restarted_agents]
 else:
     note("not tried: PoCL-Remote (install micromamba, and run integration/scenarios/python/gpu/install-pocl)")
