@@ -9,7 +9,7 @@ struct JobFileTests {
     @Test func helpIsAsRecorded() async throws {
         let run = await execute("help", "job-file")
         #expect(run.status == .success && run.diagnostics.isEmpty)
-        for key in JobKey.all { #expect(run.output.contains("\n  \(key.path)  "), "\(key.path)") }
+        for key in JobKey.all + JobKey.stack { #expect(run.output.contains("\n  \(key.path)  "), "\(key.path)") }
         for line in lines(run.output) { #expect(line.count <= 100 && line.last != " ", "\(line)") }
         try expectGolden(run.output, "help-job-file.txt")
     }
@@ -37,14 +37,14 @@ struct JobFileTests {
     private func withTables(_ article: String) -> String {
         var tables = ["Value formats": ["| kind | written as |", "|---|---|"]]
         tables["Value formats"]? += JobKey.valueSyntaxHelp.map { "| \($0) | \($1) |" }
-        for topic in JobKey.Topic.allCases {
-            let keys = topic.keys
-            tables[topic.rawValue] =
-                ["| key | value | default | effect |", "|---|---|---|---|"]
+        func keyTable(_ title: String, _ keys: [JobKey]) -> [String] {
+            ["| \(title) | value | default | effect |", "|---|---|---|---|"]
                 + keys.map {
                     "| `\($0.path)` | \($0.value) | \($0.defaultText.isEmpty ? "-" : $0.defaultText) | \($0.helpText) |"
                 }
         }
+        for topic in JobKey.Topic.allCases { tables[topic.rawValue] = keyTable("key", topic.keys) }
+        tables["Stacks"] = keyTable("key of a stack", JobKey.stack)
         var result: [String] = []
         var table: [String]?
         for line in lines(article) {

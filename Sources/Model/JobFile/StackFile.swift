@@ -27,8 +27,8 @@ package struct StackFile: Sendable, Equatable {
 
     /// The keys that list members.
     static let memberKeys = ["services", "steps"]
-    private static let keys =
-        memberKeys + ["stack", "volumes", "volumes[].name", "volumes[].size", "volumes[].storage"]
+    /// The keys of the file itself; those of a member are read with the member.
+    private static let keys: [String] = JobKey.stack.map(\.path).filter { !$0.hasSuffix(".after") }
 
     /// The keys that a step cannot have, because it is one container that runs when the update reaches it.
     private static let refusedStepKeys = ["array", "schedule", "objective", "nodes", "batchScript", "function"]

@@ -22,10 +22,10 @@ extension Presentation {
         )
         lines += ["", paint("VALUE FORMATS", .strong)]
         for (kind, spellings) in JobKey.valueSyntaxHelp { lines += indented("\(kind): \(spellings)", 2) }
-        for topic in JobKey.Topic.allCases {
-            lines += ["", paint(topic.rawValue.uppercased(), .strong)]
-            if !topic.summary.isEmpty { lines += indented(topic.summary, 2) }
-            for key in topic.keys {
+        func addSection(_ title: String, summary: String, keys: [JobKey]) {
+            lines += ["", paint(title.uppercased(), .strong)]
+            if !summary.isEmpty { lines += indented(summary, 2) }
+            for key in keys {
                 let defaultText = key.defaultText.isEmpty ? "" : "; default: \(key.defaultText)"
                 let name = "  \(key.path)  "
                 let rest = indented("\(key.value)\(defaultText)", key.path.count + 4)
@@ -33,6 +33,10 @@ extension Presentation {
                 lines +=
                     rest.dropFirst() + indented(key.helpText.prefix(1).uppercased() + key.helpText.dropFirst() + ".", 6)
             }
+        }
+        for topic in JobKey.Topic.allCases {
+            addSection(topic.rawValue, summary: topic.summary, keys: topic.keys)
+            if topic == .service { addSection("Stacks", summary: JobKey.stackSummary, keys: JobKey.stack) }
         }
         return lines
     }
