@@ -20,4 +20,13 @@ struct NodeLogsTests {
         let json = lines(await execute("node", "logs", "n2", "-o", "json", agent: agent).output)
         #expect(json.count == 3 && json[0].contains(#""lines":["one"]"#))
     }
+
+    @Test func sinceLeavesOutOlderLinesOfBothFormats() async {
+        let old: [String] = ["2026-01-31T11:59:59.250Z info a: old", #"{"time":"2026-01-31T11:59:59.250Z"}"#]
+        let new: [String] = ["2026-01-31T12:00:00.250Z info a: new", #"{"time":"2026-01-31T12:00:00.250Z"}"#]
+        let replies: [WireNodeLogsReply] = [.with { $0.lines = old }, .with { $0.lines = new }]
+        let agent = ScriptedAgent().stream(replies)
+        let run = await execute("node", "logs", "n2", "--since", "2026-01-31T12:00Z", agent: agent)
+        #expect(run.output == "\(new[0])\n\(new[1])\n")
+    }
 }

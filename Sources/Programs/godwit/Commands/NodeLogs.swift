@@ -2,6 +2,7 @@ import Reports
 import JobClient
 import ArgumentParser
 import ControlMessages
+import JobModel
 import Methods
 import SwiftProtobuf
 
@@ -17,6 +18,12 @@ struct NodeLogs: GodwitCommand {
     )
 
     @OptionGroup var node: NodeArgument
+
+    @Option(
+        help: ArgumentHelp("Only lines written since then: 10min, 2026-11-21T09:00.", valueName: "when"),
+        transform: TimeArgument.init
+    )
+    var since: TimeArgument?
 
     @Flag(name: [.customShort("f"), .long], help: "Keep printing until the agent stops.")
     var follow = false
@@ -40,8 +47,14 @@ struct NodeLogs: GodwitCommand {
             $0.follow = follow
         }
         if follow { context.onInterrupt("") }
+        let start: Double? = since?.seconds(in: context)
         try await options.withConnection(in: context) { connection in
-            try await connection.stream(.nodeLogs, request) { reply in
+            try await connection.stream(.nodeLogs, request) { received in
+                var reply = received
+                if let start {
+                    reply.lines.removeAll { Self.isLine($0, before: start) }
+                    if reply.lines.isEmpty, reply.missedLines == 0 { return }
+                }
                 guard options.outputOptions.output == .table else {
                     return try context.output.send(jsonText(reply, isIndented: false))
                 }
@@ -53,5 +66,12 @@ struct NodeLogs: GodwitCommand {
             }
         }
         return .success
+    }
+
+    /// Whether a line was written before a Unix time; in both log formats, its first digits begin its time.
+    private static func isLine(_ line: String, before start: Double) -> Bool {
+        let written: Substring = line.drop { !$0.isNumber }.prefix { $0 != " " && $0 != "\"" }
+        guard let time = Timestamp(text: String(written)) else { return false }
+        return time.seconds < start
     }
 }
