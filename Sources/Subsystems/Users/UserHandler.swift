@@ -28,7 +28,7 @@ struct UserHandler: Sendable {
         for account in state.shares.accounts {
             for user in Self.users(of: account) { accounts[user, default: []].append(account.name.rawValue) }
         }
-        var known = Set(state.users.records.values.map(\.name)).union(keys.keys)
+        var known = Set(state.users.records.values.map(\.name)).union(keys.keys).union(Self.activeUsers(in: state))
         var invited = Set<UserID>()
         for invitation in state.invitations.all {
             guard case .user(let name, _) = invitation.grant else { continue }
@@ -42,6 +42,18 @@ struct UserHandler: Sendable {
             reply.users.append(user)
         }
         return reply
+    }
+
+    /// The users who own something or are in the recent audit log; one with only a certificate has no other record.
+    private static func activeUsers(in state: ClusterState) -> Set<UserID> {
+        var names = Set<UserID>()
+        for entry in state.audit where entry.origin != nil { names.insert(UserID(rawValue: entry.by)) }
+        for dataset in state.datasets.all { names.insert(dataset.owner) }
+        for volume in state.volumes.all { names.insert(volume.id.owner) }
+        for secret in state.secrets.all { names.insert(secret.owner) }
+        for job in state.jobs(in: .live) { names.insert(job.submitter) }
+        // Nodes and the cluster itself have names with a colon.
+        return names.filter { isDNSLabel($0.rawValue) }
     }
 
     func show(_ request: WireUserShowRequest, _ call: RPCCall) async throws -> WireUserReply {

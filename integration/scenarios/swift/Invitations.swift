@@ -21,6 +21,8 @@ struct Invitations: Scenario {
         try await refuseEnded(lab)
         let user = try await lab.invite("user invite ada")
         try await lab.expect("godwit user list", says: "invited")
+        // The founder has only a certificate.
+        try await lab.expect("godwit user list", says: "admin")
         let gateway = try await lab.invite("node invite --site west --role gateway")
         try await changeLeader(lab, stopping: first)
         try await addUser(lab, token: user)

@@ -21,9 +21,11 @@ struct UserGroup: ParsableCommand {
 struct UserList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the users who are invited, have logged in, have a token, or are disabled.",
-        discussion:
-            "A user with only a certificate is listed until the invitation is forgotten. Requires the admin role. JSON: UserListReply."
+        abstract: "List the users, including invited and disabled ones.",
+        discussion: """
+            A user with only a certificate is listed while they own work or data, or are in the recent audit log. \
+            Requires the admin role. JSON: UserListReply.
+            """
     )
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
