@@ -61,6 +61,35 @@ struct ExplanationTests {
                 let reasons = rows.filter(\.isGroup).map(\.job.waitReason.code)
                 #expect(reasons == ["insufficientLicences"])
             }
+            let queue = try await control.ask { try await $0.call(.jobSearch, .with { $0.sort = "position" }) }
+            let listed: WireJobSummary? = queue.jobs.first { $0.name == "many" }
+            #expect(listed?.waitReason.code == "insufficientLicences")
+        }
+    }
+
+    @Test func `An array whose only task waits for its retry says so`() async throws {
+        try await ControlBench.with { control in
+            let bench = control.bench
+            let array = Self.job("many", "array: 1\nretries: {limit: 1, backoff: 1m}")
+            _ = try await control.ask { try await $0.call(.jobSubmit, .document(array)) }
+            try await ClusterBench.until { await bench.replica.state.jobCount(in: .running) == 1 }
+            let running: [JobRecord] = await bench.replica.state.liveJobs.filter { $0.state == .running }
+            let task = try #require(running.first)
+            let exit = ContainerExit.exited(code: 1)
+            _ = try await bench.replica.propose(
+                .job(
+                    .exited(
+                        job: task.id,
+                        incarnation: task.incarnation,
+                        exit: exit,
+                        consumed: nil,
+                        time: bench.time.now
+                    )
+                )
+            )
+            let shown = try await control.ask { try await $0.call(.jobShow, .with { $0.job.nameOrID = "many" }) }
+            #expect(shown.job.waitReason.code == "backoff")
+            #expect(shown.job.waitsFor.hasPrefix("many["))
         }
     }
 

@@ -37,9 +37,9 @@ struct JobSearchHandler: Sendable {
             query.usesQueueOrder
             ? await queueHead(of: query, in: state, limit: size + 1) : query.firstKeys(in: state, limit: size + 1)
         let records = keys.compactMap { state.job($0.sortKey.id) }
-        var rows: [Row] = Array(
-            zip(keys, await summaries.summaries(records, summaries.statuses(of: records, for: call)))
-        )
+        let statuses = await summaries.statuses(of: records, for: call)
+        let listed = await summaries.summaries(records, statuses, explainsRunningArrays: query.usesQueueOrder)
+        var rows: [Row] = Array(zip(keys, listed))
         if !query.usesQueueOrder, state.lastArchived > 0, query.states.contains(where: \.isFinal) {
             rows += try await archived(query, limit: size + 1, excluding: state)
         }

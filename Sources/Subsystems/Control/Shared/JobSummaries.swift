@@ -95,7 +95,11 @@ package struct JobSummaries: Sendable {
     }
 
     /// The summaries of the jobs, in the order of `records`.
-    func summaries(_ records: [JobRecord], _ statuses: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
+    func summaries(
+        _ records: [JobRecord],
+        _ statuses: [JobID: JobRuntimeStatus],
+        explainsRunningArrays: Bool = false
+    ) async -> [WireJobSummary] {
         let moment = now()
         var placedJobs = records.withContainers
         let state = await replica.state
@@ -112,7 +116,7 @@ package struct JobSummaries: Sendable {
         }
         let suspects = await liveness.suspects(holding: placedJobs)
         var rows = records.map { JobRow($0, status: statuses[$0.id], now: moment) }
-        await addEstimates(to: &rows)
+        await addEstimates(to: &rows, explainsRunningArrays: explainsRunningArrays)
         return rows.map { row in
             var summary = row.summary
             if let reason = blockedMessages[row.sortKey.id] { summary.waitsFor = reason }
@@ -156,7 +160,9 @@ package struct JobSummaries: Sendable {
     }
 
     /// Adds start estimates to queued jobs, and wait reasons to the first arrays that have no running task.
-    func addEstimates(to rows: inout [JobRow]) async {
+    ///
+    /// A list of the queue sets `explainsRunningArrays`, because an array is in it for its waiting tasks.
+    func addEstimates(to rows: inout [JobRow], explainsRunningArrays: Bool = false) async {
         let queuedIndices = rows.indices.filter { rows[$0].isInQueue }
         guard !queuedIndices.isEmpty else { return }
         // Without a leader nothing starts, whatever capacity is free.
@@ -182,17 +188,38 @@ package struct JobSummaries: Sendable {
             rows[index].summary.estimate = wire
         }
         let arrays = queuedIndices.filter { index in
-            rows[index].isArray
-                && !state.jobs(in: .children(of: rows[index].sortKey.id)).contains(where: \.state.mayHaveContainer)
+            rows[index].isArray && (explainsRunningArrays || !Self.hasRunningTask(rows[index].sortKey.id, in: state))
         }.prefix(Self.explainedArrayLimit)
         guard !arrays.isEmpty else { return }
-        for case (let index, let wait?) in zip(
-            arrays,
-            await controller.estimator.reasons(for: arrays.map { rows[$0].sortKey.id })
-        ) {
-            rows[index].summary.waitsFor = wait.message
-            rows[index].summary.waitReason = wait.reason.wire
+        let waits = await controller.estimator.reasons(for: arrays.map { rows[$0].sortKey.id })
+        for (index, wait) in zip(arrays, waits) {
+            if let wait {
+                rows[index].summary.waitsFor = wait.message
+                rows[index].summary.waitReason = wait.reason.wire
+            } else if !rows[index].summary.hasWaitReason,
+                let stored = Self.storedWait(ofTasksOf: rows[index].sortKey.id, in: state)
+            {
+                rows[index].summary.waitsFor = stored.message
+                rows[index].summary.waitReason = stored.reason.wire
+            }
         }
+    }
+
+    private static func hasRunningTask(_ array: JobID, in state: ClusterState) -> Bool {
+        state.jobs(in: .children(of: array)).contains(where: \.state.mayHaveContainer)
+    }
+
+    /// Why an array's tasks wait if none waits for the scheduler, as before a retry.
+    private static func storedWait(ofTasksOf array: JobID, in state: ClusterState) -> (reason: Reason, message: String)?
+    {
+        for task in state.jobs(in: .children(of: array)) {
+            guard let reason = task.waitReason, reason.code != .queued, reason.code != .throttled else { continue }
+            return (reason, "\(task.specification.name): \(task.holdOrPauseMessage ?? task.message)")
+        }
+        guard let limit = state.job(array)?.specification.array?.atOnce, hasRunningTask(array, in: state),
+            state.count(of: .children(of: array)) >= limit
+        else { return nil }
+        return (Reason(.throttled, job: array), "Waits for one of its tasks to end: `array.atOnce` is \(limit).")
     }
 }
 
