@@ -15,6 +15,8 @@ struct DraftVolume {
     }
 
     /// The size of a volume for which the file gives none.
+    ///
+    /// It is above the default of Godwit's own files, because such a volume had no quota in the other system.
     static let defaultSize = 10 * 0x1p30
 
     /// The name in the file, or for a volume without one, a text that identifies it.
