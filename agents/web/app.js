@@ -220,7 +220,8 @@ function viewAt(place) {
   const load = place.name ? section?.one : section?.all;
   const home = h("a.button", {href: address("")}, "Go to the start");
   if (!load) return {title: "No such view", body: h("div.card", null, empty("This address leads nowhere", "", home))};
-  if (session.role === "call" && !section?.isOffered?.()) {
+  // The login of a route passes through the view of a workspace.
+  if (session.role === "call" && !section?.isOffered?.() && load !== sections.workspaces.one) {
     const advice = "Your role only lets you use tools. Ask your administrator for an invitation with another role.";
     return {title: section?.label ?? "", body: h("div.card", null, empty("You may not see this", advice, home))};
   }
