@@ -15,7 +15,7 @@ struct JobCancel: GodwitCommand {
         discussion: """
             A cancelled job's checkpoints are deleted, and its logs are kept as long as its record. To resume a job \
             later, use 'job checkpoint --stop' instead. If one job cannot be cancelled, it is reported and the others \
-            are still cancelled.
+            are still cancelled. A service, workspace or function is refused; use its 'remove' command.
 
             --all and --label select among your own jobs, or those of --user, and ask for confirmation. They \
             leave out services, workspaces, functions and their calls. JSON: \

@@ -22,8 +22,8 @@ struct CancelHandler: Sendable {
             return try await cancel(range, grace: requestedGrace, waits: !request.noWait, call)
         }
         let record = try await lookup.authorizedJob(request.job, call)
+        try Self.requireJob(record, for: call.user)
         let state = await replica.state
-        try state.requireNoMessages(in: record)
         let jobGrace: Duration? = requestedGrace == nil ? state.stopGracePeriod(of: record) : nil
         // Agents before state format 9 need an explicit grace period. While the cluster has such agents, jobs cannot
         // declare their own grace period, so the default is sent.
@@ -49,6 +49,22 @@ struct CancelHandler: Sendable {
         var reply = WireJobCancelReply()
         reply.state = reachedState ?? ""
         return reply
+    }
+
+    /// Refuses a service, stack, workspace or function, since cancelling one would delete it with its history.
+    private static func requireJob(_ record: JobRecord, for user: UserID) throws {
+        let roles: [JobRole] = [.service, .stack, .function]
+        guard roles.contains(record.role), !record.state.isFinal else { return }
+        let noun: String = record.specification.isWorkspace ? "workspace" : record.role.noun
+        let group: String = record.role == .stack ? "service" : noun
+        let name = record.specification.name
+        // A name may mean something else to another user.
+        let isNamed = record.submitter == user && !record.specification.isWorkspace
+        let reference: String = isNamed ? name : record.id.rawValue
+        throw RPCFailure(
+            .conflict,
+            "'\(name)' is a \(noun), and cannot be cancelled. To delete it, run `godwit \(group) remove \(reference)`"
+        )
     }
 
     func cancel(

@@ -74,7 +74,7 @@ def obstacles(cluster: Cluster, broker: Broker, name: str, url: str) -> None:
         expect(ids[0] in shown and "64 KiB" in shown, f"the oversized message is not named: {shown}")
         expect("only copies" in function.command("remove", status=1), "a failed message was deleted without a word")
         said = cluster.godwit("job", "cancel", function.show()["id"], status=1)
-        expect("only copies" in said, f"`job cancel` does not protect the failed message: {said}")
+        expect("function remove" in said, f"`job cancel` does not protect the failed message: {said}")
 
         stored = b"".join(
             path.read_bytes()
